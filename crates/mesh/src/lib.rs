@@ -76,7 +76,6 @@ mod routes;
 mod scope;
 mod second_link;
 mod seen;
-mod seen_set;
 mod settle;
 mod signatures;
 #[cfg(feature = "net")]

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use hashbrown::HashTable;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
 use rs2p_base::Time;
 use rs2p_wire::MessageId;
-
-use crate::seen_set::SeenSet;
 
 /// Remembers broadcasts, so that each is delivered and relayed once.
 ///
@@ -23,12 +22,13 @@ use crate::seen_set::SeenSet;
 /// [two seconds](SeenCache::FRESH). A storm thus ends within seconds, and new messages still pass.
 #[derive(Debug)]
 pub(crate) struct SeenCache {
-    ids: SeenSet,
+    /// Hashes of the ids in the older and in the newer half. The search for a new id reads only the
+    /// control bytes of these tables, which fit into the processor's cache.
+    ids: [HashTable<u64>; 2],
+    /// The latest ids of the newer half. They move there in batches: a single write to a large table
+    /// waits for memory, and many writes wait together.
+    latest: HashTable<u64>,
     hash: PrefixHash,
-    /// The generation of the newer half.
-    newer: bool,
-    /// Ids in the newer half.
-    count: usize,
     /// The dates in the older and in the newer half.
     dates: [Dates; 2],
     /// The dates of ids that were dropped early, and until when copies can exist.
@@ -89,15 +89,16 @@ impl SeenCache {
     const FRESH: u64 = 2;
     /// Clocks are ahead by at most this, in seconds, unless they are wrong.
     const AHEAD: u64 = 20;
+    /// Ids that move to the newer half together.
+    const BATCH: usize = 64;
 
     /// `limit` is the maximum number of ids. `secret` keeps peers from choosing ids that are mistaken
     /// for each other.
     pub(crate) fn new(limit: usize, secret: u64) -> Self {
         Self {
-            ids: SeenSet::default(),
+            ids: Default::default(),
+            latest: HashTable::new(),
             hash: PrefixHash::new(secret),
-            newer: false,
-            count: 0,
             dates: [Dates::NONE; 2],
             dropped: None,
             turn: None,
@@ -106,7 +107,13 @@ impl SeenCache {
     }
 
     pub(crate) fn contains(&self, id: &MessageId) -> bool {
-        self.ids.contains(self.hash.of(id))
+        self.contains_hash(self.hash.of(id))
+    }
+
+    #[inline]
+    fn contains_hash(&self, hash: u64) -> bool {
+        let has = |table: &HashTable<u64>| table.find(hash, |other| *other == hash).is_some();
+        has(&self.latest) || has(&self.ids[1]) || has(&self.ids[0])
     }
 
     /// Whether a broadcast that was `written` in this second has been seen. `clock` is the time of the
@@ -122,13 +129,17 @@ impl SeenCache {
 
     /// Remembers a broadcast: see [`look`](Self::look). `false` if it is known already.
     pub(crate) fn insert(&mut self, now: Time, clock: u64, written: u64, id: &MessageId) -> bool {
-        if !self.ids.insert(self.hash.of(id), self.newer) {
+        let hash = self.hash.of(id);
+        if self.contains_hash(hash) {
             return false;
         }
-        self.count += 1;
+        self.latest.insert_unique(hash, hash, |hash| *hash);
+        if self.latest.len() == Self::BATCH {
+            self.move_latest();
+        }
         self.dates[1].add(clock, written);
-        if self.count >= self.limit / 2 {
-            if self.ids.len() > self.count {
+        if self.ids[1].len() + self.latest.len() >= self.limit / 2 {
+            if !self.ids[0].is_empty() {
                 let dates = self.dropped(now).map_or(self.dates[0], |it| it.merge(self.dates[0]));
                 self.dropped = Some((dates, now + Self::SUBSIDE));
             }
@@ -150,7 +161,7 @@ impl SeenCache {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.ids.len()
+        self.ids[0].len() + self.ids[1].len() + self.latest.len()
     }
 
     /// The dates of broadcasts of which unknown copies can exist.
@@ -158,13 +169,21 @@ impl SeenCache {
         self.dropped.filter(|(_, until)| now < *until).map(|(dates, _)| dates)
     }
 
+    fn move_latest(&mut self) {
+        for hash in self.latest.drain() {
+            self.ids[1].insert_unique(hash, hash, |hash| *hash);
+        }
+    }
+
     /// Drops the older half, and begins a new one with room for `more` ids.
     fn turn(&mut self, now: Time, more: usize) {
-        self.ids.keep(self.newer, more);
-        self.newer = !self.newer;
-        self.count = 0;
+        self.move_latest();
+        self.ids.swap(0, 1);
+        self.ids[1].clear();
+        self.ids[1].shrink_to(more, |hash| *hash);
+        self.ids[1].reserve(more, |hash| *hash);
         self.dates = [self.dates[1], Dates::NONE];
-        self.turn = (self.ids.len() > 0).then(|| now + Self::KEEP);
+        self.turn = (self.len() > 0).then(|| now + Self::KEEP);
     }
 }
 
@@ -237,11 +256,11 @@ mod tests {
 
     #[test]
     fn a_flood_drops_the_oldest_and_does_not_fill_memory() {
-        let mut seen = SeenCache::new(100, 7);
+        let mut seen = SeenCache::new(1_000, 7);
         for number in 0..10_000 {
             assert_eq!(take(&mut seen, START, START, number), Seen::No);
-            assert!(seen.len() <= 100);
-            assert!(number < 49 || seen.contains(&id(number - 49)));
+            assert!(seen.len() <= 1_000);
+            assert!(number < 499 || seen.contains(&id(number - 499)));
         }
     }
 
