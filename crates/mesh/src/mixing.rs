@@ -256,18 +256,25 @@ impl Mesh {
     /// The links that can be replaced now: those to peers that have not delivered any new broadcast lately. If
     /// all have, the newer half. Hostile nodes list only each other, so a link to one of them never leads back
     /// to an honest node. If useful links could be replaced by such links, a node would lose all of them in time.
+    ///
+    /// Hostile nodes can also outrun honest peers for a while, and then stop. So in the older half, a peer counts
+    /// as useful if it has ever delivered a new broadcast (compare the anchors in Heilman et al., "Eclipse attacks
+    /// on Bitcoin's peer-to-peer network", 2015).
     fn choose_candidates(&mut self) -> Vec<LinkId> {
         let mut candidates: Vec<LinkId> = self.replaceable().collect();
-        let useful = self.peers.values().filter(|peer| peer.news > 0);
-        let useful: Vec<LinkId> = useful.map(|peer| peer.link).collect();
-        self.peers.values_mut().for_each(|peer| peer.news /= 2);
-        if candidates.iter().all(|link| useful.contains(link)) {
-            candidates.sort_by_key(|link| self.dialled.get(link).map(|dialled| dialled.since));
-            candidates.drain(..candidates.len() / 2);
-        } else {
-            candidates.retain(|link| !useful.contains(link));
+        candidates.sort_by_key(|link| self.dialled.get(link).map(|dialled| dialled.since));
+        let (older, newer) = candidates.split_at(candidates.len() / 2);
+        let mut idle = Vec::new();
+        for peer in self.peers.values_mut() {
+            let is_anchor = peer.has_delivered && older.contains(&peer.link);
+            if peer.news == 0 && !is_anchor && candidates.contains(&peer.link) {
+                idle.push(peer.link);
+            }
+            peer.has_delivered |= peer.news > 0;
+            peer.news /= 2;
         }
-        candidates
+        idle.sort_unstable();
+        if idle.is_empty() { newer.to_vec() } else { idle }
     }
 
     /// Links that may give way at all: those that this node opened by itself to rs2p nodes, for the old

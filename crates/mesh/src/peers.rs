@@ -39,6 +39,8 @@ pub(crate) struct Peer {
     pub(crate) penalty: Penalty,
     /// New broadcasts that came from it first; halved from time to time.
     pub(crate) news: u32,
+    /// Whether `news` has ever been above zero when it was halved.
+    pub(crate) has_delivered: bool,
     /// The address at which it sees this node.
     pub(crate) sees: Option<IpAddr>,
 }
@@ -48,7 +50,18 @@ impl Peer {
         let beginning = beginning(id.to_text().as_bytes());
         let (budget, penalty) = (BroadcastBudget::default(), Penalty::default());
         let (peers_sent, asked, sees) = (None, None, None);
-        Self { link, outgoing, beginning, peers_sent, asked, budget, penalty, news: 0, sees }
+        Self {
+            link,
+            outgoing,
+            beginning,
+            peers_sent,
+            asked,
+            budget,
+            penalty,
+            news: 0,
+            has_delivered: false,
+            sees,
+        }
     }
 
     /// Whether a text that should be a node's id is that of this peer, whose id is `id`.
