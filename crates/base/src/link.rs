@@ -321,6 +321,17 @@ impl Link {
         frame
     }
 
+    /// As [`frame`](Self::frame), for the last receiver of a message.
+    #[inline]
+    pub(crate) fn last_frame(&mut self, now: Time, mut fanout: Fanout) -> Option<OutFrame> {
+        if !self.is_rs2p() || self.repeats() || self.has_window {
+            return self.frame(now, &mut fanout);
+        }
+        let frame = fanout.into_frame(self.compression);
+        self.queue(now, frame.weight());
+        Some(frame)
+    }
+
     /// Sends this node's handshake with what has changed in it.
     pub(crate) fn introduce_again(&mut self, now: Time, local: Arc<LocalNode>) {
         self.local = local;

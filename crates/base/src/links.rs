@@ -182,7 +182,7 @@ impl Links {
 
     /// Sends a message, whatever waits before it. Without effect on a link that is gone or closing.
     pub fn send(&mut self, now: Time, link: LinkId, fanout: &mut Fanout) {
-        if let Some(output) = self.frame(now, link, fanout) {
+        if let Some(output) = self.frame(link, |via| via.frame(now, fanout)) {
             self.output.push_back(output);
         }
     }
@@ -199,7 +199,24 @@ impl Links {
         if !self.output.is_empty() {
             return self.send(now, link, fanout);
         }
-        if let Some(frame) = self.frame(now, link, fanout) {
+        if let Some(frame) = self.frame(link, |via| via.frame(now, fanout)) {
+            output.push_back(frame);
+        }
+    }
+
+    /// As [`send_by`](Self::send_by), for the last or only receiver of a message. Saves the allocation
+    /// that sharing a message takes.
+    pub fn send_last<E>(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        mut fanout: Fanout,
+        output: &mut VecDeque<Output<E>>,
+    ) {
+        if !self.output.is_empty() {
+            return self.send(now, link, &mut fanout);
+        }
+        if let Some(frame) = self.frame(link, |via| via.last_frame(now, fanout)) {
             output.push_back(frame);
         }
     }
@@ -298,10 +315,14 @@ impl Links {
         links.get_mut(&link).filter(|link| !link.is_closing())
     }
 
-    fn frame<E>(&mut self, now: Time, link: LinkId, fanout: &mut Fanout) -> Option<Output<E>> {
+    fn frame<E>(
+        &mut self,
+        link: LinkId,
+        frame: impl FnOnce(&mut Link) -> Option<OutFrame>,
+    ) -> Option<Output<E>> {
         let via = Self::live(&mut self.links, link)?;
         let had_room = via.check_room().is_ok();
-        let Some(frame) = via.frame(now, fanout) else {
+        let Some(frame) = frame(via) else {
             self.drain(link);
             return None;
         };
@@ -404,6 +425,7 @@ impl Machine for Links {
         }
     }
 
+    #[inline]
     fn poll_output(&mut self) -> Option<Output<LinkEvent>> {
         let output = self.output.pop_front();
         // A node has nothing to do most of the time.

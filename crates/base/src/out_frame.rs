@@ -130,6 +130,15 @@ impl Fanout {
         }
     }
 
+    /// As [`frame`](Self::frame), for the last link.
+    #[inline]
+    pub(crate) fn into_frame(mut self, method: Option<Compression>) -> OutFrame {
+        match method.filter(|_| self.message.body().len() >= COMPRESS_FROM) {
+            Some(method) => self.packed(method, false),
+            None => self.message.into(),
+        }
+    }
+
     fn packed(&mut self, method: Compression, always: bool) -> OutFrame {
         let is_it = |packed: &&Arc<Packed>| packed.method == method && packed.always == always;
         if let Some(packed) = self.packed.iter().find(is_it) {

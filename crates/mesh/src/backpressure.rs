@@ -49,6 +49,7 @@ impl Mesh {
         let mut receipt = Receipt { id: message.id(), peers: 0, skipped: 0 };
         let mut fanout = Fanout::new(message);
         let mut is_any_full = false;
+        let mut last = None;
         for peer in self.peers.values() {
             if let Some(Err(full)) = self.links.get(peer.link).map(Link::check_room) {
                 is_any_full = true;
@@ -57,8 +58,13 @@ impl Mesh {
                     continue;
                 }
             }
-            self.links.send_by(now, peer.link, &mut fanout, &mut self.output);
+            if let Some(link) = last.replace(peer.link) {
+                self.links.send_by(now, link, &mut fanout, &mut self.output);
+            }
             receipt.peers += 1;
+        }
+        if let Some(link) = last {
+            self.links.send_last(now, link, fanout, &mut self.output);
         }
         if is_any_full {
             self.watch_full_queues(now, receipt.skipped);
@@ -69,10 +75,10 @@ impl Mesh {
 
     /// The links to all peers that are not far behind, and how many are.
     pub(crate) fn receivers(&mut self, now: Time) -> (Vec<LinkId>, usize) {
-        let links = self.peers.values().filter_map(|peer| self.links.get(peer.link));
+        let links = || self.peers.values().filter_map(|peer| self.links.get(peer.link));
         let is_skipped = |link: &&Link| link.check_room().is_err_and(is_far_behind);
-        let (skipped, receivers): (Vec<&Link>, Vec<&Link>) = links.partition(is_skipped);
-        let (receivers, skipped) = (receivers.into_iter().map(Link::id).collect(), skipped.len());
+        let skipped = links().filter(is_skipped).count();
+        let receivers = links().filter(|link| !is_skipped(link)).map(Link::id).collect();
         if skipped > 0 {
             self.watch_full_queues(now, skipped);
         }

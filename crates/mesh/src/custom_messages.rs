@@ -157,7 +157,7 @@ impl Mesh {
         if self.links.get(link).is_some_and(|link| !link.is_rs2p()) {
             message.validate(&limits).map_err(SendError::Unreadable)?;
         }
-        self.links.send(now, link, &mut Fanout::new(message));
+        self.links.send_last(now, link, Fanout::new(message), &mut self.output);
         self.drain(now);
         Ok(())
     }

@@ -428,6 +428,8 @@ impl Machine for Mesh {
 
     fn handle_timeout(&mut self, now: Time) {
         self.started.get_or_insert(now);
+        // A busy node reuses its queue, and an idle one returns the memory.
+        self.output.shrink_to_fit();
         self.links.handle_timeout(now);
         self.drain(now);
         self.seen.handle_timeout(now);
@@ -452,19 +454,14 @@ impl Machine for Mesh {
         }
     }
 
+    #[inline]
     fn poll_output(&mut self) -> Option<Output<MeshEvent>> {
-        let output = self.output.pop_front();
-        // A node has nothing to do most of the time, and many nodes in one process share the memory
-        // that each gives back.
-        if self.output.is_empty() && self.output.capacity() > 4 {
-            self.output = VecDeque::new();
-        }
-        output
+        self.output.pop_front()
     }
 
+    #[inline]
     fn poll_timeout(&self) -> Option<Time> {
-        let deadlines = [self.links.poll_timeout(), self.timers.next(), self.seen.poll_timeout()];
-        deadlines.into_iter().flatten().min()
+        earliest(earliest(self.links.poll_timeout(), self.timers.next()), self.seen.poll_timeout())
     }
 
     fn is_duplicate(&self, claimed: &MessageId) -> bool {
@@ -484,6 +481,14 @@ impl Machine for Mesh {
             }
             _ => None,
         }
+    }
+}
+
+#[inline]
+pub(crate) fn earliest(one: Option<Time>, other: Option<Time>) -> Option<Time> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        _ => one.or(other),
     }
 }
 

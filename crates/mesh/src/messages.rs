@@ -55,7 +55,7 @@ impl Mesh {
                 }
             };
             let id = fanout.message().id();
-            self.links.send(now, link, fanout);
+            self.links.send_by(now, link, fanout, &mut self.output);
             receipt.get_or_insert(Receipt { id, peers: 0, skipped: 0 }).peers += 1;
         }
         self.counts.sent += 1;

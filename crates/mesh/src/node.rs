@@ -10,7 +10,7 @@ use rs2p_wire::MessageId;
 use crate::context::{Context, Host};
 use crate::event::MeshEvent;
 use crate::init::MeshInit;
-use crate::machine::Mesh;
+use crate::machine::{Mesh, earliest};
 use crate::protocol::Protocol;
 
 /// A mesh node that runs a [`Protocol`]: a [`Machine`] for sockets and for the simulator.
@@ -156,6 +156,8 @@ impl<P: Protocol> Machine for MeshNode<P> {
 
     fn handle_timeout(&mut self, now: Time) {
         self.start(now);
+        // A busy node reuses its queue, and an idle one returns the memory.
+        self.output.shrink_to_fit();
         if self.mesh.poll_timeout().is_some_and(|deadline| deadline <= now) {
             self.mesh.handle_timeout(now);
             self.take_output(now);
@@ -168,19 +170,14 @@ impl<P: Protocol> Machine for MeshNode<P> {
     }
 
     fn poll_output(&mut self) -> Option<Output<Self::Event>> {
-        let output = self.output.pop_front();
-        // Many nodes in one process share the memory that each gives back.
-        if self.output.is_empty() && self.output.capacity() > 4 {
-            self.output = VecDeque::new();
-        }
-        output
+        self.output.pop_front()
     }
 
     fn poll_timeout(&self) -> Option<Time> {
         if !self.has_started {
             return Some(Time::default());
         }
-        [self.mesh.poll_timeout(), self.timers.next()].into_iter().flatten().min()
+        earliest(self.mesh.poll_timeout(), self.timers.next())
     }
 
     fn is_duplicate(&self, claimed: &MessageId) -> bool {

@@ -543,6 +543,7 @@ fn send_some<P: IntoIterator<Item = Value>>(
     batch: &mut VecDeque<P>,
 ) -> Option<Result<(), SendError>> {
     let mut is_first = true;
+    let mut payload = vec![SubFlag::Broadcast.into()];
     while !batch.is_empty() {
         match mesh.check_room() {
             Ok(()) => {}
@@ -551,7 +552,8 @@ fn send_some<P: IntoIterator<Item = Value>>(
             Err(error) => return Some(Err(error)),
         }
         is_first = false;
-        let payload = payload(SubFlag::Broadcast, batch.pop_front().into_iter().flatten());
+        payload.truncate(1);
+        payload.extend(batch.pop_front()?);
         if let Err(error) = mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload) {
             return Some(Err(error));
         }

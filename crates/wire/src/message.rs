@@ -173,6 +173,7 @@ impl Message {
 
     /// Its name: the SHA-256 of [`body`](Self::body).
     #[must_use]
+    #[inline]
     pub fn id(&self) -> MessageId {
         self.frame.id()
     }
@@ -185,6 +186,7 @@ impl Message {
 
     /// The author's id, as text in base 58 if the author is honest. Anything may stand here.
     #[must_use]
+    #[inline]
     pub fn sender(&self) -> &[u8] {
         let at = self.head.sender.at as usize;
         &self.body()[at..at + self.head.sender.length as usize]
@@ -210,9 +212,13 @@ impl Message {
 
     /// First element of the payload, when it is a number at all.
     #[must_use]
+    #[inline]
     pub fn sub_flag(&self) -> Option<SubFlag> {
         if self.head.payload.length == 0 {
             return None;
+        }
+        if let Some(flag @ ..0x80) = self.body().get(self.head.payload.at as usize) {
+            return Some(u64::from(*flag).into());
         }
         let token = Reader::new(self.body(), self.head.payload.at as usize).token().ok()?;
         whole(token).map(SubFlag::from)
@@ -264,6 +270,7 @@ impl Message {
     /// As [`payload`](Self::payload); also a map that has a key twice, or an array or a map for a
     /// key; a timestamp that is no date. A [`into_validated`](Self::into_validated) message has none, whatever
     /// the limits are now.
+    #[inline]
     pub fn validate(&self, limits: &Limits) -> Result<(), MessageError> {
         if self.is_validated {
             return Ok(());
@@ -277,6 +284,7 @@ impl Message {
     ///
     /// # Errors
     /// As [`validate`](Self::validate).
+    #[inline]
     pub fn into_validated(mut self, limits: &Limits) -> Result<Self, MessageError> {
         self.validate(limits)?;
         self.is_validated = true;
@@ -285,6 +293,7 @@ impl Message {
 
     /// The encoded message, byte for byte as its author wrote it.
     #[must_use]
+    #[inline]
     pub fn body(&self) -> &[u8] {
         self.frame.body()
     }

@@ -315,8 +315,14 @@ impl Pieces {
     }
 
     pub(crate) fn value(&mut self, value: &Value) {
-        // The length was told beforehand and the buffer grows at need: writing cannot fail.
-        let written = rmpv::encode::write_value(&mut self.0, value);
-        debug_assert!(written.is_ok());
+        match value {
+            Value::Binary(bytes) => self.id(bytes, IdEncoding::Bin),
+            Value::Integer(number) if let Some(number) = number.as_u64() => self.unsigned(number),
+            _ => {
+                // The buffer grows at need: writing cannot fail.
+                let written = rmpv::encode::write_value(&mut self.0, value);
+                debug_assert!(written.is_ok());
+            }
+        }
     }
 }

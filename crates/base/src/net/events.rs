@@ -134,8 +134,8 @@ impl<T> EventStream<T> {
         let (event, weight) = queue.events.pop_front()?;
         queue.bytes -= weight;
         queue.given_up = false;
-        if queue.events.is_empty() {
-            // An idle stream holds no memory.
+        if queue.events.is_empty() && queue.events.capacity() > 4 {
+            // An idle stream holds little memory.
             queue.events = VecDeque::new();
         }
         if queue.config.backpressure && !was_ample && self.shared.has_ample_room(queue) {
@@ -291,7 +291,7 @@ impl<T, F, W: Fn(&T) -> usize> Mapped<T, F, W> {
         if queue.closed {
             return Offered::Gone;
         }
-        // A paced stream overshoots by what one input brings, since the node stops reading then.
+        // A paced stream overshoots by what a few inputs bring, since the node stops reading then.
         let waits = queue.config.backpressure && !queue.given_up;
         let mut waker = None;
         if let Some((weight, event)) = event {
