@@ -10,8 +10,6 @@
 
 #[path = "mesh/floor.rs"]
 mod floor;
-#[path = "mesh/memory.rs"]
-mod memory;
 #[path = "mesh/nodes.rs"]
 mod nodes;
 #[path = "mesh/soak.rs"]
@@ -19,7 +17,7 @@ mod soak;
 
 use std::time::Duration;
 
-use nodes::Protection;
+use nodes::Links;
 use tokio::runtime::{Builder, Runtime};
 
 /// Bytes of binary payload, and how many messages of that size make a run.
@@ -33,7 +31,7 @@ fn main() {
     if !std::env::args().any(|word| word == "--bench") {
         // `cargo test` only wants to know whether it runs.
         let runtime = runtime();
-        runtime.block_on(nodes::one_way(64, 1_000, Protection::Plaintext));
+        runtime.block_on(nodes::one_way(64, 1_000, Links::Plaintext));
         return;
     }
     if std::env::args().any(|word| word == "soak") {
@@ -43,22 +41,42 @@ fn main() {
     if std::env::args().any(|word| word == "encrypted") {
         return compare_encrypted();
     }
-    println!("one way, messages per second");
+    let tables: [(&str, fn()); 3] =
+        [("one-way", one_way), ("round-trip", round_trips), ("broadcast", broadcasts)];
+    let is_named = |name: &str| std::env::args().any(|word| word == name);
+    let is_any_named = tables.iter().any(|(name, _)| is_named(name));
+    for (name, print) in tables {
+        if is_named(name) || !is_any_named {
+            print();
+        }
+    }
+}
+
+fn one_way() {
+    println!("one way, messages per second, and their ratio to the floor");
     println!(
-        "{:>8} {:>12} {:>12} {:>12} {:>8}",
-        "bytes", "floor each", "floor 64", "mesh", "ratio"
+        "{:>8} {:>15} {:>15} {:>15} {:>15}",
+        "bytes", "floor", "send", "send_many", "compressed"
     );
     for (size, count) in SIZES {
-        let mut rates = [const { Vec::new() }; 3];
-        for _ in 0..RUNS {
-            rates[0].push(rate(count / 4, floor::one_way(size, count / 4, 1)));
-            rates[1].push(rate(count, floor::one_way(size, count, 64)));
-            rates[2].push(rate(count, nodes::one_way(size, count, Protection::Plaintext)));
+        let runs = [(); RUNS].map(|()| {
+            [
+                rate(count, floor::one_way(size, count, 64)),
+                rate(count, nodes::one_way(size, count, Links::Plaintext)),
+                rate(count, nodes::one_way_batched(size, count, Links::Plaintext)),
+                rate(count, nodes::one_way_batched(size, count, Links::Compressed)),
+            ]
+        });
+        print!("{size:>8}");
+        for column in 0..4 {
+            let ratio = median(runs.map(|run| run[column] / run[0]));
+            print!(" {:>10.0} {ratio:.2}", median(runs.map(|run| run[column])));
         }
-        let ratio = median(rates[2].iter().zip(&rates[1]).map(|(mesh, floor)| mesh / floor));
-        let [each, batched, mesh] = rates.map(median);
-        println!("{size:>8} {each:>12.0} {batched:>12.0} {mesh:>12.0} {ratio:>8.2}");
+        println!();
     }
+}
+
+fn round_trips() {
     println!("\nround trip, microseconds");
     println!(
         "{:>8} {:>10} {:>10} {:>10} {:>10} {:>8} {:>8}",
@@ -80,18 +98,30 @@ fn main() {
             m99 / f99
         );
     }
-    println!("\nbroadcast of 1 KiB into 16 nodes, deliveries per second");
-    let deliveries = |took: Duration| f64::from(BROADCASTS) * 15.0 / took.as_secs_f64();
-    let rates =
-        (0..RUNS).map(|_| deliveries(runtime().block_on(nodes::flood(16, 1 << 10, BROADCASTS))));
-    println!("{:>12.0}", median(rates));
-    println!("\nmemory when idle, bytes on the heap");
-    memory::print(&runtime());
+}
+
+fn broadcasts() {
+    println!("\nbroadcast to 16 nodes, deliveries per second, and frames per delivery");
+    println!("{:>8} {:>15} {:>15}", "bytes", "plain", "compressed");
+    let deliveries = f64::from(BROADCASTS) * 15.0;
+    for size in [64, 1 << 10] {
+        print!("{size:>8}");
+        for links in [Links::Plaintext, Links::Compressed] {
+            let runs =
+                [(); RUNS].map(|()| runtime().block_on(nodes::flood(16, size, BROADCASTS, links)));
+            let rate = median(runs.map(|(took, _)| deliveries / took.as_secs_f64()));
+            print!(
+                " {rate:>10.0} {:>4.1}",
+                median(runs.map(|(_, frames)| frames as f64 / deliveries))
+            );
+        }
+        println!();
+    }
 }
 
 /// What encryption costs.
 fn compare_encrypted() {
-    let (plaintext, encrypted) = (Protection::Plaintext, Protection::Encrypted);
+    let (plaintext, encrypted) = (Links::Plaintext, Links::Encrypted);
     println!(
         "{:>8} {:>12} {:>12} {:>8} {:>12}",
         "bytes", "plaintext", "encrypted", "ratio", "signed"
@@ -102,7 +132,7 @@ fn compare_encrypted() {
             rates[0].push(rate(count, nodes::one_way(size, count, plaintext)));
             rates[1].push(rate(count, nodes::one_way(size, count, encrypted)));
             let count = count.min(20_000);
-            rates[2].push(rate(count, nodes::one_way(size, count, Protection::Signed)));
+            rates[2].push(rate(count, nodes::one_way(size, count, Links::Signed)));
         }
         let ratio = median(rates[1].iter().zip(&rates[0]).map(|(one, other)| one / other));
         let [plaintext, encrypted, signed] = rates.map(median);

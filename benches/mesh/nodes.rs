@@ -8,10 +8,12 @@ use rs2p::mesh::{MeshConfig, MeshSocket, NetworkKey};
 use rs2p::wire::Value;
 use tokio::time::interval;
 
-/// How links are protected.
+/// What links do with their frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Protection {
+pub(crate) enum Links {
     Plaintext,
+    /// As it is by default without a network key.
+    Compressed,
     /// With a network key, but without signed broadcasts.
     Encrypted,
     /// As it is by default with a network key.
@@ -20,27 +22,28 @@ pub(crate) enum Protection {
 
 /// A node as it is by default, but without compression, which the floor has not either.
 pub(crate) async fn node() -> MeshSocket {
-    start(Protection::Plaintext).await
+    start(Links::Plaintext).await
 }
 
 fn key() -> NetworkKey {
     "1".repeat(64).parse().unwrap()
 }
 
-async fn start(protection: Protection) -> MeshSocket {
+async fn start(links: Links) -> MeshSocket {
     let link = LinkConfig { compression: Vec::new(), ..LinkConfig::default() };
     let config = MeshConfig { link, ..MeshConfig::default() };
     let builder = MeshSocket::builder().mesh_config(config);
-    let builder = match protection {
-        Protection::Plaintext => builder,
-        Protection::Encrypted => builder.key(key()).signed(false),
-        Protection::Signed => builder.key(key()),
+    let builder = match links {
+        Links::Plaintext => builder,
+        Links::Compressed => MeshSocket::builder(),
+        Links::Encrypted => builder.key(key()).signed(false),
+        Links::Signed => builder.key(key()),
     };
     builder.start().await.unwrap()
 }
 
-async fn pair(protection: Protection) -> (MeshSocket, MeshSocket) {
-    let (one, other) = (start(protection).await, start(protection).await);
+async fn pair(links: Links) -> (MeshSocket, MeshSocket) {
+    let (one, other) = (start(links).await, start(links).await);
     one.connect(other.address().unwrap()).await.unwrap();
     (one, other)
 }
@@ -50,16 +53,10 @@ fn packet(size: usize) -> Value {
 }
 
 /// How long `count` broadcasts take from one node to another.
-pub(crate) async fn one_way(size: usize, count: u32, protection: Protection) -> Duration {
-    let (sender, receiver) = pair(protection).await;
+pub(crate) async fn one_way(size: usize, count: u32, links: Links) -> Duration {
+    let (sender, receiver) = pair(links).await;
     let start = Instant::now();
-    let receiving = tokio::spawn(async move {
-        let mut left = count as usize;
-        while left > 0 {
-            left -= receiver.recv_many(64).await.unwrap().len();
-        }
-        receiver
-    });
+    let receiving = tokio::spawn(receive(receiver, count));
     for number in 0..count {
         sender.send([packet(size), number.into()]).await.unwrap();
     }
@@ -69,14 +66,44 @@ pub(crate) async fn one_way(size: usize, count: u32, protection: Protection) -> 
     took
 }
 
+/// The same with `send_many`, which takes 64 messages at a time, as the floor does.
+pub(crate) async fn one_way_batched(size: usize, count: u32, links: Links) -> Duration {
+    let (sender, receiver) = pair(links).await;
+    broadcast(&sender, &[receiver], size, count).await
+}
+
+async fn broadcast(
+    sender: &MeshSocket,
+    others: &[MeshSocket],
+    size: usize,
+    count: u32,
+) -> Duration {
+    let start = Instant::now();
+    let receiving: Vec<_> =
+        others.iter().map(|node| tokio::spawn(receive(node.clone(), count))).collect();
+    sender.send_many((0..count).map(|number| [packet(size), number.into()])).await.unwrap();
+    for task in receiving {
+        task.await.unwrap();
+    }
+    start.elapsed()
+}
+
+async fn receive(node: MeshSocket, count: u32) -> MeshSocket {
+    let mut left = count as usize;
+    while left > 0 {
+        left -= node.recv_many(64).await.unwrap().len();
+    }
+    node
+}
+
 /// How long each of `count` messages takes there and back.
 pub(crate) async fn round_trips(size: usize, count: u32) -> Vec<Duration> {
-    echo(pair(Protection::Plaintext).await, size, count).await
+    echo(pair(Links::Plaintext).await, size, count).await
 }
 
 /// The same over an encrypted link, while other nodes connect to the one that answers, so many per second.
 pub(crate) async fn round_trips_among_handshakes(count: u32, handshakes: u32) -> Vec<Duration> {
-    let (one, other) = pair(Protection::Encrypted).await;
+    let (one, other) = pair(Links::Encrypted).await;
     let to = other.address().unwrap().into();
     let connecting = tokio::spawn(async move {
         if handshakes == 0 {
@@ -101,7 +128,7 @@ async fn handshake(to: &Endpoint) {
 
 /// How long `count` handshakes take, one after the other, at both ends together.
 pub(crate) async fn handshakes(count: u32) -> Duration {
-    let node = start(Protection::Encrypted).await;
+    let node = start(Links::Encrypted).await;
     let to = node.address().unwrap().into();
     let start = Instant::now();
     for _ in 0..count {
@@ -130,32 +157,16 @@ async fn echo((one, other): (MeshSocket, MeshSocket), size: usize, count: u32) -
 }
 
 /// How long it takes until `count` broadcasts of one node have been delivered by all others.
-pub(crate) async fn flood(nodes: usize, size: usize, count: u32) -> Duration {
-    let mut all = vec![node().await];
+/// Also returns the number of frames that they have received.
+pub(crate) async fn flood(nodes: usize, size: usize, count: u32, links: Links) -> (Duration, u64) {
+    let mut all = vec![start(links).await];
     while all.len() < nodes {
-        let newcomer = node().await;
+        let newcomer = start(links).await;
         newcomer.connect(all[0].address().unwrap()).await.unwrap();
         all.push(newcomer);
     }
-    let sender = all.remove(0);
-    let start = Instant::now();
-    let receiving: Vec<_> = all
-        .into_iter()
-        .map(|node| {
-            tokio::spawn(async move {
-                let mut left = count as usize;
-                while left > 0 {
-                    left -= node.recv_many(64).await.unwrap().len();
-                }
-                node
-            })
-        })
-        .collect();
-    for number in 0..count {
-        sender.send([packet(size), number.into()]).await.unwrap();
-    }
-    for task in receiving {
-        task.await.unwrap();
-    }
-    start.elapsed()
+    // Nodes open their links one by one. Until then the network is a star, without duplicates.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let took = broadcast(&all[0], &all[1..], size, count).await;
+    (took, all.iter().map(|node| node.status().unwrap().1.frames_received).sum())
 }

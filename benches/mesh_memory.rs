@@ -1,17 +1,30 @@
-//! What idle nodes and links take.
+//! What idle nodes and links take. This is a program of its own, because counting allocations slows
+//! down everything else.
+
+#![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]
+#![expect(clippy::print_stdout, reason = "a benchmark prints its table")]
 
 use std::time::Duration;
 
 use rs2p::mesh::MeshSocket;
-use tokio::runtime::Runtime;
-
-use crate::nodes::node;
+use tokio::runtime::{Builder, Runtime};
 
 const NODES: usize = 50;
 /// Links that each node opens, so that each has twice as many: the usual number in a mesh.
 const DIALLED: usize = 4;
 
 const IDLE: Duration = Duration::from_secs(10);
+
+fn main() {
+    if std::env::args().any(|word| word == "--bench") {
+        println!("memory when idle, bytes on the heap");
+        print(&Builder::new_current_thread().enable_all().build().unwrap());
+    }
+}
+
+async fn node() -> MeshSocket {
+    MeshSocket::builder().start().await.unwrap()
+}
 
 /// Hundredths of a second that this process has run, as Linux counts them.
 fn cpu_ticks() -> u64 {
@@ -21,7 +34,7 @@ fn cpu_ticks() -> u64 {
 }
 
 /// Prints what an idle node takes, and what a link takes at each of its ends.
-pub(crate) fn print(runtime: &Runtime) {
+fn print(runtime: &Runtime) {
     // What the first node brings along for all is not a node's.
     runtime.block_on(async {
         let (one, other) = (node().await, node().await);
