@@ -68,6 +68,11 @@ fn mesh_byzantine_holds_among_few_nodes() {
 }
 
 #[test]
+fn mesh_forgery_holds() {
+    assert_holds("mesh/forgery", 4, 1..3);
+}
+
+#[test]
 fn mesh_memory_holds() {
     assert_holds("mesh/memory", 30, 1..3);
 }
@@ -91,6 +96,7 @@ fn mesh_clones_holds() {
 #[test]
 fn mesh_eclipse_holds() {
     assert_holds("mesh/eclipse", 10, 1..5);
+    assert_holds("mesh/eclipse", 4, 126..127);
 }
 
 #[test]
@@ -334,8 +340,6 @@ fn every_scenario_has_its_test_here() {
 /// the bound or invariant.
 const KNOWN_FAILURES: &[(&str, u32, u64, &str)] = &[
     // Messages are not signed: byzantine nodes can write in the name of others.
-    ("mesh/forgery", 4, 1, "phase \"attack\": forged == 0"),
-    ("mesh/forgery", 16, 1, "phase \"attack\": forged == 0"),
     ("chord/forgery", 16, 1, "a read gives the latest that was acknowledged"),
     // Several nodes together can fill all others up to `max_keys`, which then keep different keys.
     ("sync/full", 4, 1, "phase \"quiet\": agree == 1"),

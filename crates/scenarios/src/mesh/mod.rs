@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{NetworkId, NodeId, OutFrame};
+use rs2p_base::{Identity, NetworkId, NodeId, OutFrame};
 use rs2p_mesh::{Mesh, MeshConfig, MeshEvent};
 use rs2p_simnet::{
     Broken, Content, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Spread, Tamper,
-    Trial, Vocabulary, World,
+    Trial, Vocabulary, World, stream,
 };
 use rs2p_wire::MessageId;
 use serde::Deserialize;
@@ -67,6 +67,8 @@ pub struct Options {
     /// So many of the nodes that come after the first one have its id, as copied files or cloned
     /// machines do.
     clones: u32,
+    /// Whether nodes sign their broadcasts, as in networks with a key.
+    signed: bool,
 }
 
 /// What users do: they broadcast.
@@ -272,7 +274,11 @@ impl Trial for MeshLayer {
             },
             Mesh::id,
         );
-        let config = self.config(&init);
+        let mut config = self.config(&init);
+        config.signer = self.options.signed.then(|| {
+            Identity::from_secret(stream(self.seed, "identity", init.node.0.into()).random())
+        });
+        let id = config.signer.as_ref().map_or(id, Identity::id);
         let index = init.node.0 as usize;
         let is_clone = (1..=self.options.clones).contains(&init.node.0);
         let id = self.ids.first().copied().filter(|_| is_clone).unwrap_or(id);
@@ -284,6 +290,9 @@ impl Trial for MeshLayer {
     }
 
     fn bug(&mut self, node: NodeIndex) -> Option<Boxed> {
+        if self.options.signed && self.bug.is_none() {
+            return Some(Box::new(tampers::Verifier::new(&self.protocol)));
+        }
         tampers::bug(self.bug.as_deref()?, self.seed, node)
     }
 

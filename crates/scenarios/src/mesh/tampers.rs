@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Endpoint, Input, NodeId, Output, Time};
+use rs2p_base::{Authentication, Endpoint, Input, NetworkId, NodeId, Output, Time};
 use rs2p_mesh::{Mesh, MeshEvent};
 use rs2p_simnet::{Fate, NodeIndex, Tamper, stream};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value};
@@ -176,6 +176,29 @@ impl Tamper<Mesh> for Eclipse {
                 Fate::Instead(Output::Send { link, frame, gather })
             }
             None => Fate::Pass(output),
+        }
+    }
+}
+
+/// Verifies the signatures of broadcasts, as the driver of a real node does. That driver also closes the
+/// link, so forgers have it easier here.
+pub(super) struct Verifier(Authentication);
+
+impl Verifier {
+    pub(super) fn new(network: &NetworkId) -> Self {
+        Self(Authentication::new(None, Some(network.protocol_id().to_string().into())))
+    }
+}
+
+impl Tamper<Mesh> for Verifier {
+    fn input(&mut self, _: &mut Mesh, _: Time, input: Input) -> Option<Input> {
+        match &input {
+            Input::Message { message, .. }
+                if self.0.check(message, &Limits::default()).is_err() =>
+            {
+                None
+            }
+            _ => Some(input),
         }
     }
 }
