@@ -96,7 +96,10 @@ impl Mesh {
         let difference = if median.unsigned_abs() <= TOLERATED { 0 } else { median };
         let agreeing = peers.values().filter(|ahead| ahead.abs_diff(median) <= TOLERATED).count();
         let do_most_agree = peers.len() >= 3 && 4 * agreeing >= 3 * peers.len();
-        let is_followed = difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
+        // Two clocks that are wrong by different amounts can make one of them the median.
+        let is_confirmed = agreeing >= 2;
+        let is_followed =
+            is_confirmed && difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
         let off = if is_followed { difference } else { 0 };
         if difference.abs_diff(self.clock.reported) <= 2 && off.abs_diff(self.clock.off) <= 2 {
             return;
