@@ -54,7 +54,7 @@ impl<P: Protocol> Handle<P> {
     /// # Errors
     /// The node has stopped.
     pub fn read<R>(&self, look: impl FnOnce(&P) -> R) -> Result<R, Stopped> {
-        self.mesh.node().call(|node, _| node.get::<P>().map(look))?.ok_or(Stopped)
+        self.mesh.node().read(|node| node.get::<P>().map(look))?.ok_or(Stopped)
     }
 
     /// Calls an operation until it returns something: now, and each time a peer has read data. For

@@ -168,6 +168,10 @@ where
         Some(result)
     }
 
+    pub(super) fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Option<R> {
+        self.lock().map(|state| look(&state.machine))
+    }
+
     pub(super) fn input(self: &Arc<Self>, input: Input) {
         self.with(|state, now| state.machine.handle_input(now, input));
     }

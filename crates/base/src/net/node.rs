@@ -259,6 +259,14 @@ where
         self.handle.driver.with(|state, now| act(&mut state.machine, now)).ok_or(Stopped)
     }
 
+    /// Looks at the machine. Faster than [`call`](Self::call): it reads no clock and polls no output.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Result<R, Stopped> {
+        self.handle.driver.read(look).ok_or(Stopped)
+    }
+
     /// Starts an operation whose result comes as an event, and gives that event.
     ///
     /// # Errors
