@@ -122,6 +122,10 @@ fn sync_partition_holds() {
 #[test]
 fn sync_clock_holds() {
     assert_holds("sync/clock", 10, 1..11);
+    // Two of five clocks are far ahead, by different amounts.
+    for seed in [37, 69, 191] {
+        assert_holds("sync/clock", 5, seed..seed + 1);
+    }
 }
 
 #[test]
@@ -149,6 +153,11 @@ fn sync_chaos_holds() {
 fn sync_byzantine_holds() {
     assert_holds("sync/byzantine", 4, 1..11);
     assert_holds("sync/byzantine", 8, 1..6);
+}
+
+#[test]
+fn sync_filled_holds() {
+    assert_holds("sync/filled", 4, 1..4);
 }
 
 #[test]

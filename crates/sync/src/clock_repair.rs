@@ -32,6 +32,8 @@ pub(crate) struct ClockRepair {
     latest_own: u64,
     /// Until when the node waits before it repairs records of others.
     waits_until: Option<Time>,
+    /// By how many milliseconds the mesh last corrected the clock.
+    correction: u64,
 }
 
 impl ClockRepair {
@@ -46,6 +48,11 @@ impl ClockRepair {
 impl Replica {
     /// Plans to write records from the future again. In constant time if there are none.
     pub(crate) fn repair_clocks(&mut self, cx: &mut Context<'_, Self>) {
+        let correction = cx.network_time().as_millis().wrapping_sub(cx.now().as_millis());
+        if std::mem::replace(&mut self.clock_repair.correction, correction) != correction {
+            // Until now, this node has dropped writes of others as too old or too new.
+            self.compare_with_all(cx);
+        }
         let clock = clock(cx);
         let latest = self.latest(clock);
         if self.clock_repair.latest <= latest {

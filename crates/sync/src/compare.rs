@@ -143,6 +143,12 @@ impl Replica {
         others.into_iter().for_each(|peer| self.send_state(cx, peer, 0, false));
     }
 
+    /// Compares the replica with those of all peers.
+    pub(crate) fn compare_with_all(&mut self, cx: &mut Context<'_, Self>) {
+        let peers: Vec<NodeId> = self.exchanges.keys().copied().collect();
+        peers.into_iter().for_each(|peer| self.send_state(cx, peer, 0, true));
+    }
+
     /// Soon, so that what comes together is told together.
     pub(crate) fn plan_spreading(&mut self, cx: &mut Context<'_, Self>) {
         if !self.exchanges.is_empty() && cx.timer(Timer::Spread).is_none() {
@@ -484,24 +490,30 @@ impl Replica {
     }
 
     /// A message's worth of the records that come next. Several questions can share a message.
-    fn next_records(&self, answers: &mut VecDeque<Answer>) -> Vec<(Bytes, Record)> {
+    fn next_records(&self, answers: &mut VecDeque<Answer>) -> Vec<(&Bytes, &Record)> {
         let (mut records, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
         while let Some(Answer::Records { part, known, after }) = answers.front_mut() {
-            let Some(item) = self.table.tree.next(*part, after.as_ref()) else {
+            let items = self.table.tree.next_run(*part, after.as_ref());
+            if items.is_empty() {
                 answers.pop_front();
                 continue;
-            };
-            if bytes >= MAX_RECORDS || looked_at >= MAX_LOOKED_AT {
-                break;
             }
-            looked_at += 1;
-            if known.binary_search(&item.hash).is_err()
-                && let Some(record) = self.table.get(&item.key)
-            {
-                bytes += record.size(&item.key);
-                records.push((item.key.clone(), record.clone()));
+            let mut last = None;
+            for item in items {
+                if bytes >= MAX_RECORDS || looked_at >= MAX_LOOKED_AT {
+                    break;
+                }
+                looked_at += 1;
+                if known.binary_search(&item.hash).is_err()
+                    && let Some(record) = self.table.get(&item.key)
+                {
+                    bytes += record.size(&item.key);
+                    records.push((&item.key, record));
+                }
+                last = Some(item);
             }
-            *after = Some((item.position, item.key.clone()));
+            let Some(last) = last else { break };
+            *after = Some((last.position, last.key.clone()));
         }
         records
     }

@@ -150,6 +150,13 @@ impl Tree {
         };
         item.filter(|item| part.contains(item.position))
     }
+
+    /// As [`next`](Self::next), with the records that follow in the same leaf.
+    pub(crate) fn next_run(&self, part: Part, after: Option<&(u64, Bytes)>) -> &[Item] {
+        let Some(first) = self.next(part, after) else { return &[] };
+        let items = within(self.root.leaf(first.position, 0), part);
+        &items[items.partition_point(|it| it.cmp_to(first.position, &first.key).is_lt())..]
+    }
 }
 
 /// Where the records of a part are.
@@ -242,6 +249,13 @@ impl Node {
             }
         }
         Found::Node(node)
+    }
+
+    fn leaf(&self, position: u64, depth: u8) -> &[Item] {
+        match &self.records {
+            Records::Few(items) => items,
+            Records::Many(nodes) => nodes[digit(position, depth)].leaf(position, depth + 1),
+        }
     }
 
     /// The first record from a position on.

@@ -123,7 +123,7 @@ pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Opt
 }
 
 /// How many packets some records take, and about how many bytes.
-pub(crate) fn size_of_records(records: &[(Bytes, Record)]) -> (usize, usize) {
+pub(crate) fn size_of_records(records: &[(&Bytes, &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
         record.size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES)
     });
@@ -131,7 +131,7 @@ pub(crate) fn size_of_records(records: &[(Bytes, Record)]) -> (usize, usize) {
 }
 
 /// Writes records: the owners, then the packets of each record.
-pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Bytes, Record)]) {
+pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&Bytes, &Record)]) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
         let owner = &record.stamp.owner;
@@ -400,7 +400,7 @@ pub(crate) fn send_hashes(
 pub(crate) fn send_records(
     cx: &mut Context<'_, Replica>,
     link: LinkId,
-    records: &[(Bytes, Record)],
+    records: &[(&Bytes, &Record)],
 ) {
     if !records.is_empty() {
         whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));

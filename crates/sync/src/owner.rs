@@ -1,7 +1,7 @@
 //! Who wrote a value.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -15,8 +15,15 @@ use rs2p_wire::IdEncoding;
 /// ties wants it.
 #[derive(Clone)]
 pub struct Owner {
-    text: Arc<[u8]>,
+    name: Arc<Name>,
     encoding: IdEncoding,
+}
+
+/// A name and the id in it, which takes longer to parse than a write takes to apply.
+#[derive(Debug)]
+struct Name {
+    text: Box<[u8]>,
+    id: Option<NodeId>,
 }
 
 impl Owner {
@@ -26,13 +33,16 @@ impl Owner {
     /// An owner of this id.
     #[must_use]
     pub fn new(id: NodeId, encoding: IdEncoding) -> Self {
-        Self { text: id.to_string().into_bytes().into(), encoding }
+        Self {
+            name: Arc::new(Name { text: id.to_text().as_bytes().into(), id: Some(id) }),
+            encoding,
+        }
     }
 
     /// The text.
     #[must_use]
     pub fn text(&self) -> &[u8] {
-        &self.text
+        &self.name.text
     }
 
     /// How its author wrote it. py2p takes the same text in two forms for two owners.
@@ -44,13 +54,13 @@ impl Owner {
     /// The node's id, if it is one.
     #[must_use]
     pub fn node_id(&self) -> Option<NodeId> {
-        NodeId::from_text(&self.text).ok()
+        self.name.id
     }
 }
 
 impl PartialEq for Owner {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.text, &other.text) || self.text == other.text
+        Arc::ptr_eq(&self.name, &other.name) || self.name.text == other.name.text
     }
 }
 
@@ -64,16 +74,16 @@ impl PartialOrd for Owner {
 
 impl Ord for Owner {
     fn cmp(&self, other: &Self) -> Ordering {
-        if Arc::ptr_eq(&self.text, &other.text) {
+        if Arc::ptr_eq(&self.name, &other.name) {
             return Ordering::Equal;
         }
-        self.text.cmp(&other.text)
+        self.name.text.cmp(&other.name.text)
     }
 }
 
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        String::from_utf8_lossy(&self.text).fmt(f)
+        String::from_utf8_lossy(&self.name.text).fmt(f)
     }
 }
 
@@ -85,7 +95,7 @@ impl fmt::Debug for Owner {
 
 /// Texts of owners that came lately: many values have the same owner, and share its text.
 #[derive(Debug, Default)]
-pub(crate) struct Owners(BTreeSet<Arc<[u8]>>);
+pub(crate) struct Owners(BTreeMap<Box<[u8]>, Arc<Name>>);
 
 impl Owners {
     /// Enough for the nodes of most networks. When there are more, all are forgotten: that costs
@@ -97,14 +107,14 @@ impl Owners {
         if text.len() > Owner::MAX_LEN {
             return None;
         }
-        if let Some(text) = self.0.get(text) {
-            return Some(Owner { text: text.clone(), encoding });
+        if let Some(name) = self.0.get(text) {
+            return Some(Owner { name: name.clone(), encoding });
         }
         if self.0.len() == Self::KEPT {
             self.0.clear();
         }
-        let text: Arc<[u8]> = text.into();
-        self.0.insert(text.clone());
-        Some(Owner { text, encoding })
+        let name = Arc::new(Name { text: text.into(), id: NodeId::from_text(text).ok() });
+        self.0.insert(text.into(), name.clone());
+        Some(Owner { name, encoding })
     }
 }

@@ -73,10 +73,11 @@ impl Record {
         let Stamp { term, start, owner, time, seq, lease, ttl } = &*self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
         let lengths = [key.len() as u64, owner.text().len() as u64];
-        let mut hash = Sha256::new();
-        for number in numbers.into_iter().chain(lengths) {
-            hash.update(number.to_be_bytes());
+        let mut head = [[0; 8]; 8];
+        for (bytes, number) in head.iter_mut().zip(numbers.into_iter().chain(lengths)) {
+            *bytes = number.to_be_bytes();
         }
+        let mut hash = Sha256::new_with_prefix(head.as_flattened());
         hash.update(key);
         hash.update(owner.text());
         hash.update(self.value.as_ref().map_or(&[][..], RawValue::as_bytes));

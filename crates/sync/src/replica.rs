@@ -130,7 +130,7 @@ impl Replica {
     /// This node, as the owner of what it writes.
     pub(crate) fn me(&mut self, cx: &mut Context<'_, Self>) -> Owner {
         let (id, encoding) = (cx.id(), cx.mesh().broadcast_encoding());
-        let owner = self.owners.intern(id.to_text().as_bytes(), encoding);
+        let owner = self.owners.intern(cx.mesh().local().id_text().as_bytes(), encoding);
         owner.unwrap_or_else(|| Owner::new(id, encoding))
     }
 
@@ -248,7 +248,7 @@ impl Protocol for Replica {
         }
         self.repair_clocks(cx);
         self.repeat_writes(cx);
-        if cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p) {
+        if self.legacy.has_peers() && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p) {
             self.hand_over_more(cx);
             self.repeat_more(cx);
         }

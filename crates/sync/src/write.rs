@@ -183,10 +183,11 @@ impl Replica {
         if records.is_empty() {
             return Ok(());
         }
-        let (packets, room) = size_of_records(&records);
+        let listed: Vec<_> = records.iter().map(|(key, record)| (key, record)).collect();
+        let (packets, room) = size_of_records(&listed);
         let (now, time) = (cx.now(), clock(cx));
         let mut writer = cx.mesh().begin_broadcast(time, packets, room);
-        write_records(&mut writer, &records);
+        write_records(&mut writer, &listed);
         cx.mesh().finish_broadcast(now, writer, |_, _| true)?;
         for (key, record) in records {
             self.counts.written += 1;
@@ -495,7 +496,12 @@ impl Replica {
             let held = held.filter(|held| !self.is_ahead(held, clock));
             let time = self.time_of_write(held, &me, clock);
             let write = Write { owner: &me, time, lease, ttl };
-            let mut record = Record::new(value, self.stamp(&key, &write, clock), Source::OWN);
+            let mut stamp = self.stamp(&key, &write, clock);
+            if held.is_none() && stamp.term > over.term {
+                // Only the date changes. In a higher term, it could beat a write that has replaced it elsewhere.
+                (stamp.term, stamp.start) = (over.term, time.min(over.start.saturating_sub(1)));
+            }
+            let mut record = Record::new(value, stamp, Source::OWN);
             // A node whose id is taken makes no writes. The value stays as it was received.
             if self.send_store(cx, &key, &mut record).is_ok() {
                 self.put(cx, &key, record);

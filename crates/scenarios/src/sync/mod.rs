@@ -217,6 +217,7 @@ impl Trial for SyncLayer {
         "sync/tombstones",
         "sync/chaos",
         "sync/byzantine",
+        "sync/filled",
         "sync/full",
         "sync/forgery",
         "sync/no-leases",
