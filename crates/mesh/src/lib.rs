@@ -39,6 +39,8 @@
 
 mod address_book;
 mod backpressure;
+#[cfg(feature = "net")]
+mod batch;
 mod broadcasts;
 #[cfg(feature = "net")]
 mod builder;

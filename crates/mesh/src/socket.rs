@@ -1,6 +1,5 @@
 //! The async handle to a mesh node.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +11,7 @@ use rs2p_base::net::{
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
 use rs2p_wire::{MainFlag, MessageId, SubFlag, Value};
 
+use crate::batch::Batch;
 use crate::builder::MeshBuilder;
 use crate::error::{MeshError, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
@@ -271,12 +271,12 @@ impl MeshSocket {
     where
         P: IntoIterator<Item = Value> + Send,
     {
-        const BATCH: usize = 64;
+        let mut batch = Batch::default();
         let mut messages = messages.into_iter();
         let mut sent = 0;
         loop {
             // The caller's iterator runs outside of the node.
-            let mut batch: VecDeque<P> = messages.by_ref().take(BATCH).collect();
+            batch.fill(&mut messages);
             if batch.is_empty() {
                 return Ok(sent);
             }
@@ -284,7 +284,7 @@ impl MeshSocket {
             while !batch.is_empty() {
                 self.let_others_run().await;
                 let attempt = |node: &mut Hosting, now| {
-                    let sent = node.with_mesh(now, |mesh| send_some(mesh, now, &mut batch));
+                    let sent = node.with_mesh(now, |mesh| batch.send(mesh, now));
                     self.is_anyone_behind.store(node.mesh().is_anyone_behind, Ordering::Relaxed);
                     sent
                 };
@@ -534,29 +534,4 @@ impl MeshSocket {
     pub async fn close(&self) {
         self.node.shutdown().await;
     }
-}
-
-/// Sends messages until there is no more room. `None` if there was none for the first.
-fn send_some<P: IntoIterator<Item = Value>>(
-    mesh: &mut Mesh,
-    now: Time,
-    batch: &mut VecDeque<P>,
-) -> Option<Result<(), SendError>> {
-    let mut is_first = true;
-    let mut payload = vec![SubFlag::Broadcast.into()];
-    while !batch.is_empty() {
-        match mesh.check_room() {
-            Ok(()) => {}
-            Err(SendError::QueueFull(_)) if is_first => return None,
-            Err(SendError::QueueFull(_)) => break,
-            Err(error) => return Some(Err(error)),
-        }
-        is_first = false;
-        payload.truncate(1);
-        payload.extend(batch.pop_front()?);
-        if let Err(error) = mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload) {
-            return Some(Err(error));
-        }
-    }
-    Some(Ok(()))
 }
