@@ -291,7 +291,7 @@ impl Trial for MeshLayer {
 
     fn bug(&mut self, node: NodeIndex) -> Option<Boxed> {
         if self.options.signed && self.bug.is_none() {
-            return Some(Box::new(tampers::Verifier::new(&self.protocol)));
+            return Some(Box::new(tampers::Verifier));
         }
         tampers::bug(self.bug.as_deref()?, self.seed, node)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Authentication, Endpoint, Input, NetworkId, NodeId, Output, Time};
+use rs2p_base::{Authentication, Endpoint, Input, NodeId, Output, Time};
 use rs2p_mesh::{Mesh, MeshEvent};
 use rs2p_simnet::{Fate, NodeIndex, Tamper, stream};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value};
@@ -180,26 +180,18 @@ impl Tamper<Mesh> for Eclipse {
     }
 }
 
-/// Verifies the signatures of broadcasts, as the driver of a real node does. That driver also closes the
+/// Verifies signatures and senders, as the driver of a real node does. That driver also closes the
 /// link, so forgers have it easier here.
-pub(super) struct Verifier(Authentication);
-
-impl Verifier {
-    pub(super) fn new(network: &NetworkId) -> Self {
-        Self(Authentication::new(None, Some(network.protocol_id().to_string().into())))
-    }
-}
+pub(super) struct Verifier;
 
 impl Tamper<Mesh> for Verifier {
-    fn input(&mut self, _: &mut Mesh, _: Time, input: Input) -> Option<Input> {
-        match &input {
-            Input::Message { message, .. }
-                if self.0.check(message, &Limits::default()).is_err() =>
-            {
-                None
-            }
-            _ => Some(input),
+    fn input(&mut self, mesh: &mut Mesh, _: Time, input: Input) -> Option<Input> {
+        if let Input::Message { link, message } = &input {
+            let peer = mesh.link(*link).and_then(|link| Some(link.peer()?.id));
+            let network = mesh.local().protocol_text().clone();
+            Authentication::new(peer, Some(network)).check(message, &Limits::default()).ok()?;
         }
+        Some(input)
     }
 }
 
