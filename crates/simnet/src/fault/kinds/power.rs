@@ -43,6 +43,10 @@ impl Kind for Power {
         let number = scene.number();
         let hits = scene.world.disks.get(node).mend(number);
         scene.count(hits);
+        // A slow write can last beyond the fault, and nothing would restart the node then.
+        if hits > 0 && scene.world.disks.get(node).take_power_failure(u64::MAX) {
+            scene.world.crash(node, crate::sim::Crash::Host);
+        }
         scene.restart(node, true);
     }
 
