@@ -12,6 +12,7 @@ use rs2p::wire::Value;
 async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = share().await?;
     write(&nodes).await?;
+    count(&nodes).await?;
     list(&nodes).await?;
     explain(&nodes).await?;
     client(&nodes).await?;
@@ -30,7 +31,8 @@ async fn share() -> Result<[ChordSocket; 3], Box<dyn Error>> {
         node.joined().await?; // wait until the node stores its part of the data
     }
 
-    ada.set("ada", "555 0100").await?;
+    let written = ada.set("ada", "555 0100").await?;
+    println!("{} replicas store the number of ada", written.replicas);
     println!("eve reads the number of ada: {}", eve.get_or("ada", "none").await?);
     Ok([ada, bob, eve])
 }
@@ -40,7 +42,7 @@ async fn share() -> Result<[ChordSocket; 3], Box<dyn Error>> {
 /// Writes several keys, deletes one, and changes some entries of a map.
 async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     ada.update([("bob", "555 0101"), ("eve", "555 0102"), ("carol", "555 0103")]).await?;
-    println!("bob deletes the number of eve: {}", bob.pop("eve").await?);
+    println!("bob deletes the number of eve: {}", bob.pop("eve").await?.ok_or("no such key")?);
 
     ada.set("lovelace", Value::Map(vec![("born".into(), 1815.into())])).await?;
     let merged = eve.apply_delta("lovelace", [("died".into(), 1852.into())]).await?;
@@ -52,6 +54,25 @@ async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
     Ok(())
 }
 // ANCHOR_END: write
+
+// ANCHOR: count
+/// Three nodes increment a counter at the same time.
+async fn count([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
+    tokio::try_join!(increment(ada), increment(bob), increment(eve))?;
+    println!("the counter is {}", ada.get_or("calls", 0).await?);
+    Ok(())
+}
+
+async fn increment(node: &ChordSocket) -> Result<(), Box<dyn Error>> {
+    loop {
+        let old = node.get("calls").await?;
+        let new = old.as_ref().and_then(Value::as_u64).unwrap_or(0) + 1;
+        if node.compare_and_set("calls", old, Some(new.into())).await? {
+            return Ok(());
+        }
+    }
+}
+// ANCHOR_END: count
 
 // ANCHOR: list
 /// Prints all keys with their values.
@@ -124,13 +145,15 @@ mod tests {
         let steps = async {
             let nodes = share().await?;
             write(&nodes).await?;
+            count(&nodes).await?;
             list(&nodes).await?;
             explain(&nodes).await?;
             client(&nodes).await?;
             leave(&nodes).await?;
             let phones = nodes[0].copy().await?;
             let names: Vec<_> = phones.keys().map(|key| String::from_utf8_lossy(key)).collect();
-            assert_eq!(names, ["ada", "bob", "carol", "lovelace"]);
+            assert_eq!(names, ["ada", "bob", "calls", "carol", "lovelace"]);
+            assert_eq!(nodes[0].get("calls").await?, Some(3.into()));
             Ok::<_, Box<dyn Error>>(())
         };
         timeout(Duration::from_secs(60), steps).await.unwrap().unwrap();
@@ -173,13 +196,16 @@ mod tests {
         for node in sim.nodes().skip(1).step_by(3).collect::<Vec<_>>() {
             sim.crash(node, Crash::Host);
         }
+        let limit = Duration::from_secs(30);
         for number in 0..100u64 {
             let key = format!("key {number}");
-            let get = |node: &mut ChordNode, now| node.with(now, |chord, cx| chord.get(cx, key));
+            let get = |node: &mut ChordNode, now| {
+                node.with(now, |chord, cx| chord.get_within(cx, key, limit))
+            };
             sim.call(client, get).unwrap().unwrap();
         }
         let mut found = 0;
-        let end = sim.elapsed() + Duration::from_secs(10);
+        let end = sim.elapsed() + limit;
         while let Some((_, event)) = sim.next_event(end) {
             if let NodeEvent::Protocol(ChordEvent::Read { result, .. }) = event {
                 assert!(result.unwrap().is_some());

@@ -94,7 +94,7 @@ async fn a_dictionary_is_shared(way: &Way) {
 
 async fn a_dht_stores_and_finds(way: &Way) {
     let one = node!(ChordSocket, way).start().await.unwrap();
-    let two = node!(ChordSocket, way).start().await.unwrap();
+    let two = node!(ChordSocket, way).creates(false).start().await.unwrap();
     two.connect(one.address().unwrap()).await.unwrap();
     two.joined().await.unwrap();
     one.set("key", "value").await.unwrap();

@@ -1,12 +1,12 @@
-//! Nodes that know each other.
+//! The ring that is measured.
 
 use rs2p::chord::ChordSocket;
 
-/// So many members of one ring, each with what belongs to it.
+/// Starts members, and waits until each has the lease of its final range.
 pub(crate) async fn start(count: usize) -> Vec<ChordSocket> {
     let mut nodes: Vec<ChordSocket> = Vec::with_capacity(count);
     for _ in 0..count {
-        let node = ChordSocket::builder().announces(false).start().await.unwrap();
+        let node = ChordSocket::builder().creates(nodes.is_empty()).start().await.unwrap();
         if let Some(first) = nodes.first() {
             node.connect(first.address().unwrap()).await.unwrap();
         }
@@ -17,19 +17,19 @@ pub(crate) async fn start(count: usize) -> Vec<ChordSocket> {
     for node in &nodes {
         let at = ids.binary_search(&node.id()).unwrap();
         let (next, last) = (ids[(at + 1) % count], ids[(at + count - 1) % count]);
-        // A fifth of a second passes between two looks of the ring's own.
-        let is_there = || {
-            let around = (node.successor().unwrap(), node.predecessor().unwrap());
-            around == (Some(next), Some(last))
+        let is_stable = || {
+            let status = node.status().unwrap();
+            status.predecessor == Some(last)
+                && status.lease.is_some_and(|lease| lease.range.to == next)
+                && status.replicas == [node.id(), last, ids[(at + count - 2) % count]]
         };
         for _ in 0..300 {
-            if is_there() {
+            if is_stable() {
                 break;
             }
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
         }
-        assert!(is_there(), "the ring is not one after half a minute");
-        node.joined().await.unwrap();
+        assert!(is_stable(), "the ring is not stable after 30 s");
     }
     nodes
 }

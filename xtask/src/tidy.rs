@@ -6,6 +6,7 @@ mod arrows;
 mod links;
 mod listings;
 mod manifests;
+mod modules;
 mod sources;
 mod texts;
 
@@ -51,6 +52,7 @@ fn check(workspace: &Workspace) -> Vec<Finding> {
     for file in workspace.files() {
         let Some(text) = workspace.text(&file) else { continue };
         findings.extend(sources::check(&file, &text));
+        findings.extend(modules::check(&file, &text));
         findings.extend(texts::check(&file, &text));
     }
     findings

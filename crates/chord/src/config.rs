@@ -1,75 +1,81 @@
-//! How a node of a DHT behaves.
+//! Options of the DHT.
 
 use std::time::Duration;
 
-/// Options of a [`Chord`](crate::Chord), those of the mesh below not among them.
+/// Options of a [`Chord`](crate::Chord). The mesh has its own.
 #[derive(Clone, Debug)]
 pub struct ChordConfig {
-    /// Whether the node stores data, and joins by itself when it starts. A node that does not, or
-    /// that nobody can dial, only uses the network ("leeching"). Default yes.
+    /// Whether the node joins the ring when it starts, and stores data. Otherwise, or if it cannot
+    /// be dialled, it is a client ("leeching"). Default `true`.
     pub joins: bool,
-    /// How long reads and writes may take. Default 10 s, as the originals.
+    /// Whether the node creates a ring if none of its peers has one. By default (`None`), it does so
+    /// only if it has no seeds. If all nodes have seeds, set it on one of them.
+    pub creates: Option<bool>,
+    /// What a range does without a majority of its replicas. Use the same on all nodes.
+    pub partition: Partition,
+    /// How long reads and writes may take. Default 10 s, as in py2p and js2p.
     pub timeout: Duration,
-    /// Nodes that keep each position: its owner and those before it. From 1 to 8. Default 3.
-    pub copies: usize,
-    /// Length of the successor list. That many neighbours may die at once, less one, without the
-    /// ring coming apart; with n nodes twice the binary logarithm of n is safe. From 2 to 32.
-    /// Default 16.
+    /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
+    pub replicas: usize,
+    /// Length of the successor list. The ring survives if fewer neighbours fail at once; with n
+    /// nodes, 2 log₂ n is safe. From 2 to 64. Default 16.
     pub successors: usize,
-    /// Whether each new and each deleted key is told to everyone, as the originals do, who know
-    /// keys from that alone. Without, [`ChordSocket::keys`](crate::ChordSocket::keys) asks around
-    /// the ring, and a large network is spared a broadcast for each key. Default yes.
-    pub announces: bool,
-    /// How often a node asks its successor how things stand, when nothing changes. From 100 ms to
-    /// one day. Default 5 s.
+    /// How often an idle member checks its successor and its replicas. Use the same on all nodes. From
+    /// 100 ms to one day. Default 5 s.
     pub stabilise: Duration,
-    /// How often copies are compared, when nothing changes. From 100 ms to one day. Default 30 s.
-    pub compare: Duration,
-    /// In which time a node looks once at all it owns, whether it is at the key's other positions,
-    /// too. Default ten minutes.
-    pub audit: Duration,
-    /// Further links, to nodes that lookups came upon. Default 16.
+    /// Additional links to owners that lookups have found. Default 16.
     pub shortcuts: usize,
-    /// How long a deletion is remembered. A copy that was away for longer may bring it back. Default
-    /// one day.
+    /// How long a deletion is remembered. A replica that was offline for longer can bring the key
+    /// back. Default one day.
     pub tombstone_age: Duration,
-    /// Writes dated further ahead of the network's time are refused. Default 60 s.
-    pub max_ahead: Duration,
-    /// Records at the most; a key takes five of them, each some times. Default 4,000,000.
+    /// Records from which the node rejects new keys. It holds up to twice as many to replace failed
+    /// replicas. A key has five records, each on every replica. Default 2,000,000.
     pub max_records: usize,
-    /// Bytes of all records' keys and values at the most. Default 1 GiB.
+    /// The same for the bytes of all keys and values. Default 512 MiB.
     pub max_bytes: usize,
     /// The longest key, in bytes. Default 1,024.
     pub max_key: usize,
     /// The largest value, in bytes of its encoding. It has to fit into a frame with some 4 KiB to
     /// spare. Default 1 MiB.
     pub max_value: usize,
-    /// Keys to know by announcements. Default 1,000,000.
+    /// The most keys that the node remembers from announcements. Default 1,000,000.
     pub max_keys: usize,
-    /// Operations of this node's user at a time. Default 16,384.
+    /// The most concurrent operations of this node's user. Default 16,384.
     pub max_operations: usize,
 }
 
-/// How often something is done at the most, and at the least.
-const OFTEN: Duration = Duration::from_millis(100);
-const SELDOM: Duration = Duration::from_secs(86_400);
+/// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
+/// they have failed, or are running on the other side of a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Partition {
+    /// After a few seconds, the remaining nodes take over the range. Both sides of a partition
+    /// accept writes. When it heals, the write with the higher epoch wins for each key.
+    #[default]
+    Availability,
+    /// The range is not ready until enough replicas return. Each key is linearizable, whatever the
+    /// clocks do. Reads cost a round trip to the replicas. Give all members a store, so that they
+    /// return with their ids.
+    Consistency,
+}
+
+/// Bounds of [`ChordConfig::stabilise`].
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_INTERVAL: Duration = Duration::from_secs(86_400);
 
 impl Default for ChordConfig {
     fn default() -> Self {
         Self {
             joins: true,
             timeout: Duration::from_secs(10),
-            copies: 3,
+            creates: None,
+            partition: Partition::default(),
+            replicas: 3,
             successors: 16,
-            announces: true,
             stabilise: Duration::from_secs(5),
-            compare: Duration::from_secs(30),
-            audit: Duration::from_secs(600),
             shortcuts: 16,
             tombstone_age: Duration::from_secs(86_400),
-            max_ahead: Duration::from_secs(60),
-            max_records: 4_000_000,
-            max_bytes: 1 << 30,
+            max_records: 2_000_000,
+            max_bytes: 512 << 20,
             max_key: 1_024,
             max_value: 1 << 20,
             max_keys: 1_000_000,
@@ -79,19 +85,17 @@ impl Default for ChordConfig {
 }
 
 impl ChordConfig {
-    pub(crate) fn copies(&self) -> usize {
-        self.copies.clamp(1, 8)
+    pub(crate) const MAX_REPLICAS: usize = 8;
+
+    pub(crate) fn replicas(&self) -> usize {
+        self.replicas.clamp(1, Self::MAX_REPLICAS)
     }
 
     pub(crate) fn successors(&self) -> usize {
-        self.successors.clamp(2, 32)
+        self.successors.clamp(2, 64)
     }
 
     pub(crate) fn stabilise(&self) -> Duration {
-        self.stabilise.clamp(OFTEN, SELDOM)
-    }
-
-    pub(crate) fn compare(&self) -> Duration {
-        self.compare.clamp(OFTEN, SELDOM)
+        self.stabilise.clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
 }

@@ -1,63 +1,66 @@
-//! What can go wrong.
+//! Errors of operations.
 
-use std::fmt;
 use std::time::Duration;
 
 use rs2p_mesh::DuplicateId;
 use thiserror::Error;
 
-use crate::position::Table;
-
 /// Why a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// Every table was asked and answered, but no three of them agree.
-    #[error("no three tables agree: {0}")]
-    NoMajority(Answers),
-    /// Too few tables have answered in time.
-    #[error("too few tables have answered within {} s: {answers}", .after.as_secs_f64())]
-    TimedOut {
-        /// How long it was waited.
+    /// The owner has not answered in time.
+    #[error("the read did not succeed within {} s: {reason}", .after.as_secs_f64())]
+    Unavailable {
+        /// The timeout.
         after: Duration,
-        /// What each has answered, and which have not.
-        answers: Answers,
+        /// Why the last attempt failed.
+        reason: Unavailable,
     },
-    /// Nobody stores anything.
-    #[error("nobody stores anything: join, or connect to a node that has joined")]
-    NobodyStores,
+    /// The owner has returned a value that its author has not signed.
+    #[error("the value is not signed by its author: the owner of the key is faulty")]
+    Forged,
     /// Another node runs with this node's id, and the other nodes refuse this one.
     #[error(transparent)]
     DuplicateId(#[from] DuplicateId),
     /// The key is over a limit.
     #[error(transparent)]
     Key(#[from] KeyTooLong),
-    /// Too many operations are under way.
+    /// Too many operations are in progress.
     #[error(transparent)]
     Busy(#[from] TooManyOperations),
 }
 
-/// Why a write is not acknowledged. Parts of it may have been made all the same.
+/// Why a write failed. The value is unchanged, unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Fewer than three tables have it.
-    #[error("only {done} of 5 tables acknowledged the write: {answers}")]
+    /// No acknowledgement has arrived in time. The write may have taken effect, or may do so later.
+    #[error("the write was not acknowledged within {} s, and may or may not take effect: {reason}", .after.as_secs_f64())]
     NotAcknowledged {
-        /// How many have it.
-        done: usize,
-        /// What became of it in each.
-        answers: Answers,
+        /// The timeout.
+        after: Duration,
+        /// Why the last attempt failed.
+        reason: Unavailable,
     },
+    /// The owner has rejected the write.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The key does not have the expected value.
+    #[error("the key does not have the expected value: read it again")]
+    Conflict,
+    /// This node cannot sign.
+    #[error("signed records need a network with a key")]
+    NoIdentity,
     /// There is no such key.
     #[error("there is no such key")]
     Absent,
-    /// A change of a map was wanted, and the value is no map.
-    #[error("the value is no map, so nothing can be merged into it: set the key instead")]
+    /// A delta cannot be applied, because the value is not a map.
+    #[error("the value is not a map, so nothing can be merged into it: set the key instead")]
     NoMap,
-    /// Reading it first has failed.
+    /// Another node runs with this node's id. A write that was in progress may have taken effect.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    DuplicateId(#[from] DuplicateId),
     /// The key is over a limit.
     #[error(transparent)]
     Key(#[from] KeyTooLong),
@@ -73,15 +76,14 @@ pub enum WriteError {
     /// The value is nil, which means that there is none: delete the key instead.
     #[error("nil means that there is no value: delete the key instead")]
     Nil,
-    /// Too many operations are under way.
+    /// Too many operations are in progress.
     #[error(transparent)]
     Busy(#[from] TooManyOperations),
 }
 
-/// Nobody can dial this node, so it cannot be a member of a ring: let it listen, and say where it
-/// can be dialled.
+/// Other nodes cannot dial this one, so it cannot be a member of a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("nobody can dial this node, so it cannot store: let it listen, and advertise an address")]
+#[error("this node cannot be dialled, so it cannot join: listen, and advertise an address")]
 pub struct NotReachable;
 
 /// A key is too long.
@@ -94,86 +96,53 @@ pub struct KeyTooLong {
     pub limit: usize,
 }
 
-/// Too many operations of this node's are under way: wait for some of them.
+/// Too many operations of this node are in progress: wait for some of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{limit} operations are under way already: wait for some of them")]
+#[error("{limit} operations are already in progress: wait for some of them")]
 pub struct TooManyOperations {
     /// The limit.
     pub limit: usize,
 }
 
-/// What each table has answered.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answers(pub Vec<(Table, TableAnswer)>);
-
-/// What a table has answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a request has no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum TableAnswer {
-    /// Nothing yet.
-    Silent,
-    /// The way to its owner is not known.
-    NoWay,
-    /// There is no value.
-    Absent,
-    /// There is a value of this many bytes, written at this time (milliseconds since the Unix
-    /// epoch; 0 when an old node told it).
-    Value {
-        /// Bytes of its encoding.
-        bytes: usize,
-        /// When it was written.
-        time: u64,
-    },
-    /// It was deleted at this time, in milliseconds since the Unix epoch.
-    Deleted {
-        /// When.
-        time: u64,
-    },
-    /// It has taken the write.
-    Kept {
-        /// How many nodes have it.
-        copies: u64,
-    },
-    /// It knows of something later.
-    Newer,
-    /// It has no room.
+pub enum Unavailable {
+    /// This node has no link to a member that is nearer to the key.
+    #[error("no storing node is reachable: connect to one, or start one without seeds")]
+    NoRoute,
+    /// The request or its reply was lost, or the owner is waiting for its replicas.
+    #[error("the owner of the key does not reply")]
+    NoReply,
+    /// No node has a lease for the key, or the owner is overloaded.
+    #[error("the range of the key is not ready: check that a majority of its replicas is running")]
+    NotReady,
+    /// So many nodes have written the key since the first attempt that the owner cannot determine
+    /// whether that attempt took effect.
+    #[error("more than 16 other nodes have written the key meanwhile")]
+    Contended,
+    /// The reply does not fit the request.
+    #[error("the owner of the key has sent an invalid reply")]
+    InvalidReply,
+}
+
+/// Why an owner rejects a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// A replica has reached [`max_records`](crate::ChordConfig::max_records) or
+    /// [`max_bytes`](crate::ChordConfig::max_bytes).
+    #[error("a replica of the key is full: add members, or raise max_records and max_bytes")]
     Full,
-    /// It takes the write's time for the future: this node's clock is wrong.
-    Ahead,
-    /// What it has is no map.
-    NoMap,
-    /// Too many writes wait for their copies there.
-    Busy,
-    /// Its owner cannot write to its disk. It keeps the write in memory.
+    /// The key or the resulting value exceeds a limit of the owner.
+    #[error("the key or the value exceeds max_key or max_value of its owner")]
+    TooLarge,
+    /// The record is invalid, such as a [signed](crate::Signed) one with an old sequence number.
+    #[error(
+        "the record is invalid: a signed key needs its author's signature and a higher sequence number"
+    )]
+    Invalid,
+    /// Most replicas cannot write to their disks. The write has taken effect in their memory.
+    #[error("the write is only in memory, because most replicas cannot write to their disks")]
     Unsaved,
-}
-
-impl fmt::Display for Answers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, (table, answer)) in self.0.iter().enumerate() {
-            let comma = if at == 0 { "" } else { ", " };
-            write!(f, "{comma}{table}: {answer}")?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for TableAnswer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Silent => f.write_str("no answer"),
-            Self::NoWay => f.write_str("no way to its owner"),
-            Self::Absent => f.write_str("absent"),
-            Self::Value { bytes, time: 0 } => write!(f, "{bytes} bytes"),
-            Self::Value { bytes, time } => write!(f, "{bytes} bytes of {time}"),
-            Self::Deleted { time } => write!(f, "deleted at {time}"),
-            Self::Kept { copies } => write!(f, "kept by {copies}"),
-            Self::Newer => f.write_str("has something later"),
-            Self::Full => f.write_str("full"),
-            Self::Ahead => f.write_str("takes the time for the future"),
-            Self::NoMap => f.write_str("no map"),
-            Self::Unsaved => f.write_str("its disk cannot be written"),
-            Self::Busy => f.write_str("has too many writes under way: try again later"),
-        }
-    }
 }

@@ -1,87 +1,104 @@
-//! What a node of a DHT tells.
+//! Events, and the results of operations.
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId};
 use rs2p_wire::Value;
 
 use crate::error::{ReadError, WriteError};
-use crate::position::{Position, Table};
+use crate::space::{Position, Range, Table, Version};
 
-/// What a [`Chord`](crate::Chord) tells its user.
+/// An event of a [`Chord`](crate::Chord).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ChordEvent {
-    /// Somebody has announced a new key.
+    /// A node has announced a new key. Nodes do so only while legacy peers are present.
     Add {
-        /// Which.
+        /// The key.
         key: Bytes,
     },
-    /// Somebody has announced that a key is gone.
+    /// A node has announced a deletion. Nodes do so only while legacy peers are present.
     Delete {
-        /// Which.
+        /// The key.
         key: Bytes,
     },
-    /// This node stores from now on: it has joined a ring.
+    /// This node has joined a ring.
     Joined,
-    /// What neighbours held for this node is here.
-    Settled,
-    /// This node stores no more. What it had is with others, or went nowhere because there are none.
+    /// This node has obtained a [lease](crate::Lease), and has all records of its range.
+    Leased {
+        /// The range for which it answers.
+        range: Range,
+        /// The epoch of the lease.
+        epoch: u64,
+    },
+    /// This node has left the ring.
     Left {
-        /// The call that wanted it.
+        /// The id of the operation.
         request: Option<RequestId>,
-        /// Records that were not handed over: nobody was there, or time ran out.
+        /// Records that no other member has accepted in time.
         lost: usize,
     },
     /// A read has ended.
     Read {
-        /// Which call.
+        /// The id of the operation.
         request: RequestId,
-        /// The value, or nothing when there is none.
+        /// The value; `None` if the key is absent.
         result: Result<Option<Value>, ReadError>,
     },
     /// A write has ended.
     Written {
-        /// Which call.
+        /// The id of the operation.
         request: RequestId,
-        /// What it gives: after `pop` the value that was there, after `apply_delta` the whole map.
-        result: Result<Option<Value>, WriteError>,
+        /// The acknowledgement.
+        result: Result<Acknowledgement, WriteError>,
     },
     /// A part of the keys.
     Listed {
-        /// Which call.
+        /// The id of the operation.
         request: RequestId,
-        /// Keys, and where to go on; nothing at the end of the ring.
+        /// Keys, and the point from which to continue; `None` at the end of the ring.
         result: Result<(Vec<Bytes>, Option<NodeId>), ReadError>,
     },
-    /// The ways to a key's positions.
+    /// The routes to a key's positions.
     Explained {
-        /// Which call.
+        /// The id of the operation.
         request: RequestId,
         /// One for each table.
         paths: Vec<Path>,
     },
     /// Acknowledgements wait until the node's records are on the disk: see
-    /// [`Chord::acknowledge_saved`](crate::Chord::acknowledge_saved). For whoever writes them.
+    /// [`Chord::acknowledge_saved`](crate::Chord::acknowledge_saved). The driver should save them.
     Unsaved,
 }
 
-/// The way to a key's position in one table.
+/// A majority of the replicas has stored a write.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Acknowledgement {
+    /// The number of nodes that have the write, on disk if they have a store.
+    pub replicas: usize,
+    /// The version of the key after the write. If the request had to be repeated, it can be a later one.
+    pub version: Version,
+    /// The value that `pop` has removed, or the map of that version after `apply_delta`.
+    pub value: Option<Value>,
+}
+
+/// The route to a key's position in one table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Path {
-    /// Which table.
+    /// The table.
     pub table: Table,
     /// Where the key lies.
     pub position: Position,
-    /// Who was asked, this node first and the owner last; nothing when nobody answered.
+    /// The nodes from this one to the owner; empty if the lookup has timed out.
     pub hops: Vec<NodeId>,
-    /// Where the owner can be dialled, if it told.
+    /// The address of the owner, if its reply contains one.
     pub address: Option<rs2p_base::Endpoint>,
 }
 
 impl ChordEvent {
-    pub(crate) fn request(event: &Self) -> Option<RequestId> {
-        match event {
+    pub(crate) fn request(&self) -> Option<RequestId> {
+        match self {
             Self::Read { request, .. }
             | Self::Written { request, .. }
             | Self::Listed { request, .. }
@@ -90,7 +107,7 @@ impl ChordEvent {
             Self::Add { .. }
             | Self::Delete { .. }
             | Self::Joined
-            | Self::Settled
+            | Self::Leased { .. }
             | Self::Unsaved => None,
         }
     }

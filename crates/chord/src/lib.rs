@@ -29,26 +29,59 @@
 //! | [`Ring`] | ring maintenance alone, for other protocols |
 //! | `Bootstrap` | lets nodes of any network find each other through a DHT |
 //!
+//! # Terms
+//!
+//! ```text
+//!                    key ── SHA-384 ──► home        (four other hashes ──► mirrors)
+//!                                        │
+//!    ────●──────────●──────────●─────────▼──────●────►  the ring, clockwise
+//!        A          B          C                D
+//!                predecessor   └── range of C ──┘ successor
+//!        └──── replicas ───────┘
+//!              grant a lease with an epoch to the owner, C
+//! ```
+//!
+//! | term | meaning |
+//! | --- | --- |
+//! | ring | the 2^384 points on which ids and positions lie |
+//! | member | a node that stores data; other nodes are clients |
+//! | successor, predecessor | the next member clockwise, and counterclockwise |
+//! | finger | a link across the ring, which keeps lookups logarithmic |
+//! | [range](Range) | the points from a member up to its successor |
+//! | owner | the member that answers for a range |
+//! | replica | one of the nodes that store a range: the owner and two members before it |
+//! | [lease](Lease) | the owner's right to answer, granted by a majority of the replicas |
+//! | epoch | the number of a lease; replicas reject lower ones |
+//! | home | the [`Position`] of a key whose owner orders all its operations |
+//! | mirror | one of the four other positions of a key: a backup, and what legacy peers read |
+//! | [record](Record) | a value or a deletion, with its [`Version`]: epoch and counter |
+//!
+//! # Membership
+//!
+//! ```text
+//!            join          successor answers         records, then lease
+//! Leeching ───────► Joining ───────────────► Syncing ──────────────────► Joined
+//!    ▲                 │                      │   ▲                      │ ▲ │
+//!    │                 │                      │   └───── new epoch ──────┘ │ │
+//!    │                 └─ no seeds: creates ──┼── a ring ──────────────────┘ │
+//!    │  records handed over                   ▼ unjoin                       │
+//!    └─────────────────────────────────── Leaving ◄──────────────────────────┘
+//! ```
+//!
 //! # Guarantees
 //!
-//! - **Reads find the latest acknowledged write.** Each key has a [`Position`] in each of five
-//!   [`Table`]s, given by five hash functions. A write succeeds when three of them have stored it,
-//!   and a read asks until three agree.
-//! - **Replication.** Three nodes store each position
-//!   ([`ChordConfig::copies`](field@ChordConfig::copies)). When an owner fails, its predecessor
-//!   already has the data.
-//! - **Concurrent writes** are ordered by their [`Version`], and the latest one wins. Concurrent
-//!   changes of a map are all merged.
+//! - **Each key is linearizable**: a read returns the last acknowledged write or a later one, and
+//!   each write takes effect at most once. This holds across pauses, restarts from old disks, and
+//!   cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
+//! - **A write is acknowledged** when all replicas have it, or a majority if the others are late.
 //! - **One ring** remains, by the corrected rules of P. Zave, as long as fewer neighbours fail at
 //!   once than the successor list is long
-//!   ([`ChordConfig::successors`](field@ChordConfig::successors)). Lookups take a logarithmic
-//!   number of hops.
+//!   ([`ChordConfig::successors`](field@ChordConfig::successors)).
 //!
 //! # Limits
 //!
-//! - Links are not encrypted, and nodes do not authenticate each other: every node of the network
-//!   can write and delete all data.
-//! - While several neighbours join or fail at once, a read can miss a write of that moment.
+//! - Members trust each other. Each can write any key that is not [`Signed`], and can lie about the
+//!   ranges that it stores. A network key keeps other nodes out.
 //! - [`ChordConfig`] limits keys, values, records and operations. Local operations beyond a limit
 //!   are errors; records of other nodes are rejected and counted in [`ChordCounts`].
 //!
@@ -56,69 +89,37 @@
 //! store. `docs/tutorial/chord.md` is the tutorial, and `docs/protocol/chord.md` describes the
 //! messages.
 
-mod asks;
-#[cfg(feature = "net")]
-mod bootstrap;
-#[cfg(feature = "net")]
-mod builder;
-mod change;
+// Dependencies: net → node → { client, replica, legacy } → route → ring → space.
+mod client;
 mod config;
-mod consult;
-mod contact;
-mod copies;
-#[cfg(feature = "net")]
-mod disk;
+mod context;
 mod error;
 mod event;
-mod fence;
-mod keys;
-mod machine;
-mod maintenance;
-mod member;
-mod neighbour;
-mod old_peers;
-mod operation;
-mod owner;
-mod persist;
-mod position;
-mod read;
-mod record;
-mod request;
+mod legacy;
+#[cfg(feature = "net")]
+mod net;
+mod node;
+mod replica;
 mod ring;
-mod routing;
-mod saving;
-mod shelf;
-#[cfg(feature = "net")]
-mod socket;
+mod route;
+mod space;
 mod status;
-mod stretch;
-mod upkeep;
-#[cfg(feature = "net")]
-mod walk;
-mod witness;
-mod write;
 
-#[cfg(feature = "net")]
-pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
-#[cfg(feature = "net")]
-pub use builder::{ChordBuilder, ChordStartError};
-pub use config::ChordConfig;
-pub use contact::Contact;
+pub use config::{ChordConfig, Partition};
 pub use error::{
-    Answers, KeyTooLong, NotReachable, ReadError, TableAnswer, TooManyOperations, WriteError,
+    KeyTooLong, NotReachable, ReadError, Refusal, TooManyOperations, Unavailable, WriteError,
 };
-pub use event::{ChordEvent, Path};
-pub use machine::{Chord, ChordNode};
-pub use persist::{MemoryStorage, RecordError, RestoreError, Storage};
-pub use position::{Position, Table, distance};
-pub use record::{Record, Spot, Version};
+pub use event::{Acknowledgement, ChordEvent, Path};
+#[cfg(feature = "net")]
+pub use net::{
+    Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
+    Items, Keys, Values,
+};
+pub use node::{Chord, ChordNode};
+pub use replica::{MemoryStorage, RestoreError, Storage, StorageChanges};
 pub use ring::{Ring, Step, View, between};
-#[cfg(feature = "net")]
-pub use socket::{ChordError, ChordSocket};
+pub use space::{Contact, Lease, Position, Range, Record, Signed, Slot, Table, Version, distance};
 pub use status::{ChordCounts, ChordStatus, Membership};
-pub use stretch::Stretch;
-#[cfg(feature = "net")]
-pub use walk::{Items, Keys, Values};
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{

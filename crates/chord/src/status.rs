@@ -1,6 +1,9 @@
-//! How a node of a DHT is doing.
+//! The state and the counters of a node, for monitoring.
 
 use rs2p_base::NodeId;
+
+use crate::config::Partition;
+use crate::space::Lease;
 
 /// A node's state at one moment, that of its mesh not included.
 #[derive(Clone, Debug)]
@@ -8,33 +11,37 @@ use rs2p_base::NodeId;
 pub struct ChordStatus {
     /// Whether the node stores.
     pub membership: Membership,
+    /// What its range does without a majority.
+    pub partition: Partition,
+    /// The range for which it answers.
+    pub lease: Option<Lease>,
+    /// The nodes that store this range, beginning with this one.
+    pub replicas: Vec<NodeId>,
     /// The member before this one.
     pub predecessor: Option<NodeId>,
     /// The next members, the nearest first.
     pub successors: Vec<NodeId>,
-    /// Nodes at doubling distances to which there are links.
+    /// Nodes at growing distances to which there are links.
     pub fingers: usize,
-    /// Links to nodes that lookups came upon.
+    /// Links to owners that lookups have found.
     pub shortcuts: usize,
     /// Peers that store.
     pub storing_peers: usize,
-    /// Peers that do not answer just now.
-    pub silent_peers: usize,
+    /// Peers that have stopped answering.
+    pub suspect_peers: usize,
     /// Records held, for this node and its neighbours; deletions count.
     pub records: usize,
     /// How many of them are deletions.
     pub tombstones: usize,
     /// Bytes of keys and values held.
     pub bytes: usize,
-    /// Keys known by announcements.
-    pub keys: usize,
-    /// Operations of this node's user under way.
+    /// Operations of this node's user in progress.
     pub operations: usize,
-    /// What has happened so far.
+    /// Counters since the start of the node.
     pub counts: ChordCounts,
 }
 
-/// What a node has to do with the ring.
+/// The role of a node in the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Membership {
@@ -42,44 +49,44 @@ pub enum Membership {
     Leeching,
     /// It is looking for its place.
     Joining,
-    /// It stores; what its neighbours held for it is not all here yet.
-    Settling,
-    /// It stores.
+    /// It is in the ring, and is obtaining the records and the lease of its range.
+    Syncing,
+    /// It has a lease.
     Joined,
-    /// It hands over what it has, to store no more.
+    /// It is handing over its records.
     Leaving,
 }
 
-/// What has happened so far.
+/// Counters since the start of the node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChordCounts {
-    /// Questions answered as the owner.
+    /// Requests executed as the owner.
     pub served: u64,
-    /// Questions passed on.
+    /// Requests forwarded for other nodes.
     pub routed: u64,
-    /// Questions and answers dropped: no way, too many hops, or no room on the link.
+    /// Messages dropped for lack of a route or of room.
     pub dropped: u64,
-    /// Lookups of this node's that came back, and their hops in all.
+    /// Requests of this node's user that were answered.
     pub lookups: u64,
-    /// Hops of those lookups.
+    /// The hops of those requests in total.
     pub hops: u64,
     /// The most hops that one of them took.
     pub most_hops: u64,
-    /// Questions asked once more.
+    /// Requests that were sent again.
     pub retried: u64,
-    /// Writes dated anew because something later was known.
-    pub redated: u64,
-    /// Records that came from neighbours to make copies the same.
-    pub repaired: u64,
-    /// Records given to whom they belong.
+    /// Leases obtained.
+    pub leases: u64,
+    /// Claims made without a majority of the replicas: see [`Partition::Availability`].
+    pub forced: u64,
+    /// Records fetched from other nodes.
+    pub transferred: u64,
+    /// Misplaced records handed to their owners.
     pub moved: u64,
-    /// Tables that were brought up to date after a read.
-    pub read_repairs: u64,
-    /// Records refused for lack of room or for their time.
+    /// Records rejected as invalid, or for a limit.
     pub refused: u64,
-    /// Messages that made no sense.
+    /// Malformed messages.
     pub malformed: u64,
-    /// Neighbours that stopped answering.
-    pub silent: u64,
+    /// How often a peer stopped answering.
+    pub suspected: u64,
 }

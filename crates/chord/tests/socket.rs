@@ -9,7 +9,8 @@ use std::time::Duration;
 use rs2p_base::NetworkKey;
 use rs2p_base::net::StreamConfig;
 use rs2p_chord::{
-    ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError, WriteError,
+    ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError, Refusal, Signed,
+    Unavailable, WriteError,
 };
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
@@ -39,8 +40,8 @@ async fn restart(node: ChordSocket, path: &Path) -> ChordSocket {
 }
 
 /// So many members of one ring.
-async fn ring(nodes: usize, announces: bool) -> Vec<ChordSocket> {
-    ring_of(nodes, || ChordSocket::builder().announces(announces)).await
+async fn ring(nodes: usize) -> Vec<ChordSocket> {
+    ring_of(nodes, ChordSocket::builder).await
 }
 
 async fn ring_of(nodes: usize, builder: impl Fn() -> ChordBuilder) -> Vec<ChordSocket> {
@@ -72,7 +73,7 @@ async fn every_node_of_a_ring_with_a_key_reads_what_the_others_have_written() {
 }
 
 #[tokio::test]
-async fn what_a_killed_node_had_written_down_is_there_when_it_starts_again() {
+async fn a_killed_node_restarts_with_its_saved_records() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("records");
     let node = in_file(&path).start().await.unwrap();
@@ -97,77 +98,96 @@ async fn what_a_killed_node_had_written_down_is_there_when_it_starts_again() {
     assert!(matches!(other, ChordStartError::Store(StoreError::OtherKind { .. })), "{other}");
 }
 
-/// All keys that one node tells, each once, while another reads them, too.
+/// The keys of the items of one node, each once, while another reads them, too.
 async fn walk(nodes: &[ChordSocket]) -> BTreeSet<String> {
     let mut items = nodes[1].items();
-    let mut told = BTreeSet::new();
+    let mut keys = BTreeSet::new();
     while let Some(item) = timeout(DEADLINE, items.next()).await.unwrap() {
         let (key, value) = item.unwrap();
         assert_eq!(Some(&key[..]), value.as_str().map(str::as_bytes));
-        assert!(told.insert(String::from_utf8(key.to_vec()).unwrap()), "{key:?} comes twice");
+        assert!(keys.insert(String::from_utf8(key.to_vec()).unwrap()), "{key:?} comes twice");
         // Others go on while this reader takes its time.
         assert_eq!(nodes[2].get(&key).await.unwrap(), Some(value));
     }
-    told
+    keys
 }
 
 #[tokio::test]
-async fn keys_values_and_items_are_told_once_each_to_a_slow_reader() {
-    for announces in [true, false] {
-        let nodes = ring(3, announces).await;
-        let expected: BTreeSet<String> = (0..200).map(|number| format!("{number}")).collect();
-        nodes[0].update(expected.iter().map(|key| (key.clone(), key.as_str()))).await.unwrap();
-        // A write is acknowledged by three tables, and the walk goes by one of them. In a ring that
-        // has just been formed, that one may take some seconds to have everything.
-        let walks = async {
-            while walk(&nodes).await != expected {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(DEADLINE, walks).await.unwrap();
-        let mut count = 0;
-        let mut keys = nodes[2].keys();
-        while let Some(key) = timeout(DEADLINE, keys.next()).await.unwrap() {
-            key.unwrap();
-            count += 1;
-        }
-        assert_eq!(count, 200);
-        assert_eq!(nodes[0].copy().await.unwrap().len(), 200);
-        let (key, value) = nodes[0].popitem().await.unwrap().unwrap();
-        assert_eq!(Some(&key[..]), value.as_str().map(str::as_bytes));
-        assert!(!nodes[1].contains(&key).await.unwrap());
+async fn a_slow_reader_receives_each_key_and_item_once() {
+    let nodes = ring(3).await;
+    let expected: BTreeSet<String> = (0..200).map(|number| format!("{number}")).collect();
+    nodes[0].update(expected.iter().map(|key| (key.clone(), key.as_str()))).await.unwrap();
+    assert_eq!(walk(&nodes).await, expected);
+    let (mut keys, mut count) = (nodes[2].keys(), 0);
+    while keys.next().await.transpose().unwrap().is_some() {
+        count += 1;
     }
+    assert_eq!((count, nodes[0].copy().await.unwrap().len()), (200, 200));
 }
 
 #[tokio::test]
-async fn events_tell_of_keys_and_a_reader_that_sleeps_stops_nobody() {
-    let nodes = ring(2, true).await;
+async fn popitem_returns_each_item_to_one_caller() {
+    let nodes = ring(4).await;
+    nodes[0].update((0..120).map(|number| (format!("{number}"), number))).await.unwrap();
+    let mut callers = tokio::task::JoinSet::new();
+    for node in [nodes.clone(), nodes.clone()].concat() {
+        callers.spawn(async move {
+            let mut popped = Vec::new();
+            while let Some((key, value)) = node.popitem().await.unwrap() {
+                assert_eq!(key, value.to_string());
+                popped.push(value.as_u64().unwrap());
+            }
+            popped
+        });
+    }
+    let mut popped = timeout(DEADLINE, callers.join_all()).await.unwrap().concat();
+    popped.sort_unstable();
+    assert_eq!(popped, Vec::from_iter(0..120));
+}
+
+#[tokio::test]
+async fn only_its_author_changes_a_signed_record() {
+    let key: NetworkKey = "7".repeat(64).parse().unwrap();
+    let nodes = ring_of(3, || ChordSocket::builder().key(key.clone())).await;
+    let (author, other) = (&nodes[0], &nodes[1]);
+    assert_eq!(other.get_signed(author.id(), "name").await.unwrap(), None);
+    author.set_signed("name", 2, "two").await.unwrap();
+    let key = Signed::key(author.id(), "name");
+    for result in
+        [author.set_signed("name", 1, "one").await, other.set(&key, 3).await, other.del(&key).await]
+    {
+        let error = result.unwrap_err();
+        assert!(
+            matches!(error, ChordError::Write(WriteError::Refused(Refusal::Invalid))),
+            "{error}"
+        );
+    }
+    assert_eq!(other.popitem().await.unwrap(), None);
+    let signed = other.get_signed(author.id(), "name").await.unwrap().unwrap();
+    assert_eq!((signed.sequence, signed.value), (2, "two".into()));
+}
+
+#[tokio::test]
+async fn events_report_membership_and_a_slow_subscriber_blocks_nothing() {
+    let nodes = ring(2).await;
     let mut events = nodes[1].events().unwrap();
-    let bounds = StreamConfig { events: 4, ..StreamConfig::default() };
-    let mut sleeper = nodes[1].subscribe(bounds).unwrap();
-    for number in 0..40 {
-        nodes[0].set(format!("{number}"), number).await.unwrap();
+    let bounds = StreamConfig { events: 1, ..StreamConfig::default() };
+    let mut slow = nodes[1].subscribe(bounds).unwrap();
+    for _ in 0..2 {
+        nodes[1].unjoin().await.unwrap();
+        timeout(DEADLINE, nodes[1].join()).await.unwrap().unwrap();
     }
-    nodes[0].del("3").await.unwrap();
-    let mut added = BTreeSet::new();
-    let heard = async {
-        loop {
-            match events.recv().await.unwrap() {
-                ChordEvent::Add { key } => assert!(added.insert(key), "once"),
-                ChordEvent::Delete { key } => return key,
-                _ => {}
-            }
-        }
+    let received = async {
+        while !matches!(events.recv().await.unwrap(), ChordEvent::Joined) {}
+        while !matches!(events.recv().await.unwrap(), ChordEvent::Leased { .. }) {}
     };
-    assert_eq!(&timeout(DEADLINE, heard).await.unwrap()[..], b"3");
-    assert_eq!(added.len(), 40);
-    // It has lost the oldest, and is told how many.
-    assert!(timeout(DEADLINE, sleeper.recv()).await.unwrap().is_err());
+    timeout(DEADLINE, received).await.unwrap();
+    assert!(timeout(DEADLINE, slow.recv()).await.unwrap().is_err(), "it has lost the oldest");
 }
 
 #[tokio::test]
 async fn a_node_that_is_closed_ends_what_is_under_way() {
-    let nodes = ring(2, true).await;
+    let nodes = ring(2).await;
     let node = nodes[1].clone();
     // Its neighbour is gone without a word as far as it knows, so answers may take their time.
     let under_way: Vec<_> = (0..50)
@@ -189,7 +209,7 @@ async fn a_node_that_is_closed_ends_what_is_under_way() {
     timeout(DEADLINE, node.close()).await.unwrap().unwrap();
     for task in under_way {
         let (written, read) = timeout(DEADLINE, task).await.unwrap().unwrap();
-        assert!(matches!(written, Ok(()) | Err(ChordError::Stopped(_))), "{written:?}");
+        assert!(matches!(written, Ok(_) | Err(ChordError::Stopped(_))), "{written:?}");
         assert!(matches!(read, Ok(_) | Err(ChordError::Stopped(_))), "{read:?}");
     }
     let _ = timeout(DEADLINE, walk).await.unwrap().unwrap();
@@ -202,7 +222,7 @@ async fn a_node_that_is_closed_ends_what_is_under_way() {
 
 #[tokio::test]
 async fn a_write_whose_future_is_dropped_goes_on() {
-    let nodes = ring(3, true).await;
+    let nodes = ring(3).await;
     for number in 0..20 {
         let (key, node) = (format!("{number}"), &nodes[number % 3]);
         let mut write = Box::pin(node.set(&key, number as u64));
@@ -223,8 +243,8 @@ async fn a_write_whose_future_is_dropped_goes_on() {
 }
 
 #[tokio::test]
-async fn who_leaves_hands_over_and_comes_back() {
-    let nodes = ring(3, true).await;
+async fn a_node_hands_over_its_records_and_joins_again() {
+    let nodes = ring(3).await;
     nodes[0].update((0..30).map(|number| (format!("{number}"), number))).await.unwrap();
     assert_eq!(timeout(DEADLINE, nodes[2].unjoin()).await.unwrap().unwrap(), 0);
     assert_eq!(nodes[2].status().unwrap().records, 0);
@@ -244,15 +264,25 @@ async fn errors_say_what_is_wrong() {
     let leech = ChordSocket::builder().joins(false).start().await.unwrap();
     let short = Duration::from_millis(200);
     let read = leech.get_within("key", short).await;
-    assert!(matches!(read, Err(ChordError::Read(ReadError::NobodyStores))), "{read:?}");
-    let node = ring(1, true).await.remove(0);
+    assert!(
+        matches!(
+            read,
+            Err(ChordError::Read(ReadError::Unavailable { reason: Unavailable::NoRoute, .. }))
+        ),
+        "{read:?}"
+    );
+    let node = ring(1).await.remove(0);
     let long = node.set("x".repeat(1_025), 1).await.unwrap_err();
     assert!(matches!(long, ChordError::Write(WriteError::Key(_))), "{long}");
     let large = node.set("key", "x".repeat(1 << 20)).await.unwrap_err();
     assert!(matches!(large, ChordError::Write(WriteError::Value { .. })), "{large}");
     let nil = node.set("key", Value::Nil).await.unwrap_err();
     assert!(matches!(nil, ChordError::Write(WriteError::Nil)), "{nil}");
-    let absent = node.pop("key").await.unwrap_err();
+    assert_eq!(node.pop("key").await.unwrap(), None);
+    assert!(matches!(leech.joined().await, Err(ChordError::NotJoining)));
+    let unsigned = node.set_signed("name", 1, 1).await.unwrap_err();
+    assert!(matches!(unsigned, ChordError::Write(WriteError::NoIdentity)), "{unsigned}");
+    let absent = node.del("key").await.unwrap_err();
     assert!(matches!(absent, ChordError::Write(WriteError::Absent)), "{absent}");
     assert_eq!(node.popitem().await.unwrap(), None);
     assert_eq!(node.get_or("key", 5).await.unwrap(), 5.into());
@@ -266,7 +296,7 @@ async fn errors_say_what_is_wrong() {
 async fn a_killed_node_finds_its_ring_again_without_seeds() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("records");
-    let ring = ring(2, true).await;
+    let ring = ring(2).await;
     let node = in_file(&path).start().await.unwrap();
     node.connect(ring[0].address().unwrap()).await.unwrap();
     timeout(DEADLINE, node.joined()).await.unwrap().unwrap();

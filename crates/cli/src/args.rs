@@ -28,7 +28,7 @@ Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for file
 messages.
 
 Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reached or running, 4 no such key, 7 leased
-to another node, 8 incompatible network, 130 interrupted."
+to another node or changed by it, 8 incompatible network, 130 interrupted."
 )]
 pub(crate) struct Cli {
     /// Name of the running node that a command is for; needed only if several run
@@ -53,9 +53,9 @@ pub(crate) enum Command {
     Sync(SyncOptions),
     /// Run a node of a Chord DHT: a few nodes store each key, and all nodes find it.
     ///
-    /// Each key has five positions on the ring, with three copies at each; a write succeeds when three
-    /// positions have stored it. The node reads one command per line from standard input and replies on
-    /// standard output. At a terminal, it offers a line editor with history and completion.
+    /// Three nodes store each key, and a write succeeds when a majority of them has stored it. The
+    /// node reads one command per line from standard input and replies on standard output. At a
+    /// terminal, it offers a line editor with history and completion.
     #[command(
         after_help = node_help(&chord::commands(), CHORD_HELP),
         mut_arg("subnet", |it| it.default_value("chord"))
@@ -204,7 +204,7 @@ fn encryption(text: &str) -> Result<&'static str, String> {
 fn node_help(commands: &[&CommandSpec], text: &str) -> String {
     let mut help = "Commands, one per line, words quoted as in a shell:\n".to_owned();
     for CommandSpec { usage, help: about, .. } in commands {
-        help += &format!("  {usage:26}{about}\n");
+        help += &format!("  {usage:25} {about}\n");
     }
     help + "  help, quit\n\n" + text + EXIT_STATUS
 }
@@ -254,7 +254,10 @@ In a configuration file, options have the same names; those of this command alon
 
 const CHORD_HELP: &str = "\
 A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a leading `json:` any JSON value, in
-which {\"bin\":\"00ff\"} is binary.
+which {\"bin\":\"00ff\"} is binary. For `cas`, json:null stands for an absent key.
+
+A node without --connect creates a ring. A node with --connect waits until it finds one, unless it has
+--create.
 
 Examples:
   rs2p chord --listen 127.0.0.1:4446
@@ -287,7 +290,8 @@ In a configuration file, options have the same names; those of this command alon
 const SEED_HELP: &str = "\
 A node of any layer that is started with --bootstrap HOST:PORT, the address of a seed, registers its
 own address there under the id of its network, and connects to some of the nodes that it finds. Seeds
-that are connected to each other hold the same entries: naming one or two of them is enough.
+that are connected to each other hold the same entries: naming one or two of them is enough. If all
+seeds have --connect, start one of them with --create.
 
 The commands are those of `rs2p chord`. `get ID` lists the nodes of a network, where ID is what
 `rs2p inspect protocol SUBNET noise` prints (`tcp` without a key).

@@ -17,16 +17,19 @@ pub(crate) type Item = (Bytes, Value);
 
 type Done<T = ()> = Result<T, CommandError>;
 
+/// The number of nodes that have acknowledged a write, if the layer waits for them.
+pub(crate) type Replicas = Option<usize>;
+
 /// A dictionary of some layer.
 pub(crate) trait Dictionary: Sync {
     fn get(&self, key: &[u8]) -> impl Future<Output = Done<Option<Value>>> + Send;
 
-    fn set(&self, key: &[u8], value: Value) -> impl Future<Output = Done> + Send;
+    fn set(&self, key: &[u8], value: Value) -> impl Future<Output = Done<Replicas>> + Send;
 
     /// Sets many keys. An error says which of them are set.
     fn update(&self, items: Vec<(Vec<u8>, Value)>) -> impl Future<Output = Done> + Send;
 
-    fn delete(&self, key: &[u8]) -> impl Future<Output = Done> + Send;
+    fn delete(&self, key: &[u8]) -> impl Future<Output = Done<Replicas>> + Send;
 
     fn pop(&self, key: &[u8]) -> impl Future<Output = Done<Option<Value>>> + Send;
 
@@ -114,12 +117,7 @@ async fn one_key(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
     let key = parse_key(&call.words[0])?;
     let output = on(call.name, &key);
     Ok(match call.name {
-        "get" => match dictionary.get(&key).await? {
-            Some(value) => with_value(output, &value),
-            None => {
-                output.field("value", Json::Null).fails(ErrorKind::NotFound).line([no_such_key()])
-            }
-        },
+        "get" => read(output, dictionary.get(&key).await?.as_ref()),
         "pop" => {
             let missing = || {
                 let text = format!("there is no key {}", key::to_word(&key));
@@ -134,14 +132,25 @@ async fn one_key(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
         "set" => {
             let value = words::value(&call.words[1])?;
             let done = if value.is_nil() { "deleted".to_owned() } else { dictionary.remark("set") };
-            dictionary.set(&key, value).await?;
-            output.line([remark(done)])
+            written(output, &done, dictionary.set(&key, value).await?)
         }
-        _ => {
-            dictionary.delete(&key).await?;
-            output.line([remark("deleted".to_owned())])
-        }
+        _ => written(output, "deleted", dictionary.delete(&key).await?),
     })
+}
+
+/// The reply to a read.
+pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
+    match value {
+        Some(value) => with_value(output, value),
+        None => output.field("value", Json::Null).fails(ErrorKind::NotFound).line([no_such_key()]),
+    }
+}
+
+/// The reply to a successful write.
+pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output {
+    let Some(count) = replicas else { return output.line([remark(done.to_owned())]) };
+    let plural = if count == 1 { "" } else { "s" };
+    output.field("replicas", count).line([remark(format!("{done} on {count} replica{plural}"))])
 }
 
 async fn popitem(dictionary: &impl Dictionary) -> Answer {

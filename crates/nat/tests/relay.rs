@@ -67,7 +67,7 @@ async fn messages_and_a_dht_work_through_a_relay() {
     timeout(SOON, two.recv()).await.unwrap().unwrap();
 
     let one = ChordSocket::builder().transport(transport()).start().await.unwrap();
-    let two = ChordSocket::builder().transport(transport()).start().await.unwrap();
+    let two = ChordSocket::builder().creates(false).transport(transport()).start().await.unwrap();
     let address = one.mesh().advertised().unwrap().unwrap();
     timeout(SOON, two.connect(address)).await.unwrap().unwrap();
     timeout(SOON, two.joined()).await.unwrap().unwrap();

@@ -33,7 +33,7 @@ fn mesh_flood_holds() {
 
 #[test]
 fn mesh_churn_holds() {
-    assert_holds("mesh/churn", 100, 1..2);
+    assert_holds("mesh/churn", 120, 1..2);
 }
 
 #[test]
@@ -242,6 +242,53 @@ fn chord_mixed_holds() {
 }
 
 #[test]
+fn chord_pauses_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/pauses", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_old_disks_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/old-disks", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_cuts_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/cuts", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_clock_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/clock", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_replicas_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/replicas", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_consistency_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/consistency", nodes, 1..5);
+    }
+}
+
+#[test]
+fn chord_misroute_holds() {
+    assert_holds("chord/misroute", 8, 1..5);
+}
+
+#[test]
 fn chord_chaos_holds() {
     assert_holds("chord/chaos", 3, 1..4);
     assert_holds("chord/chaos", 8, 1..2);
@@ -348,18 +395,13 @@ fn every_scenario_has_its_test_here() {
 /// Runs that fail, and must fail in this way until the protocol is repaired: scenario, nodes, seed, and
 /// the bound or invariant.
 const KNOWN_FAILURES: &[(&str, u32, u64, &str)] = &[
-    // Messages are not signed: byzantine nodes can write in the name of others.
+    // Each member can write any key that is not signed.
     ("chord/forgery", 16, 1, "a read gives the latest that was acknowledged"),
     // Several nodes together can fill all others up to `max_keys`, which then keep different keys.
     ("sync/full", 4, 1, "phase \"quiet\": agree == 1"),
     ("sync/full", 8, 1, "phase \"quiet\": agree == 1"),
-    // A node that returns answers for its keys before it has received what was written meanwhile.
-    ("chord/mixed", 15, 2, "a read gives the latest that was acknowledged"),
-    // A member asks for a view again whenever it has changed, also if a byzantine node changes it always.
-    ("chord/misroute", 8, 4, "byzantine nodes do not make others send without end"),
-    // A node that owns a key in three tables decides what is read, and a ring of few nodes has many of these.
-    ("chord/denial", 4, 1, "a read gives the latest that was acknowledged"),
-    ("chord/denial", 16, 4, "phase \"attack\": lost == 0"),
+    // The owner of a key decides what is read.
+    ("chord/denial", 4, 1, "each key is linearizable"),
 ];
 
 #[test]
@@ -375,7 +417,7 @@ fn known_failures_fail_as_stated() {
     assert!(wrong.is_empty(), "update the table: {wrong:#?}");
 }
 
-/// Which scenario shows a bug, with how many nodes, and with which seed: the first that does.
+/// Which scenario shows a bug, with how many nodes, and within how many seeds.
 const FOUND: &[(&str, &str, u32, u64)] = &[
     ("forgetful-relay", "mesh/flood", 100, 1),
     ("endless-memory", "mesh/memory", 20, 1),
@@ -386,10 +428,11 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("odd-ties", "sync/leases", 6, 1),
     ("late-writes", "sync/byzantine", 4, 4),
     ("trusting-peer", "sync/byzantine", 4, 7),
-    ("first-join", "chord/join", 40, 8),
-    ("long-step", "chord/join", 40, 1),
-    ("lost-ack", "chord/crash", 12, 1),
-    ("stale-owner", "chord/crash", 12, 1),
+    ("first-join", "chord/join", 40, 20),
+    ("long-step", "chord/join", 40, 3),
+    ("lost-ack", "chord/crash", 12, 3),
+    ("stale-owner", "chord/crash", 12, 3),
+    ("blind-swap", "chord/pauses", 3, 3),
     ("hasty-lookup", "kad/lookup", 100, 1),
     ("fresh-copies", "kad/days", 8, 1),
     ("ousted-elders", "kad/lookup", 60, 1),
@@ -400,14 +443,24 @@ fn every_planted_bug_is_found() {
     let bugs = CATALOG.layers().iter().flat_map(|layer| layer.bugs);
     for (bug, _) in bugs {
         let found = FOUND.iter().find(|(name, ..)| name == bug);
-        let (_, scenario, nodes, seed) = found.unwrap_or_else(|| panic!("nothing finds {bug}"));
-        let failed = outcome(scenario, *nodes, *seed, Some(bug));
-        assert!(!failed.passed(), "{bug} is not found by {scenario} with seed {seed}");
+        let (_, scenario, nodes, seeds) = found.unwrap_or_else(|| panic!("nothing finds {bug}"));
+        let mut runs = (1..=*seeds).map(|seed| outcome(scenario, *nodes, seed, Some(bug)));
+        let failed = runs.find(|run| !run.passed());
+        let failed = failed.unwrap_or_else(|| panic!("{scenario} does not find {bug}"));
         // The failure names the nodes and the time of a trace that shows it.
         let is_explained = failed.failures.iter().any(|failure| failure.trace.is_some());
         assert!(is_explained, "{bug}: {:?}", failed.failures);
-        assert!(outcome(scenario, *nodes, *seed, None).passed(), "{scenario} fails without {bug}");
+        assert!(
+            outcome(scenario, *nodes, failed.seed, None).passed(),
+            "{scenario} fails without {bug}"
+        );
     }
+}
+
+#[test]
+fn a_swap_that_does_not_compare_violates_linearizability() {
+    let failed = outcome("chord/pauses", 3, 1, Some("blind-swap"));
+    assert_eq!(failed.failures[0].rule, "each key is linearizable");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use rs2p::base::NodeId;
 use rs2p::base::net::{EventStream, StreamConfig};
-use rs2p::chord::{Chord, ChordBuilder, ChordError, ChordEvent, ChordSocket, ReadError};
+use rs2p::chord::{Chord, ChordBuilder, ChordError, ChordEvent, ChordSocket};
 use rs2p::mesh::{AnyEvent, MeshEvent, NodeEvent};
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -52,25 +52,12 @@ impl Dht {
         found.map_or(Json::Null, |value| to_json(&value))
     }
 
-    /// As [`get`](Self::get), but null as well while a write of theirs has come to some tables only.
-    async fn get_so_far(&self, key: &str) -> Json {
-        match self.socket.get(key).await {
-            Err(ChordError::Read(ReadError::NoMajority(_))) => Json::Null,
-            found => {
-                let found = found.unwrap_or_else(|error| {
-                    panic!("{key} is not read: {error}\n{}", self.report())
-                });
-                found.map_or(Json::Null, |value| to_json(&value))
-            }
-        }
-    }
-
     pub(crate) async fn del(&self, key: &str) {
         self.try_del(key).await.unwrap_or_else(|error| panic!("{key} is not deleted: {error}"));
     }
 
     pub(crate) async fn try_del(&self, key: &str) -> Result<(), ChordError> {
-        self.socket.del(key).await
+        self.socket.del(key).await.map(drop)
     }
 
     /// Merges a map into a value, and gives the whole.
@@ -91,7 +78,7 @@ impl Dht {
     pub(crate) async fn comes_to_read(&self, key: &str, value: &Json) {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let found = self.get_so_far(key).await;
+            let found = self.get(key).await;
             if alike(&found, value) {
                 return;
             }
@@ -110,7 +97,7 @@ impl Dht {
         loop {
             let mut wrong = Vec::new();
             for pair in left {
-                if !alike(&self.get_so_far(&pair.0).await, &pair.1) {
+                if !alike(&self.get(&pair.0).await, &pair.1) {
                     wrong.push(pair);
                 }
             }

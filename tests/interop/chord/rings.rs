@@ -1,5 +1,7 @@
 //! Several nodes of ours and of theirs in one ring.
 
+use serde_json::{Value as Json, json};
+
 use crate::LIMIT;
 use crate::chord::dht::{Dht, pairs};
 use crate::chord::peer::start;
@@ -144,4 +146,77 @@ async fn all_have_what_any_sets(ours: usize, theirs: usize) {
 #[ignore = "cargo xtask interop runs it"]
 fn two_of_ours_and_two_of_py2p() {
     run_within(4 * LIMIT, all_have_what_any_sets(2, 2));
+}
+
+#[test]
+#[ignore = "cargo xtask interop runs it"]
+fn three_of_ours_and_three_of_py2p() {
+    run_within(4 * LIMIT, all_have_what_any_sets(3, 3));
+}
+
+/// Each member in turn replaces all values. No copy on a legacy peer brings an earlier one back.
+async fn members_read_the_last_write(ring: &MixedRing) -> Vec<(String, Json)> {
+    let mut all = pairs("key", EACH);
+    for (turn, writer) in ring.ours.iter().enumerate() {
+        for (key, value) in &mut all {
+            *value = json!(turn);
+            writer.set(key, value).await;
+        }
+        for reader in &ring.ours {
+            reader.has_all(&all).await;
+        }
+    }
+    all
+}
+
+#[test]
+#[ignore = "cargo xtask interop runs it"]
+fn three_of_ours_read_the_last_write_among_three_of_py2p() {
+    run_within(2 * LIMIT, async {
+        let ring = MixedRing::of(3, Kind::Py, 3).await;
+        members_read_the_last_write(&ring).await;
+        ring.finish().await;
+    });
+}
+
+#[test]
+#[ignore = "cargo xtask interop runs it"]
+fn three_of_ours_and_three_of_js2p() {
+    run_within(4 * LIMIT, async {
+        let mut ring = MixedRing::of(3, Kind::Js, 3).await;
+        let mut all = members_read_the_last_write(&ring).await;
+        for (number, peer) in ring.theirs.iter_mut().enumerate() {
+            let pairs = pairs(&format!("theirs {number}"), EACH);
+            peer.set_all(&pairs).await;
+            all.extend(pairs);
+        }
+        for (key, value) in &all {
+            for node in &ring.ours {
+                node.comes_to_read(key, value).await;
+            }
+        }
+        assert_eq!(ring.ours[1].socket.copy().await.expect("it is listed").len(), all.len());
+        for peer in &mut ring.theirs {
+            peer.comes_to_have_all(&all).await;
+        }
+        ring.finish().await;
+    });
+}
+
+#[test]
+#[ignore = "cargo xtask interop runs it"]
+fn a_node_whose_seed_is_a_legacy_peer_becomes_a_member() {
+    run_within(LIMIT, async {
+        for kind in Kind::BOTH {
+            let (mut peer, all) = (start(kind).await, pairs("theirs", EACH));
+            peer.set_all(&all).await;
+            let mut node = Dht::start_with(|it| it.seeds([peer.address()])).await;
+            node.is_member(1).await;
+            for (key, value) in &all {
+                node.comes_to_read(key, value).await;
+            }
+            node.finish(&[peer.node_id()]).await;
+            peer.finish().await;
+        }
+    });
 }

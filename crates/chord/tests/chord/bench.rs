@@ -2,89 +2,88 @@
 
 use std::io::ErrorKind;
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{LinkConfig, LinkId, NodeId, RequestId, Time};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordCounts, ChordEvent, ChordNode, ReadError, Spot, Table, WriteError,
+    Chord, ChordConfig, ChordCounts, ChordEvent, ChordNode, ReadError, Table, WriteError,
 };
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
 use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};
 use rs2p_wire::{SubFlag, Value};
-
-/// When every test begins, in seconds.
-pub(crate) const BEGIN: u64 = START.as_secs();
+use sha2::{Digest as _, Sha512};
 
 pub(crate) const REQUEST: u64 = 0x2c;
-pub(crate) const ANSWER: u64 = 0x2d;
+pub(crate) const REPLY: u64 = 0x2d;
 pub(crate) const RING: u64 = 0x2e;
-pub(crate) const COPY: u64 = 0x2f;
+pub(crate) const REPLICA: u64 = 0x2f;
+
+pub(crate) const NIL: Value = Value::Nil;
+
+/// An array of anything that converts to a value. `docs/protocol/chord.md` explains the numbers.
+macro_rules! list {
+    ($($item:expr),* $(,)?) => {
+        rs2p_wire::Value::Array(vec![$(rs2p_wire::Value::from($item)),*])
+    };
+}
+pub(crate) use list;
 
 pub(crate) struct Bench(PeerBench<ChordNode>);
 
-/// An id as rs2p nodes write it.
 pub(crate) fn binary(id: NodeId) -> Value {
     Value::Binary(id.to_bytes().to_vec())
 }
 
-/// A place of a table, as rs2p nodes write it: two elements.
-pub(crate) fn spot(spot: Spot) -> [Value; 2] {
-    let table = Table::ALL.iter().position(|table| *table == spot.table()).unwrap();
-    let all = hex::decode(format!("{:0>128x}", number_of(spot))).unwrap();
-    let bytes = if all[..16] == [0; 16] { &all[16..] } else { &all[..] };
-    [table.into(), Value::Binary(bytes.to_vec())]
+pub(crate) fn contact(number: u8) -> Value {
+    list![binary(id(number)), address(number).to_value()]
 }
 
-fn number_of(spot: Spot) -> num_bigint::BigUint {
-    const DIGITS: &[u8] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
-    let digit = |text: u8| DIGITS.iter().position(|digit| *digit == text).unwrap();
-    let text = spot.position().to_string();
-    text.bytes().fold(0_u8.into(), |sum: num_bigint::BigUint, text| sum * 58_u8 + digit(text))
+/// A user's value within a message.
+pub(crate) fn encoded(value: impl Into<Value>) -> Value {
+    Value::Binary(rs2p_wire::write_values(&[value.into()]))
 }
 
-/// A record of a key at one of its places, as rs2p nodes write it: six elements.
-pub(crate) fn record(
-    table: Table,
-    key: &str,
-    time: u64,
-    author: u8,
-    value: impl Into<Value>,
-) -> Vec<Value> {
-    let mut elements = spot(Spot::of(table, key.as_bytes())).to_vec();
-    elements.extend([time.into(), binary(id(author))]);
-    elements.extend([Value::Binary(key.into()), value.into()]);
-    elements
+pub(crate) fn slot(table: Table, key: &str) -> Value {
+    let point = table.position(key.as_bytes()).point().to_bytes();
+    let high = if table == Table::Sha512 { &Sha512::digest(key)[..16] } else { &[] };
+    Value::Binary([&[table as u8][..], &point, high].concat())
 }
 
-/// A question: from whom, by way of whom, about what.
-pub(crate) fn question(target: NodeId, hops: &[NodeId], number: u64, op: Vec<Value>) -> Vec<Value> {
-    let hops = hops.iter().flat_map(|hop| hop.to_bytes()).collect();
-    vec![
-        REQUEST.into(),
-        binary(target),
-        Value::Binary(hops),
-        number.into(),
-        0.into(),
-        Value::Array(op),
-    ]
+pub(crate) fn home(key: &str) -> Value {
+    slot(Table::HOME, key)
 }
 
-/// A question to keep a record.
-pub(crate) fn keep(
-    table: Table,
-    key: &str,
-    from: NodeId,
-    number: u64,
-    rest: Vec<Value>,
-) -> Vec<Value> {
-    let op = [vec![2.into()], rest].concat();
-    question(Spot::of(table, key.as_bytes()).point(), &[from], number, op)
+/// A record without writers. The value is [`encoded`], or nil in a tombstone.
+pub(crate) fn record(key: &str, epoch: u64, counter: u64, value: Value) -> Value {
+    list![list![epoch, counter], key.as_bytes(), value, 0, list![]]
 }
 
-pub(crate) fn fetch(table: Table, key: &str, from: NodeId, number: u64) -> Vec<Value> {
-    let at = Spot::of(table, key.as_bytes());
-    question(at.point(), &[from], number, [&[1.into()][..], &spot(at)].concat())
+pub(crate) fn route(number: u64, hops: &[NodeId]) -> Value {
+    list![number, false, Value::Array(hops.iter().copied().map(binary).collect())]
+}
+
+/// The operation with which a client makes its write of this number.
+pub(crate) fn write(key: &str, writer: u64, number: u64, change: Value) -> Value {
+    list![2, home(key), key.as_bytes(), list![writer, number, NIL], change]
+}
+
+pub(crate) fn offer(key: &str, record: Value) -> Value {
+    list![4, home(key), record, true]
+}
+
+/// The reply of a replica without records that agrees to everything.
+pub(crate) fn agreement(message: &Value) -> Option<Value> {
+    let field = |index: usize| message[index].clone();
+    let report = list![1, 0, NIL, list![]];
+    Some(match message[0].as_u64()? {
+        0 => list![1, field(1), report],
+        2 => list![3, field(1), report],
+        4 => list![5, field(1), true],
+        7 => list![8, field(1), field(3), list![0, field(2), true, false]],
+        _ => return None,
+    })
 }
 
 impl Bench {
@@ -116,39 +115,52 @@ impl Bench {
             chord.restore(records.clone()).unwrap();
             ChordNode::new(mesh_init.clone(), chord)
         });
-        // A ping, which shows whether a peer still reads.
-        bench.respond_to(vec![RING.into(), 0.into()], vec![RING.into(), 1.into()]);
+        // Any message answers a ping. This one leaves the role of the peer as it is.
+        bench.respond_to(vec![RING.into(), list![0]], vec![RING.into(), list![0]]);
         Self(bench)
     }
 
-    /// Alone with a peer that stores nothing.
-    pub(crate) fn with(kind: Kind) -> (Self, LinkId) {
-        let mut bench = Self::new(ChordConfig::default());
-        let peer = bench.join(kind);
-        bench.seconds(2);
-        bench.clear();
-        (bench, peer)
-    }
-
-    /// In a ring of two with an rs2p peer of this number, and settled.
-    pub(crate) fn in_ring(config: ChordConfig, other: u8) -> (Self, LinkId) {
+    /// Alone, with a client of the number 50.
+    pub(crate) fn with_client(config: ChordConfig) -> (Self, LinkId) {
         let mut bench = Self::new(config);
-        let peer = bench.join_as(id(other), Kind::Rs2p);
-        bench.become_neighbour(peer);
-        bench.clear();
-        (bench, peer)
+        let client = bench.client(50);
+        (bench, client)
     }
 
-    /// An rs2p peer says that it stores, that it is before the node, and that both have the same.
-    pub(crate) fn become_neighbour(&mut self, peer: LinkId) {
-        self.stores(peer, true);
-        self.whisper(peer, &[RING.into(), 4.into()]);
-        let (from, to) = (self.own_id(), self.id(peer));
-        let node = Value::Array(vec![binary(from), address(100).to_value()]);
-        let view = [RING.into(), 3.into(), node.clone(), Value::Array(vec![node])];
-        self.whisper(peer, &view);
-        self.whisper(peer, &[COPY.into(), 6.into(), binary(from), binary(to)]);
-        assert_eq!(self.chord().membership(), rs2p_chord::Membership::Joined);
+    /// An rs2p client connects.
+    pub(crate) fn client(&mut self, number: u8) -> LinkId {
+        let peer = self.join_as(id(number), Kind::Rs2p);
+        self.stores(peer, false);
+        peer
+    }
+
+    /// In a ring with peers of these numbers, which are its replicas.
+    pub(crate) fn in_ring<const N: usize>(
+        config: ChordConfig,
+        numbers: [u8; N],
+    ) -> (Self, [LinkId; N]) {
+        let mut bench = Self::new(config);
+        let peers = numbers.map(|number| bench.join_as(id(number), Kind::Rs2p));
+        for peer in peers {
+            bench.stores(peer, true);
+            bench.send(peer, RING, list![4]);
+            bench.send(peer, RING, list![3, list![contact(100), list![contact(100)]]]);
+        }
+        for _ in 0..2 {
+            while peers.iter().any(|peer| bench.agree(*peer)) {}
+            bench.run_for(Duration::from_millis(300));
+        }
+        while peers.iter().any(|peer| bench.agree(*peer)) {}
+        assert_eq!(bench.chord().status().replicas.len(), N + 1);
+        bench.clear();
+        (bench, peers)
+    }
+
+    /// A peer sends its [`agreement`] to what it has received. Returns whether there was anything.
+    pub(crate) fn agree(&mut self, peer: LinkId) -> bool {
+        let messages = self.take(peer, REPLICA);
+        messages.iter().filter_map(agreement).for_each(|reply| self.send(peer, REPLICA, reply));
+        !messages.is_empty()
     }
 
     pub(crate) fn chord(&self) -> &Chord {
@@ -179,29 +191,13 @@ impl Bench {
             .collect()
     }
 
-    /// A peer says whether it stores.
+    /// A peer announces whether it stores.
     pub(crate) fn stores(&mut self, peer: LinkId, stores: bool) {
         let meta = self.encoding(peer).value(if stores { "0" } else { "1" });
         self.whisper(peer, &[SubFlag::Handshake.into(), meta]);
     }
 
-    /// A chord message of the originals about a key's place in a table.
-    pub(crate) fn plain(
-        &mut self,
-        peer: LinkId,
-        flag: SubFlag,
-        table: Table,
-        key: &str,
-        value: Option<Value>,
-    ) {
-        let number = Spot::of(table, key.as_bytes()).position().to_string();
-        let encoding = self.encoding(peer);
-        let mut payload = vec![flag.into(), encoding.value(table.name()), encoding.value(&number)];
-        payload.extend(value);
-        self.whisper(peer, &payload);
-    }
-
-    /// Nobody answers where the node dials.
+    /// All dials of the node fail.
     pub(crate) fn fail_dials(&mut self) {
         for (dial, _) in self.dials().to_vec() {
             self.refuse(dial, ErrorKind::ConnectionRefused);
@@ -234,7 +230,7 @@ impl Bench {
     ) -> Option<Result<Option<Value>, WriteError>> {
         self.events().iter().find_map(|event| match event {
             NodeEvent::Protocol(ChordEvent::Written { request, result }) if *request == write => {
-                Some(result.clone())
+                Some(result.clone().map(|it| it.value))
             }
             _ => None,
         })
@@ -244,37 +240,35 @@ impl Bench {
         self.chord().status().counts
     }
 
-    /// What a peer has been told of copies, of one kind.
-    pub(crate) fn copies(&mut self, peer: LinkId, kind: u64) -> Vec<Vec<Value>> {
-        let mut all = self.payloads(peer, SubFlag::Other(COPY));
-        all.retain(|payload| payload[0] == kind.into());
-        all
+    pub(crate) fn send(&mut self, peer: LinkId, flag: u64, message: Value) {
+        self.whisper(peer, &[flag.into(), message]);
     }
 
-    /// The answers that a peer has got, by number: what stands in the answer.
-    pub(crate) fn answers(&mut self, peer: LinkId) -> Vec<(u64, Vec<Value>)> {
-        let answers = self.payloads(peer, SubFlag::Other(ANSWER)).into_iter();
-        let read = |mut payload: Vec<Value>| {
-            let answer = payload.remove(3);
-            (payload[1].as_u64().unwrap(), answer.as_array().unwrap().clone())
-        };
-        answers.map(read).collect()
+    /// The messages with this sub-flag that a peer has received since the last call.
+    pub(crate) fn take(&mut self, peer: LinkId, flag: u64) -> Vec<Value> {
+        self.payloads(peer, SubFlag::Other(flag)).into_iter().flatten().collect()
     }
 
-    /// The questions that a peer has got: number, and what is asked.
-    pub(crate) fn questions(&mut self, peer: LinkId) -> Vec<(u64, Vec<Value>)> {
-        let questions = self.payloads(peer, SubFlag::Other(REQUEST)).into_iter();
-        let read = |payload: Vec<Value>| {
-            (payload[2].as_u64().unwrap(), payload[4].as_array().unwrap().clone())
-        };
-        questions.map(read).collect()
+    /// A peer sends a request. Returns the answer, or nil if there is none yet.
+    pub(crate) fn ask(&mut self, peer: LinkId, op: Value) -> Value {
+        self.send(peer, REQUEST, list![route(1, &[self.id(peer)]), NIL, op]);
+        self.answer(peer)
     }
 
-    /// A peer answers a question of this node's.
-    pub(crate) fn answer(&mut self, peer: LinkId, number: u64, answer: Vec<Value>) {
-        let hops = Value::Binary(self.own_id().to_bytes().to_vec());
-        let answer = Value::Array(answer);
-        self.whisper(peer, &[ANSWER.into(), hops, number.into(), Value::Nil, answer]);
+    /// The last answer that a peer has received since the last call, or nil.
+    pub(crate) fn answer(&mut self, peer: LinkId) -> Value {
+        self.take(peer, REPLY).pop().map_or(NIL, |reply| reply[2].clone())
+    }
+
+    /// The requests for this operation that a peer has received. Discards the others.
+    pub(crate) fn requests(&mut self, peer: LinkId, op: u64) -> Vec<Value> {
+        self.take(peer, REQUEST).into_iter().filter(|it| it[2][0] == op.into()).collect()
+    }
+
+    /// A peer answers a request of the node.
+    pub(crate) fn reply(&mut self, peer: LinkId, request: &Value, answer: Value) {
+        let route = route(request[0][0].as_u64().unwrap(), &[self.own_id(), self.id(peer)]);
+        self.send(peer, REPLY, list![route, NIL, answer]);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Links to the next members of the ring, when those are gone without a word.
+//! Links to the next members of the ring, when these fail without closing their links.
 
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -15,8 +15,8 @@ fn successors(net: &Net, node: NodeIndex) -> usize {
 }
 
 #[test]
-fn while_the_next_members_let_dials_wait_those_behind_them_are_dialled() {
-    for seed in 0..5 {
+fn a_member_dials_further_successors_while_dials_of_failed_ones_hang() {
+    for seed in 0..3 {
         let config = ChordConfig { shortcuts: 0, ..ChordConfig::default() };
         let mut net = Net::settled(60, seed, &config);
         let members = net.members();

@@ -1,16 +1,15 @@
 //! Nodes acknowledge what their disks have.
 
-use rs2p_chord::{Chord, ChordConfig, ChordNode, Storage as _, TableAnswer, WriteError};
-use rs2p_mesh::MeshInit;
+use rs2p_chord::{Chord, ChordConfig, Refusal, Storage as _};
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::network::{Net, SECOND};
+use crate::network::{Net, SECOND, both_modes};
 
 /// A ring of nodes with disks.
-fn ring(nodes: usize, seed: u64) -> (Net, Vec<NodeIndex>) {
+fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
     let mut net = Net::new(seed);
     for _ in 0..nodes {
-        let node = net.join(&ChordConfig::default());
+        let node = net.join(config);
         net.call(node, |chord, _| chord.acknowledge_saved()).unwrap();
         net.run_for(SECOND / 10);
     }
@@ -21,58 +20,76 @@ fn ring(nodes: usize, seed: u64) -> (Net, Vec<NodeIndex>) {
 }
 
 #[test]
-fn what_is_acknowledged_survives_when_all_nodes_are_killed_at_once() {
-    for (nodes, seed) in [(1, 1), (2, 2), (3, 3), (5, 4)] {
-        let (mut net, members) = ring(nodes, seed);
-        for number in 0..20 {
-            net.set(members[number % nodes], &format!("key {number}"), number as u64).unwrap();
+fn acknowledged_writes_survive_a_restart_of_the_whole_ring() {
+    for config in both_modes() {
+        for (seed, nodes) in (1..).zip([1, 2, 3, 5, 8]) {
+            let (mut net, members) = ring(nodes, seed, &config);
+            net.write_all(members[0], 20, 0);
+            members.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+            for node in &members {
+                net.restart(*node, &config, &net.disks[node].saved.clone());
+            }
+            net.read_all(&members, 20, 0);
+            net.write_all(members[0], 20, 100);
+            net.wait_for_ring();
+            net.read_all(&members, 20, 100);
         }
-        for node in &members {
-            net.sim.crash(*node, Crash::Host);
-        }
-        let first = members[0].address();
-        for node in &members {
-            let records = net.disks[node].saved.records().unwrap();
-            net.sim.restart(*node, |init| {
-                let seeds = (init.address != first).then(|| first.clone());
-                let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
-                mesh_init.id = init.former.map_or(mesh_init.id, |former| former.id());
-                let mut chord = Chord::new(ChordConfig::default());
-                chord.restore(records).unwrap();
-                ChordNode::new(mesh_init, chord)
-            });
-        }
-        net.wait_for_ring();
-        net.expect_all(20);
     }
 }
 
 #[test]
-fn a_lone_node_whose_disk_is_full_says_so_at_once_and_recovers() {
-    let (mut net, members) = ring(1, 5);
+fn a_corrupt_entry_is_reported_and_nothing_is_restored() {
+    let (mut net, members) = ring(1, 1, &ChordConfig::default());
+    net.set(members[0], "key", 1).unwrap();
+    let entries = net.snapshot(members[0]).records().unwrap();
+    assert_eq!(entries.len(), 6, "five slots, and the groups");
+    for index in 0..entries.len() {
+        let (mut damaged, mut chord) = (entries.clone(), Chord::new(ChordConfig::default()));
+        *damaged[index].1.last_mut().unwrap() ^= 1;
+        assert_eq!(chord.restore(damaged).unwrap_err().name, entries[index].0);
+        assert_eq!(chord.records().count(), 0);
+    }
+}
+
+#[test]
+fn a_lone_node_reports_a_failing_disk_at_once_and_recovers() {
+    let (mut net, members) = ring(1, 5, &ChordConfig::default());
     let node = members[0];
     net.set(node, "before", 1).unwrap();
     net.disks.get_mut(&node).unwrap().is_full = true;
     let begin = net.sim.elapsed();
     let error = net.set(node, "key", 2).unwrap_err();
     assert!(net.sim.elapsed() - begin < SECOND / 10);
-    let WriteError::NotAcknowledged { done: 0, answers } = &error else { panic!("{error}") };
-    assert!(answers.0.iter().all(|(_, answer)| *answer == TableAnswer::Unsaved), "{answers}");
+    assert_eq!(error, Refusal::Unsaved.into());
     net.disks.get_mut(&node).unwrap().is_full = false;
     net.set(node, "key", 3).unwrap();
     assert_eq!(net.get(node, "key"), Ok(Some(3.into())));
 }
 
 #[test]
-fn a_node_whose_disk_is_full_delays_nobody_and_others_acknowledge() {
-    let (mut net, members) = ring(3, 6);
-    net.set(members[0], "before", 1).unwrap();
+fn with_consistency_no_read_shows_a_write_that_most_disks_lack() {
+    let config =
+        ChordConfig { partition: rs2p_chord::Partition::Consistency, ..ChordConfig::default() };
+    let (mut net, members) = ring(3, 6, &config);
+    net.disks.get_mut(&members[0]).unwrap().is_full = true;
+    net.set(members[2], "key", 1).unwrap();
+    net.disks.get_mut(&members[1]).unwrap().is_full = true;
+    assert!(net.set(members[2], "key", 2).is_err());
+    assert!(net.get(members[2], "key").is_err());
+    net.disks.values_mut().for_each(|disk| disk.is_full = false);
+    net.set(members[2], "key", 3).unwrap();
+    assert_eq!(net.get(members[0], "key"), Ok(Some(3.into())));
+}
+
+#[test]
+fn a_write_needs_a_majority_of_working_disks() {
+    let (mut net, members) = ring(3, 6, &ChordConfig::default());
+    assert!(net.write_all(members[0], 20, 0).iter().all(|it| it.replicas == 3));
     net.disks.get_mut(&members[0]).unwrap().is_full = true;
     let begin = net.sim.elapsed();
-    for number in 0..20 {
-        net.set(members[number % 3], &format!("key {number}"), number as u64).unwrap();
-    }
-    let took = net.sim.elapsed() - begin;
-    assert!(took < 20 * SECOND / 2, "{took:?}");
-    net.expect_all(20);
+    assert!(net.write_all(members[0], 20, 100).iter().all(|it| it.replicas == 2));
+    assert!(net.sim.elapsed() - begin < SECOND);
+    net.disks.get_mut(&members[1]).unwrap().is_full = true;
+    assert_eq!(net.set(members[2], "key", 1), Err(Refusal::Unsaved.into()));
+    net.read_all(&members, 20, 100);
 }

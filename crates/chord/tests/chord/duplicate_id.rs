@@ -24,7 +24,7 @@ fn a_node_that_is_refused_for_its_id_answers_nothing_until_the_other_one_has_sto
         let ReadError::DuplicateId(refused) = refused else { panic!("{refused}") };
         assert_eq!(refused.other, Some(original.address()));
         let refused = net.set(clone, "key 1", 7).unwrap_err();
-        assert!(matches!(refused, WriteError::Read(ReadError::DuplicateId(_))), "{refused}");
+        assert!(matches!(refused, WriteError::DuplicateId(_)), "{refused}");
         net.run_for(30 * SECOND);
         // What the second node says of itself changes nothing for the first one.
         for (_, member) in &members {

@@ -1,40 +1,29 @@
-//! Nothing that is acknowledged is lost, whoever comes and goes.
+//! Acknowledged writes survive members that fail, restart and leave.
 
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Storage as _, Table};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Table};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::Value;
 
-use crate::network::{Net, SECOND};
+use crate::network::{Net, SECOND, both_modes};
 
 fn config() -> ChordConfig {
     ChordConfig::default()
 }
 
-/// Takes a node down and starts it again, with what it had written down.
+/// Restarts a node with its disk, or with an empty one.
 fn restart(net: &mut Net, node: NodeIndex, pause: Duration, keeps: bool) {
-    let first = net.sim.nodes().find(|it| *it != node).map(NodeIndex::address);
+    let disk = if keeps { net.snapshot(node) } else { MemoryStorage::default() };
     net.sim.crash(node, Crash::Process);
     net.run_for(pause);
-    net.sim.restart(node, |init| {
-        let mut remains = init.former.unwrap();
-        let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(first);
-        mesh_init.id = remains.id();
-        let mut chord = Chord::new(config());
-        if keeps {
-            let mut storage = MemoryStorage::default();
-            storage.write(remains.take_changes()).unwrap();
-            chord.restore(storage.records().unwrap()).unwrap();
-        }
-        chord.keep_changes();
-        ChordNode::new(mesh_init, chord)
-    });
+    net.restart(node, &config(), &disk);
 }
 
 #[test]
-fn who_comes_back_before_anybody_notices_joins_again() {
+fn a_rolling_restart_loses_nothing() {
     for seed in 0..3 {
         let mut net = Net::settled(7, seed, &config());
         net.fill(60);
@@ -52,8 +41,8 @@ fn in_ring(net: &Net, node: NodeIndex) -> bool {
 
 #[test]
 fn members_leave_one_after_the_other_and_the_last_but_one_loses_nothing() {
-    for seed in 0..3 {
-        let mut net = Net::settled(7, seed, &config());
+    for seed in 0..4 {
+        let mut net = Net::settled(7, seed, &both_modes()[seed as usize % 2]);
         net.fill(60);
         let mut members = net.members();
         while members.len() > 1 {
@@ -88,7 +77,22 @@ fn leaving_ends_within_half_a_minute_when_nobody_answers() {
 }
 
 #[test]
-fn who_left_and_joins_again_has_its_part_again() {
+fn calls_to_leave_and_to_join_that_cross_all_end() {
+    let (mut bench, _) = crate::bench::Bench::in_ring(ChordConfig::default(), [101]);
+    let calls = [(); 2].map(|()| bench.call(|chord, cx| chord.unjoin(cx)));
+    assert_eq!(bench.chord().membership(), rs2p_chord::Membership::Leaving);
+    bench.call(|chord, cx| chord.join(cx)).unwrap();
+    bench.seconds(31);
+    let left = bench.take_events().into_iter().filter_map(|event| match event {
+        rs2p_chord::ChordEvent::Left { request, .. } => request,
+        _ => None,
+    });
+    assert!(left.eq(calls));
+    assert_ne!(bench.chord().membership(), rs2p_chord::Membership::Leeching);
+}
+
+#[test]
+fn a_node_that_left_can_join_again() {
     let mut net = Net::settled(6, 5, &config());
     net.fill(40);
     let (_, node) = net.members()[2];
@@ -100,52 +104,6 @@ fn who_left_and_joins_again_has_its_part_again() {
     net.run_for(30 * SECOND);
     net.expect_all(60);
     assert!(net.sim.machine(node).unwrap().records().count() > 0);
-}
-
-#[test]
-fn a_node_comes_back_with_its_records_and_takes_what_it_has_missed() {
-    let mut net = Net::new(6);
-    for _ in 0..6 {
-        let node = net.join(&config());
-        net.call(node, |chord, _| chord.keep_changes()).unwrap();
-        net.run_for(SECOND / 10);
-    }
-    net.wait_for_ring();
-    net.run_for(10 * SECOND);
-    net.fill(50);
-    net.run_for(5 * SECOND);
-    let (_, node) = net.members()[3];
-    let held = net.sim.machine(node).unwrap().records().count();
-    let first = net.sim.nodes().find(|it| *it != node).unwrap();
-    net.sim.crash(node, Crash::Process);
-    for number in 0..50 {
-        net.set(first, &format!("key {number}"), number as u64 + 1_000).unwrap();
-    }
-    net.sim.restart(node, |init| {
-        let mut remains = init.former.unwrap();
-        let mut mesh_init =
-            MeshInit::new("chord", init.address, init.seed).seeds([first.address()]);
-        mesh_init.id = remains.id();
-        let mut storage = MemoryStorage::default();
-        storage.write(remains.take_changes()).unwrap();
-        let mut chord = Chord::new(config());
-        chord.restore(storage.records().unwrap()).unwrap();
-        assert_eq!(chord.records().count(), held);
-        ChordNode::new(mesh_init, chord)
-    });
-    for number in 0..50 {
-        let read = net.get(node, &format!("key {number}"));
-        assert_eq!(read, Ok(Some((number + 1_000).into())), "{number}");
-    }
-    net.wait_for_ring();
-    net.run_for(60 * SECOND);
-    for number in 0..50 {
-        for table in Table::ALL {
-            let holders = net.holders(table, &format!("key {number}"));
-            assert_eq!(holders.len(), 3, "{number} {table}");
-            assert!(holders.iter().all(|(_, record)| record.version == holders[0].1.version));
-        }
-    }
 }
 
 /// The disk of a node was lost, but not its name.
@@ -165,9 +123,8 @@ fn an_owner_that_has_lost_everything_is_filled() {
     assert_eq!(kept, 50 * 5 * 3);
 }
 
-/// Pushes of writes are repeated to nobody; comparisons are to find them.
 #[test]
-fn a_copy_that_has_missed_a_write_is_repaired_by_comparing() {
+fn a_paused_replica_receives_the_writes_that_it_missed() {
     let mut net = Net::settled(5, 8, &config());
     net.fill(20);
     net.run_for(40 * SECOND);
@@ -176,7 +133,6 @@ fn a_copy_that_has_missed_a_write_is_repaired_by_comparing() {
         (holders[0].0, holders[1].0)
     };
     assert_ne!(owner, stale);
-    let repaired = net.sim.machine(stale).unwrap().status().counts.repaired;
     net.sim.pause(stale);
     for number in 0..20 {
         net.set(owner, &format!("key {number}"), number as u64 + 50).unwrap();
@@ -190,11 +146,10 @@ fn a_copy_that_has_missed_a_write_is_repaired_by_comparing() {
             assert!(holders.iter().all(|(_, record)| *record == holders[0].1), "{number} {table}");
         }
     }
-    assert!(net.sim.machine(stale).unwrap().status().counts.repaired >= repaired);
 }
 
 #[test]
-fn what_is_acknowledged_while_owners_fall_silent_survives_them() {
+fn writes_survive_owners_that_fail_meanwhile() {
     for seed in 0..4 {
         let mut net = Net::settled(14, 20 + seed, &config());
         let members = net.members();
@@ -220,7 +175,7 @@ fn what_is_acknowledged_while_owners_fall_silent_survives_them() {
 }
 
 #[test]
-fn deletions_are_forgotten_when_they_are_old_and_what_is_gone_stays_gone() {
+fn tombstones_expire_and_their_keys_stay_deleted() {
     let age = std::time::Duration::from_secs(100);
     let config = ChordConfig { tombstone_age: age, ..config() };
     let mut net = Net::settled(5, 9, &config);
@@ -315,21 +270,86 @@ fn every_record_lies_with_its_owner_and_those_before_it() {
 }
 
 #[test]
-fn what_is_audited_once_is_left_alone_until_the_next_round() {
-    let config = ChordConfig { audit: Duration::from_secs(60), ..ChordConfig::default() };
-    let mut net = Net::settled(4, 9, &config);
-    let (_, node) = net.members()[0];
-    for number in 0..5 {
+fn a_third_of_the_nodes_dies_and_every_key_is_still_there() {
+    let mut net = Net::settled(30, 3, &ChordConfig::default());
+    let members = net.members();
+    for number in 0..100 {
+        let (_, node) = members[number % members.len()];
         net.set(node, &format!("key {number}"), number as u64).unwrap();
     }
-    net.run_for(120 * SECOND);
-    let served = |net: &Net| -> u64 {
-        let all = net.members().into_iter();
-        all.map(|(_, node)| net.sim.machine(node).unwrap().status().counts.served).sum()
-    };
-    let before = served(&net);
-    net.run_for(240 * SECOND);
-    // Four questions for each of 25 records in a round, and the ring's own lookups.
-    let asked = served(&net) - before;
-    assert!((300..900).contains(&asked), "{asked}");
+    for (_, node) in members.iter().skip(1).step_by(3) {
+        net.sim.crash(*node, Crash::Host);
+    }
+    let members = net.members();
+    for number in 0..100 {
+        let (_, node) = members[(7 * number + 3) % members.len()];
+        let value = net.get(node, &format!("key {number}"));
+        assert_eq!(value, Ok(Some(Value::from(number as u64))), "{number}");
+    }
+    net.wait_for_ring();
+    net.run_for(60 * SECOND);
+    for number in 0..100 {
+        let (_, node) = members[(11 * number + 3) % members.len()];
+        let value = net.get(node, &format!("key {number}"));
+        assert_eq!(value, Ok(Some(Value::from(number as u64))), "{number}");
+    }
+}
+
+#[test]
+fn mirrors_restore_a_range_that_has_lost_all_replicas() {
+    for seed in 0..3 {
+        let mut net = Net::settled(16, seed, &config());
+        let ring = net.ring_from("key 0");
+        net.write_all(ring[8], 60, 0);
+        net.write_all(ring[8], 60, 100);
+        net.run_for(10 * SECOND);
+        ring[..3].iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+        net.run_for(60 * SECOND);
+        assert_eq!(net.holders(Table::HOME, "key 0").len(), 3, "without a read, seed {seed}");
+        net.read_all(&[ring[8]], 60, 100);
+    }
+}
+
+#[test]
+fn writes_have_three_replicas_soon_after_all_links_were_reset() {
+    for seed in 0..4 {
+        let mut net = Net::settled(12, seed, &both_modes()[seed as usize % 2]);
+        let ring = net.ring();
+        for link in
+            ring.iter().flat_map(|node| net.sim.links_of(*node).to_vec()).collect::<Vec<_>>()
+        {
+            net.sim.reset_link(link);
+        }
+        assert!(net.write_all(ring[0], 60, 0).iter().all(|it| it.replicas >= 2), "seed {seed}");
+        net.run_for(3 * SECOND);
+        for (number, ack) in net.write_all(ring[1], 60, 100).into_iter().enumerate() {
+            let holders = net.holders(Table::HOME, &format!("key {number}"));
+            let current =
+                holders.iter().filter(|(_, record)| record.version == ack.version).count();
+            assert!(ack.replicas == 3 && current >= 3, "{ack:?}, {current} nodes, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_lone_node_that_leaves_as_it_meets_a_ring_hands_over_its_records() {
+    for seed in 0..60_u32 {
+        let mut net = Net::new(seed.into());
+        let (lone, other) = (ring_of(&mut net, 1)[0], ring_of(&mut net, 1)[0]);
+        net.write_all(lone, 10, 0);
+        net.call(lone, |_, cx| {
+            let now = cx.now();
+            cx.mesh().connect(now, other.address())
+        });
+        while net.chord(lone).status().storing_peers == 0 {
+            assert!(net.sim.elapsed() < 60 * SECOND);
+            net.run_for(SECOND / 1_000);
+        }
+        net.run_for(seed % 30 * SECOND / 50);
+        let begin = net.sim.elapsed();
+        assert_eq!(net.unjoin(lone), 0, "seed {seed}");
+        // If the other node abandons a claim, its grant and its transfer expire within 10 s.
+        assert!(net.sim.elapsed() - begin < 12 * SECOND, "seed {seed}: {:?}", net.sim.elapsed());
+        net.read_all(&[other], 10, 0);
+    }
 }

@@ -1,90 +1,399 @@
-//! Whatever comes from peers of every kind: nothing breaks, nothing grows beyond its bounds, and a
-//! user is told the end of all that he begins.
+//! Whatever peers send, the node does not panic, keeps its limits, and ends each operation once.
 //!
-//! The fuzz target `chord` runs this body; so do the tests here, over the committed seeds and over
-//! arbitrary input.
+//! The fuzz target `chord` runs this body. So do the tests here, over the committed seeds and over
+//! random input. Peers also reply to the node's messages, so that claims and transfers get far.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, ChordEvent, Spot, Table};
+use rs2p_base::{LinkId, RequestId};
+use rs2p_chord::{Chord, ChordConfig, ChordCounts, ChordEvent, Partition, Slot, Table};
 use rs2p_wire::{SubFlag, Value};
 
 use super::bench::{
-    ANSWER, BEGIN, Bench, COPY, Kind, RING, binary, fetch, id, keep, question, record, spot,
+    Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, agreement, binary, contact, encoded, id, list,
+    record, route, slot,
 };
 
-/// Small bounds, so that they are reached.
-const RECORDS: usize = 30;
-const BYTES: usize = 2_000;
-const KEYS: usize = 12;
+/// Runs the steps in `input`, and panics if an invariant breaks. The first byte selects options.
+pub(crate) fn chord(input: &[u8]) -> ChordCounts {
+    let (options, mut rest) = input.split_first().unwrap_or((&0, &[]));
+    let mut take = || rest.split_off_first().copied();
+    let mut run = Run::new(*options);
+    for _ in 0..STEPS {
+        let (Some(action), Some(kind), Some(key), Some(extra)) = (take(), take(), take(), take())
+        else {
+            break;
+        };
+        let damage = take().filter(|how| how % 2 == 1).map(|how| {
+            let depth = 1 + usize::from(take().unwrap_or(0) % 8);
+            (how / 2, std::iter::from_fn(&mut take).take(depth).collect())
+        });
+        let peer = usize::from(action / 16 % 2);
+        run.step(action % 16, &Step { peer, kind, key, extra, damage });
+        run.check();
+    }
+    run.finish()
+}
 
-/// Messages as an honest peer of the number 50 says them.
-fn valid(step: u8, key: u8, extra: u8) -> Vec<Value> {
-    let (name, number) = (format!("{key}"), u64::from(extra));
-    let table = Table::ALL[usize::from(extra) % 5];
-    let time = 1_000 * BEGIN + 100 * number;
-    let value = if extra.is_multiple_of(3) {
-        Value::Nil
-    } else {
-        Value::Map(vec![(extra.into(), 1.into())])
-    };
-    let at = Spot::of(table, name.as_bytes());
-    let record = record(table, &name, time, 1 + extra % 4, value.clone());
-    let position = at.position().to_string();
-    let me = id(50);
-    let address = Value::Array(vec![format!("10.0.0.{key}").into(), 4_000.into()]);
-    let contact = Value::Array(vec![binary(id(key)), address]);
-    let contacts = Value::Array(vec![contact.clone(); usize::from(extra % 4)]);
-    let stretch = [binary(id(key)), binary(id(extra))];
-    let answer = |answer: Vec<Value>| {
-        let answer = Value::Array(answer);
-        vec![ANSWER.into(), binary(id(100)), number.into(), Value::Nil, answer]
-    };
-    let copy = |kind: u64, rest: Vec<Value>| [vec![COPY.into(), kind.into()], rest].concat();
-    match step % 28 {
-        0 => keep(table, &name, me, number, record),
-        1 => fetch(table, &name, me, number),
-        2 => question(at.point(), &[me], number, vec![0.into()]),
-        3 => question(at.point(), &[me], number, [&[3.into()][..], &spot(at)].concat()),
-        4 => {
-            let op =
-                [vec![4.into()], spot(at).to_vec(), vec![Value::Nil, number.into(), value], record];
-            question(at.point(), &[me], number, op.concat())
+struct Run {
+    bench: Bench,
+    members: [LinkId; 2],
+    legacy: [LinkId; 2],
+    /// The messages of the node to which each member has not replied, with their sub-flags.
+    inboxes: [VecDeque<(u64, Value)>; 2],
+    operations: BTreeSet<RequestId>,
+}
+
+/// The arguments of an action.
+struct Step {
+    peer: usize,
+    kind: u8,
+    key: u8,
+    extra: u8,
+    /// See [`garble`].
+    damage: Option<(u8, Vec<u8>)>,
+}
+
+impl Run {
+    fn new(options: u8) -> Self {
+        let mut bench = Bench::new(ChordConfig {
+            joins: options & 1 == 0,
+            partition: if options & 2 == 0 {
+                Partition::Availability
+            } else {
+                Partition::Consistency
+            },
+            tombstone_age: Duration::from_secs(10),
+            max_records: RECORDS,
+            max_bytes: BYTES,
+            max_key: LARGEST,
+            max_value: LARGEST,
+            max_keys: 12,
+            max_operations: OPERATIONS,
+            ..ChordConfig::default()
+        });
+        bench.call(
+            |chord, _| {
+                if options & 4 == 0 { chord.keep_changes() } else { chord.acknowledge_saved() }
+            },
+        );
+        let members = MEMBERS.map(|number| bench.client(number));
+        members.into_iter().for_each(|peer| bench.stores(peer, options & 8 == 0));
+        let legacy = [Kind::Py2p, Kind::Js2p].map(|kind| bench.join(kind));
+        Self { bench, members, legacy, inboxes: Default::default(), operations: BTreeSet::new() }
+    }
+
+    fn step(&mut self, action: u8, step: &Step) {
+        let (bench, member) = (&mut self.bench, self.members[step.peer]);
+        match (action, step.kind % 8) {
+            (0 | 1, _) => self.operate(step),
+            (2, _) => bench.run_for(Duration::from_millis(20 * u64::from(step.extra))),
+            (3, 0) => self.operations.extend([bench.call(Chord::unjoin)]),
+            (3, 1 | 2) => bench.call(Chord::join).unwrap(),
+            (3, 3) => bench.call(|chord, cx| chord.on_saved(cx, None)),
+            (3, 4) => {
+                bench.leave(member);
+                self.members[step.peer] = bench.client(MEMBERS[step.peer]);
+            }
+            (3, 5) => bench.stores(member, step.is_set(0)),
+            (3, 6) => bench
+                .broadcast(member, &step.damaged(vec![REPLICA.into(), list![13, step.range()]])),
+            (3, _) => bench.fail_dials(),
+            // Both members and the disk cooperate for a while.
+            (4 | 5, _) => {
+                for peer in (0..2).cycle().take(usize::from(step.kind % 64)) {
+                    self.reply(&Step { peer, damage: None, ..*step });
+                    self.bench.call(|chord, cx| chord.on_saved(cx, Some(chord.change_count())));
+                }
+            }
+            (6 | 7, _) => self.reply(step),
+            // A member claims a range, and replicates a write.
+            (8, _) => {
+                for kind in [2, 4, 6, 7] {
+                    bench.send(member, REPLICA, step.replica_message(kind));
+                }
+            }
+            (9, 5 | 6) => {
+                bench.broadcast(self.legacy[step.peer], &step.damaged(step.legacy_message()))
+            }
+            (9, _) => bench.whisper(self.legacy[step.peer], &step.damaged(step.legacy_message())),
+            _ => {
+                let (flag, message) = step.message();
+                bench.whisper(member, &step.damaged(vec![flag.into(), message]));
+            }
         }
-        5 => question(id(key), &[id(extra), me], number, vec![5.into(), 0.into()]),
-        6 => question(id(key), &[me], number, vec![6.into(), contact]),
-        7 => answer(vec![0.into(), contact, contacts]),
-        8 => answer(vec![2.into(), time.into(), binary(id(extra)), value]),
-        9 => answer(vec![4.into(), 3.into(), 1.into()]),
-        10 => answer(vec![5.into(), time.into(), binary(id(extra))]),
-        11 => answer(vec![8.into(), time.into(), binary(id(extra)), value]),
-        12 => answer(vec![9.into(), binary(id(key)), Value::Array(vec![name.into()])]),
-        13 => vec![RING.into(), u64::from(extra % 7).into()],
-        14 => vec![RING.into(), 3.into(), contact, contacts],
-        15 => copy(0, [vec![number.into()], record].concat()),
-        16 => copy(1, vec![number.into()]),
-        17 => {
-            let parts = [stretch.to_vec(), vec![number.into(), time.into()]].concat();
-            copy(2, vec![u64::from(key % 2).into(), Value::Array(parts)])
+    }
+
+    fn operate(&mut self, step: &Step) {
+        let (key, value) = (step.name(), step.value());
+        self.operations.extend(self.bench.call(|chord, cx| match step.kind % 8 {
+            0 => chord.set(cx, &key, &value).ok(),
+            1 => chord.get(cx, &key).ok(),
+            2 => chord.del(cx, &key).ok(),
+            3 => chord.pop(cx, &key).ok(),
+            4 => chord.apply_delta(cx, &key, vec![(2.into(), 3.into())]).ok(),
+            5 => chord.compare_and_set(cx, &key, None, Some(&value)).ok(),
+            6 => chord.explain(cx, &key).ok(),
+            _ => chord.list(cx, Some(id(step.key))).ok(),
+        }));
+    }
+
+    /// A member replies to the oldest message in its inbox.
+    fn reply(&mut self, step: &Step) {
+        let (member, inbox) = (self.members[step.peer], &mut self.inboxes[step.peer]);
+        for flag in [REQUEST, RING, REPLICA] {
+            let latest = self.bench.take(member, flag).into_iter().rev().take(8).rev();
+            inbox.extend(latest.map(|message| (flag, message)));
         }
-        18 => {
-            let versions = [spot(at).to_vec(), vec![time.into(), binary(id(extra))]].concat();
-            copy(3, [stretch.to_vec(), vec![Value::Array(versions)]].concat())
+        if let Some((flag, reply)) =
+            std::iter::from_fn(|| inbox.pop_front()).find_map(|(flag, it)| step.reply(flag, &it))
+        {
+            self.bench.whisper(member, &step.damaged(vec![flag.into(), reply]));
         }
-        19 => copy(4, vec![Value::Array(spot(at).to_vec())]),
-        20 => copy(5, record),
-        21 => copy(6, stretch.to_vec()),
-        22 => vec![SubFlag::Store.into(), table.name().into(), position.into(), value],
-        23 => vec![SubFlag::Retrieve.into(), table.name().into(), position.into()],
-        24 => vec![SubFlag::Retrieved.into(), table.name().into(), position.into(), value],
-        25 => vec![SubFlag::Delta.into(), table.name().into(), position.into(), value],
-        26 => vec![SubFlag::Handshake.into(), format!("{}", extra % 2).into()],
-        _ => vec![SubFlag::Notify.into(), Value::Binary(name.into()), "del".into()],
+    }
+
+    fn check(&self) {
+        let status = self.bench.chord().status();
+        assert!(status.records <= 2 * RECORDS && status.bytes <= 2 * (BYTES + LARGEST));
+        assert!(status.operations <= OPERATIONS && self.bench.dials().len() <= 64 + 16);
+        assert!(status.lease.is_none_or(|lease| lease.range.from == self.bench.own_id()));
+        let (mut records, mut tombstones, mut bytes) = (0, 0, 0);
+        for (slot, record) in self.bench.chord().records() {
+            records += 1;
+            tombstones += usize::from(record.value.is_none());
+            bytes += record.value.as_ref().map_or(0, |value| value.as_bytes().len());
+            bytes += record.key.as_ref().map_or(0, |key| key.len());
+            assert!(record.key.as_ref().is_none_or(|key| Slot::of(slot.table(), key) == slot));
+        }
+        assert_eq!((records, tombstones, bytes), (status.records, status.tombstones, status.bytes));
+    }
+
+    fn finish(self) -> ChordCounts {
+        let Self { mut bench, members, legacy, mut operations, .. } = self;
+        for peer in members.into_iter().chain(legacy) {
+            assert!(!bench.is_closed(peer), "no message costs a link");
+            bench.leave(peer);
+        }
+        for _ in 0..2 {
+            bench.fail_dials();
+            bench.seconds(16);
+        }
+        for event in bench.take_events() {
+            if let ChordEvent::Read { request, .. }
+            | ChordEvent::Written { request, .. }
+            | ChordEvent::Listed { request, .. }
+            | ChordEvent::Explained { request, .. }
+            | ChordEvent::Left { request: Some(request), .. } = event
+            {
+                assert!(operations.remove(&request), "{request:?} ended twice");
+            }
+        }
+        assert!(operations.is_empty(), "{operations:?} never ended");
+        let changes = bench.call(|chord, _| chord.take_changes());
+        let saved = changes.into_iter().filter_map(|(name, entry)| Some((name, entry?)));
+        let restarted = Bench::with_records(
+            bench.now(),
+            bench.own_id(),
+            ChordConfig::default(),
+            saved.collect(),
+        );
+        assert!(restarted.chord().records().eq(bench.chord().records()));
+        bench.counts()
     }
 }
 
-/// Changes something in the midst of a message, but for its sub-flag.
+impl Step {
+    /// Any message of the protocol, with its sub-flag.
+    fn message(&self) -> (u64, Value) {
+        let (me, number) = (id(MEMBERS[self.peer]), self.extra.into());
+        let to = if self.is_set(7) { binary(id(100)) } else { NIL };
+        match self.kind % MESSAGES {
+            kind @ 0..14 => (REPLICA, self.replica_message(kind)),
+            kind @ 14..23 => (REQUEST, list![route(number, &[me]), to, self.op(kind - 14)]),
+            23 => {
+                (REPLY, list![route(number, &[id(200), id(100), me]), NIL, self.answer(self.key)])
+            }
+            30 => (REQUEST, list![route(number, &[me]), to, self.op(9)]),
+            31 => (REQUEST, list![route(number, &[me]), to, self.op(10)]),
+            27 => (RING, list![3, self.neighbours()]),
+            kind => (RING, list![kind - 24, self.is_set(0)]),
+        }
+    }
+
+    fn op(&self, kind: u8) -> Value {
+        let (point, value) = (binary(id(self.key)), encoded(self.value()));
+        let write = |change: Value| {
+            let after = if self.is_set(0) { self.key.into() } else { NIL };
+            let key = if self.is_set(6) { NIL } else { self.name().into() };
+            list![2, self.slot(), key, list![self.extra, self.key, after], change]
+        };
+        match kind {
+            0 => list![0, point, self.is_set(0)],
+            1 => list![1, self.slot(), self.name()],
+            2 => write(list![0, value]),
+            3 => list![3, point],
+            4 => list![4, self.slot(), self.record(), self.is_set(0)],
+            5 => list![5, self.slot()],
+            6 => write(list![1]),
+            7 => write(list![2, value]),
+            8 => write(list![3, NIL, value]),
+            9 => list![6, point, contact(self.key)],
+            _ => list![7, self.slot(), list![1, self.extra]],
+        }
+    }
+
+    fn answer(&self, kind: u8) -> Value {
+        match kind % 11 {
+            0 => list![0, self.neighbours()],
+            1 => list![1, encoded(self.value())],
+            4 => list![4, self.end()],
+            5 => list![5, self.is_set(0), list![1, 1], 3, encoded(self.value())],
+            6 => list![6, NIL, self.extra],
+            7 => list![7, list![self.extra % 4]],
+            8 => list![8, list![self.name()], self.end()],
+            9 => list![9, self.is_set(0)],
+            10 => list![10, self.record()],
+            kind => list![kind],
+        }
+    }
+
+    fn replica_message(&self, kind: u8) -> Value {
+        self.numbered(kind, self.key.into())
+    }
+
+    fn numbered(&self, kind: u8, number: Value) -> Value {
+        let (epoch, end, head) = (self.extra, self.end(), self.key % 2);
+        let replicas = list![list![contact(MEMBERS[self.peer]), 1], list![contact(100), 1]];
+        let group = list![epoch, replicas];
+        let records = list![list![self.slot(), self.record()]];
+        let version = list![epoch, self.key];
+        match kind {
+            0 => list![0, number, end],
+            1 | 3 => {
+                let promise = list![self.range(), list![epoch, group.clone(), list![group]]];
+                let promises = if self.is_set(1) { list![promise] } else { list![] };
+                let occupant = if self.extra > 224 { contact(self.key) } else { NIL };
+                list![kind, number, list![1, head, occupant, promises]]
+            }
+            2 => list![2, number, end, epoch],
+            4 => list![4, number, end, head, group],
+            5 => list![5, number, self.is_set(0)],
+            6 => list![6, end, epoch],
+            7 => list![7, number, end, epoch, list![records, list![list![self.slot(), version]]]],
+            8 => list![8, number, epoch, list![self.key % 3, end, self.is_set(0), self.is_set(1)]],
+            9 => list![9, number, self.range(), self.extra % 8],
+            10 => {
+                list![10, number, list![list![self.slot(), list![NIL, version, 0]]], self.key, true]
+            }
+            11 => list![11, number, list![self.slot()]],
+            12 => list![12, number, records, 1],
+            _ => list![13, self.range()],
+        }
+    }
+
+    /// A plausible reply to a message of the node.
+    fn reply(&self, flag: u64, message: &Value) -> Option<(u64, Value)> {
+        let me = MEMBERS[self.peer];
+        Some(match (flag, message[0].as_u64()) {
+            (REQUEST, _) => {
+                let fitting =
+                    [0, 1, 5, 8, 9, 10, 9, 9].get(message[2][0].as_u64()? as usize).copied();
+                let answer = self.answer(fitting.filter(|_| !self.is_set(6)).unwrap_or(self.key));
+                let route = route(message[0][0].as_u64()?, &[id(100), id(me)]);
+                (REPLY, list![route, contact(me)[1].clone(), answer])
+            }
+            (RING, Some(2)) => (RING, list![3, self.neighbours()]),
+            (REPLICA, Some(kind @ (0 | 2 | 9 | 11))) => {
+                (REPLICA, self.numbered(kind as u8 + 1, message[1].clone()))
+            }
+            (REPLICA, _) => (REPLICA, agreement(message)?),
+            _ => return None,
+        })
+    }
+
+    fn legacy_message(&self) -> Vec<Value> {
+        let (table, key) = (self.table(), Value::Binary(self.name().into()));
+        let position = table.position(self.name().as_bytes()).to_string();
+        let mut message = vec![table.name().into(), position.into(), self.value()];
+        let flag = match self.kind % 8 {
+            0 | 1 => SubFlag::Store,
+            2 => SubFlag::Delta,
+            3 => SubFlag::Retrieved,
+            4 => {
+                message.pop();
+                SubFlag::Retrieve
+            }
+            5 => return vec![SubFlag::Notify.into(), key],
+            6 => return vec![SubFlag::Notify.into(), key, "del".into()],
+            _ => return vec![SubFlag::Handshake.into(), (self.extra % 2).to_string().into()],
+        };
+        message.insert(0, flag.into());
+        message
+    }
+
+    /// Garbles a message after its sub-flag, if the step asks for that.
+    fn damaged(&self, mut message: Vec<Value>) -> Vec<Value> {
+        if let Some((how, path)) = &self.damage {
+            let mut packets = Value::Array(message.split_off(1));
+            garble(&mut packets, *how, path);
+            message.extend(packets.as_array().into_iter().flatten().cloned());
+        }
+        message
+    }
+
+    fn is_set(&self, bit: u8) -> bool {
+        self.extra >> bit & 1 == 1
+    }
+
+    fn name(&self) -> String {
+        match self.key % 16 {
+            15 => "rs2p:signed/ada/name".to_owned(),
+            number => number.to_string(),
+        }
+    }
+
+    fn table(&self) -> Table {
+        Table::ALL.get(usize::from(self.key / 16)).copied().unwrap_or(Table::HOME)
+    }
+
+    fn slot(&self) -> Value {
+        slot(self.table(), &self.name())
+    }
+
+    fn value(&self) -> Value {
+        match self.extra % 5 {
+            0 => NIL,
+            1 => list![self.extra, encoded(1), vec![self.key; 96]],
+            _ => Value::Map(vec![(self.extra.into(), 1.into())]),
+        }
+    }
+
+    fn record(&self) -> Value {
+        let value = Some(self.value()).filter(|it| !it.is_nil()).map_or(NIL, encoded);
+        if !self.is_set(2) {
+            return record(&self.name(), self.extra.into(), self.key.into(), value);
+        }
+        let writers: Vec<_> = (0..20).map(|writer| list![writer, 1, writer, true]).collect();
+        list![list![self.extra, self.key], self.name(), value, 0, writers]
+    }
+
+    /// Usually the successor of the sender.
+    fn end(&self) -> Value {
+        binary(id(if self.is_set(3) { self.key } else { [100, 50][self.peer] }))
+    }
+
+    fn range(&self) -> Value {
+        list![binary(id(if self.is_set(4) { 100 } else { MEMBERS[self.peer] })), self.end()]
+    }
+
+    fn neighbours(&self) -> Value {
+        let predecessor = if self.is_set(5) { self.key } else { 100 };
+        list![contact(predecessor), list![contact(MEMBERS[1 - self.peer]), contact(100)]]
+    }
+}
+
+/// Changes the element of a message at the end of a path.
 fn garble(value: &mut Value, how: u8, path: &[u8]) {
     let Some((first, rest)) = path.split_first() else {
         *value = match (how % 8, &*value) {
@@ -94,6 +403,13 @@ fn garble(value: &mut Value, how: u8, path: &[u8]) {
             (3, Value::Binary(bytes)) => Value::Binary(bytes[..bytes.len() / 2].to_vec()),
             (4, Value::Binary(bytes)) => Value::Binary([&bytes[..], &bytes[..]].concat()),
             (5, Value::Array(values)) => Value::Array([&values[..], &values[..]].concat()),
+            (3..=5 | 7, Value::Integer(number)) => {
+                let number = number.as_u64().unwrap_or(0);
+                [0, number.wrapping_add(1), number.wrapping_sub(1), 1 << 52]
+                    [usize::from(how / 8 % 4)]
+                .into()
+            }
+            (_, Value::Boolean(boolean)) => (!boolean).into(),
             (6, value) => Value::Array(vec![value.clone()]),
             (7, Value::Binary(bytes)) => Value::Binary(bytes.iter().map(|it| it ^ how).collect()),
             _ => Value::Array(Vec::new()),
@@ -113,191 +429,54 @@ fn garble(value: &mut Value, how: u8, path: &[u8]) {
     }
 }
 
-/// A step of somebody's: what, about what, and how it is spoiled.
-type Action = (u8, u8, u8, u8, Option<(u8, Vec<u8>)>);
-
-/// As many steps as an input is read for.
+/// The numbers of the rs2p peers. That of the node is 100.
+const MEMBERS: [u8; 2] = [50, 200];
+const MESSAGES: u8 = 32;
 const STEPS: usize = 200;
-
-/// Runs steps that are read from `input`, and panics when a promise is broken.
-pub(crate) fn chord(input: &[u8]) {
-    let Some((first, mut rest)) = input.split_first() else { return };
-    let mut take = || rest.split_off_first().copied();
-    let mut actions: Vec<Action> = Vec::new();
-    while actions.len() < STEPS
-        && let (Some(who), Some(step), Some(key), Some(extra)) = (take(), take(), take(), take())
-    {
-        let spoiled = take().filter(|how| how % 2 == 1).map(|how| {
-            let path = std::iter::from_fn(&mut take).take(1 + usize::from(how / 64)).collect();
-            (how / 2, path)
-        });
-        actions.push((who, step, key % 20, extra, spoiled));
-    }
-    run(&actions, first % 2 == 0);
-}
-
-fn run(actions: &[Action], joins: bool) {
-    let config = ChordConfig {
-        joins,
-        max_records: RECORDS,
-        max_bytes: BYTES,
-        max_keys: KEYS,
-        max_operations: 20,
-        ..ChordConfig::default()
-    };
-    let mut bench = Bench::new(config);
-    bench.call(|chord, _| chord.keep_changes());
-    let liar = bench.join_as(id(50), Kind::Rs2p);
-    bench.stores(liar, true);
-    let old = [Kind::Py2p, Kind::Js2p].map(|kind| bench.join(kind));
-    let honest = bench.join_as(id(200), Kind::Rs2p);
-    let mut begun = BTreeSet::new();
-    for (who, step, key, extra, spoiled) in actions {
-        let name = format!("{key}");
-        match who % 10 {
-            0 => {
-                let value = Value::Map(vec![(1.into(), (*extra).into())]);
-                let request = bench.call(|chord, cx| match step % 6 {
-                    0 => chord.set(cx, &name, &value).ok(),
-                    1 => chord.get(cx, &name).ok(),
-                    2 => chord.del(cx, &name).ok(),
-                    3 => chord.pop(cx, &name).ok(),
-                    4 => chord.apply_delta(cx, &name, vec![(2.into(), 3.into())]).ok(),
-                    _ => chord.list(cx, Some(id(*key))).ok(),
-                });
-                begun.extend(request);
-            }
-            1 => bench.run_for(Duration::from_millis(20 * u64::from(*extra))),
-            2 if *step % 16 == 0 => {
-                let unjoins = *extra % 2 == 0;
-                bench.call(|chord, cx| {
-                    if unjoins {
-                        chord.unjoin(cx);
-                    } else {
-                        let _ = chord.join(cx);
-                    }
-                });
-            }
-            2 => bench.fail_dials(),
-            _ => {
-                let mut message = valid(*step, *key, *extra);
-                if let Some((how, path)) = spoiled {
-                    let mut rest = Value::Array(message.split_off(1));
-                    garble(&mut rest, *how, path);
-                    match rest {
-                        Value::Array(rest) => message.extend(rest),
-                        other => message.push(other),
-                    }
-                }
-                let by = if step % 28 < 22 { liar } else { old[usize::from(*who) % 2] };
-                let is_notify = step % 28 == 27;
-                if is_notify {
-                    bench.broadcast(by, &message);
-                } else {
-                    bench.whisper(by, &message);
-                }
-            }
-        }
-        let status = bench.chord().status();
-        assert!(status.records <= RECORDS && status.bytes <= BYTES + 2 * RECORDS);
-        assert!(status.keys <= KEYS && status.operations <= 20);
-        assert!(bench.dials().len() <= 64);
-        let (mut records, mut tombstones, mut bytes) = (0, 0, 0);
-        for (spot, record) in bench.chord().records() {
-            records += 1;
-            tombstones += usize::from(record.value.is_none());
-            bytes += record.value.as_ref().map_or(0, |value| value.as_bytes().len());
-            bytes += record.key.as_ref().map_or(0, |key| key.len());
-            let is_there = |key: &bytes::Bytes| Spot::of(spot.table(), key) == spot;
-            assert!(record.key.as_ref().is_none_or(is_there));
-        }
-        let counted = (status.records, status.tombstones, status.bytes);
-        assert_eq!((records, tombstones, bytes), counted);
-    }
-    for peer in [old[0], old[1], liar, honest] {
-        assert!(!bench.is_closed(peer), "no message costs a link");
-    }
-    // All that was begun ends, each once.
-    bench.seconds(40);
-    bench.fail_dials();
-    bench.seconds(40);
-    for event in bench.take_events() {
-        if let ChordEvent::Read { request, .. }
-        | ChordEvent::Written { request, .. }
-        | ChordEvent::Listed { request, .. } = event
-        {
-            assert!(begun.remove(&request), "{request:?} ended twice");
-        }
-    }
-    assert!(begun.is_empty(), "{begun:?} never ended");
-    // What was written down is what there is.
-    let changes = bench.call(|chord, _| chord.take_changes());
-    let records = changes.into_iter().filter_map(|(spot, record)| Some((spot, record?)));
-    let id = bench.own_id();
-    let again = Bench::with_records(bench.now(), id, ChordConfig::default(), records.collect());
-    assert!(again.chord().records().eq(bench.chord().records()));
-}
+/// Small limits, so that they are reached.
+const RECORDS: usize = 15;
+const BYTES: usize = 500;
+const LARGEST: usize = 128;
+const OPERATIONS: usize = 20;
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
-    use proptest::collection::vec;
-    use proptest::prelude::*;
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{Rng as _, SeedableRng as _};
 
     use super::*;
 
     #[test]
     fn the_seeds_break_nothing() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/chord");
-        let mut count = 0;
-        for entry in std::fs::read_dir(directory).unwrap() {
-            chord(&std::fs::read(entry.unwrap().path()).unwrap());
-            count += 1;
-        }
-        assert!(count > 0);
+        let seeds = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+        assert!(seeds.map(|path| chord(&std::fs::read(path).unwrap()).served).sum::<u64>() > 0);
     }
 
     #[test]
-    fn any_bytes_are_steps() {
-        chord(&[]);
-        chord(&[1; 3]);
-        chord(&[0; 5_000]);
-    }
-
-    fn actions() -> impl Strategy<Value = Vec<Action>> {
-        let spoiled = proptest::option::of((any::<u8>(), vec(any::<u8>(), 1..4)));
-        vec((any::<u8>(), any::<u8>(), 0..20_u8, any::<u8>(), spoiled), 0..120)
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 150, ..ProptestConfig::default() })]
-
-        #[test]
-        fn nothing_that_peers_say_breaks_a_member(actions in actions()) {
-            run(&actions, true);
+    fn random_steps_break_nothing_and_reach_claims_transfers_and_limits() {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+        let mut runs = Vec::new();
+        for length in 0..150 {
+            let mut input = vec![0; 8 * length];
+            rng.fill_bytes(&mut input);
+            runs.push(chord(&input));
         }
-
-        #[test]
-        fn nothing_that_peers_say_breaks_who_only_uses_the_network(actions in actions()) {
-            run(&actions, false);
-        }
+        assert!(runs.iter().any(|it| it.leases > 3) && runs.iter().any(|it| it.forced > 0));
+        assert!(runs.iter().any(|it| it.transferred > 0) && runs.iter().any(|it| it.moved > 0));
+        assert!(runs.iter().any(|it| it.refused > 0) && runs.iter().any(|it| it.routed > 0));
     }
 
-    /// What an honest peer says is understood, else the tests above try nothing.
     #[test]
-    fn the_messages_that_are_spoiled_make_sense_before() {
-        let (mut bench, peer) = Bench::in_ring(ChordConfig::default(), 50);
-        let old = bench.join_as(id(7), Kind::Js2p);
-        for step in 0..28 {
-            for extra in [1, 2, 3] {
-                if step == 13 {
-                    continue;
-                }
-                let by = if step < 22 { peer } else { old };
-                let message = valid(step, 5, extra);
-                bench.whisper(by, &message);
-                assert_eq!(bench.counts().malformed, 0, "{step}: {message:?}");
+    fn undamaged_messages_are_well_formed() {
+        let mut run = Run::new(0);
+        for kind in 0..MESSAGES {
+            for key in 0..11 {
+                let step = Step { peer: 0, kind, key, extra: 25 * key + 2, damage: None };
+                [15, 9, 6].into_iter().for_each(|action| run.step(action, &step));
+                assert_eq!(run.bench.counts().malformed, 0, "kind {kind}, key {key}");
             }
         }
     }

@@ -3,16 +3,18 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on says where")]
 
 mod bench;
+mod cost;
 mod dialling;
 mod disks;
 mod duplicate_id;
 mod durability;
 mod fuzzed;
-mod lies;
+mod hostile;
+mod joining;
+mod leases;
+mod limits;
 mod network;
-mod old_peers;
 mod operations;
-mod recorded;
-mod served;
-mod settling;
-mod whole;
+mod partitions;
+mod signed;
+mod stale_reads;

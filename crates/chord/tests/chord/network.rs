@@ -1,22 +1,22 @@
-//! A simulated network of DHT nodes, and what one who sees everything makes of it.
+//! A simulated network of DHT nodes, observed from outside.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, RequestId};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, MemoryStorage, ReadError, Record, Storage as _,
-    Table, WriteError,
+    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, Membership, MemoryStorage,
+    Partition, ReadError, Record, Storage as _, Table, WriteError,
 };
 use rs2p_mesh::{Context, MeshInit, NodeEvent};
 use rs2p_simnet::{Network, NodeIndex, Sim};
 use rs2p_wire::Value;
 
-/// A network, and the ends of what its users have begun.
+/// A network, and the results of its operations.
 pub(crate) struct Net {
     pub(crate) sim: Sim<ChordNode>,
     reads: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, ReadError>>,
-    writes: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, WriteError>>,
+    writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
     left: BTreeMap<(NodeIndex, RequestId), usize>,
     /// Disks of the nodes that have one.
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
@@ -33,8 +33,14 @@ pub(crate) struct Disk {
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
+/// The default options, with each behaviour in partitions.
+pub(crate) fn both_modes() -> [ChordConfig; 2] {
+    [Partition::Availability, Partition::Consistency]
+        .map(|partition| ChordConfig { partition, ..ChordConfig::default() })
+}
+
 impl Net {
-    /// So many members, which have come one after the other, and have had time to settle.
+    /// A ring of so many members, each with a lease.
     pub(crate) fn settled(nodes: usize, seed: u64, config: &ChordConfig) -> Self {
         let mut net = Self::new(seed);
         for _ in 0..nodes {
@@ -43,6 +49,7 @@ impl Net {
         }
         net.wait_for_ring();
         net.run_for(10 * SECOND);
+        assert!(net.sim.all(|chord| chord.membership() == Membership::Joined), "seed {seed}");
         net
     }
 
@@ -66,6 +73,42 @@ impl Net {
             let mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
             ChordNode::new(mesh_init, Chord::new(config.clone()))
         })
+    }
+
+    /// Starts a crashed node with its id and this disk. All other nodes are its seeds.
+    pub(crate) fn restart(&mut self, node: NodeIndex, config: &ChordConfig, disk: &MemoryStorage) {
+        let seeds = self.sim.nodes().filter(|it| *it != node).map(NodeIndex::address);
+        assert!(self.sim.restart(node, |init| {
+            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
+            mesh_init.id = init.former.unwrap().id();
+            let mut chord = Chord::new(config.clone());
+            chord.restore(disk.records().unwrap()).unwrap();
+            ChordNode::new(mesh_init, chord)
+        }));
+    }
+
+    /// A disk with the current state of a node.
+    pub(crate) fn snapshot(&mut self, node: NodeIndex) -> MemoryStorage {
+        let mut disk = MemoryStorage::default();
+        disk.write(self.call(node, |chord, _| chord.take_all()).unwrap()).unwrap();
+        disk
+    }
+
+    pub(crate) fn chord(&self, node: NodeIndex) -> &Chord {
+        self.sim.machine(node).unwrap()
+    }
+
+    /// The members in the order of the ring.
+    pub(crate) fn ring(&self) -> Vec<NodeIndex> {
+        self.members().into_iter().map(|(_, node)| node).collect()
+    }
+
+    /// The members counterclockwise from the home of a key: its owner, its replicas, and the rest.
+    pub(crate) fn ring_from(&self, key: &str) -> Vec<NodeIndex> {
+        let home = Table::HOME.position(key.as_bytes()).point();
+        let mut members = self.members();
+        members.sort_by_key(|(id, _)| rs2p_chord::distance(*id, home));
+        members.into_iter().map(|(_, node)| node).collect()
     }
 
     pub(crate) fn run_for(&mut self, time: Duration) {
@@ -186,6 +229,14 @@ impl Net {
 
     pub(crate) fn get(&mut self, node: NodeIndex, key: &str) -> Result<Option<Value>, ReadError> {
         let request = self.call(node, |chord, cx| chord.get(cx, key)).unwrap()?;
+        self.read(node, request)
+    }
+
+    pub(crate) fn read(
+        &mut self,
+        node: NodeIndex,
+        request: RequestId,
+    ) -> Result<Option<Value>, ReadError> {
         for _ in 0..1_200 {
             if let Some(result) = self.reads.remove(&(node, request)) {
                 return result;
@@ -214,7 +265,70 @@ impl Net {
         }
     }
 
-    /// What the user of a node changes.
+    /// Sets so many keys at the same moment, each to its number plus `base`.
+    #[track_caller]
+    pub(crate) fn write_all(
+        &mut self,
+        node: NodeIndex,
+        keys: u64,
+        base: u64,
+    ) -> Vec<Acknowledgement> {
+        let mut requests = Vec::new();
+        for number in 0..keys {
+            let (key, value) = (format!("key {number}"), Value::from(base + number));
+            requests
+                .push(self.call(node, |chord, cx| chord.set(cx, key, &value)).unwrap().unwrap());
+        }
+        let results: Result<_, _> =
+            requests.into_iter().map(|it| self.acknowledged(node, it)).collect();
+        assert_eq!(results.as_ref().err(), None, "{node}, {}", self.describe(node));
+        results.unwrap()
+    }
+
+    /// Each reader reads those keys at the same moment, and has to find those values.
+    #[track_caller]
+    pub(crate) fn read_all(&mut self, readers: &[NodeIndex], keys: u64, base: u64) {
+        let mut requests = Vec::new();
+        for &node in readers {
+            for number in 0..keys {
+                let request = self.call(node, |chord, cx| chord.get(cx, format!("key {number}")));
+                requests.push((node, number, request.unwrap().unwrap()));
+            }
+        }
+        for (node, number, request) in requests {
+            let (read, expected) = (self.read(node, request), Value::from(base + number));
+            assert_eq!(read, Ok(Some(expected)), "key {number}, {node}, {}", self.describe(node));
+        }
+    }
+
+    fn describe(&self, node: NodeIndex) -> String {
+        let (nodes, mode) = (self.sim.nodes().len(), self.chord(node).status().partition);
+        format!("{nodes} nodes, seed {}, {mode:?}, at {:?}", self.sim.seed(), self.sim.elapsed())
+    }
+
+    /// Lists the keys of the whole ring, and sorts them. Duplicates stay.
+    pub(crate) fn keys(&mut self, node: NodeIndex) -> Vec<String> {
+        let (mut all, mut from) = (Vec::new(), None);
+        loop {
+            let request = self.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
+            let until = self.sim.elapsed() + 12 * SECOND;
+            let listed =
+                std::iter::from_fn(|| self.next_event(until)).find_map(|(_, event)| match event {
+                    ChordEvent::Listed { request: it, result } if it == request => Some(result),
+                    _ => None,
+                });
+            let (keys, next) = listed.unwrap().unwrap();
+            all.extend(keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()));
+            if next.is_none() {
+                all.sort();
+                return all;
+            }
+            assert!(next > from, "the listing goes backwards");
+            from = next;
+        }
+    }
+
+    /// Starts a write, and waits for it.
     pub(crate) fn change(
         &mut self,
         node: NodeIndex,
@@ -246,11 +360,20 @@ impl Net {
         members.filter_map(held).collect()
     }
 
+    /// Waits for a write, and returns the value in its acknowledgement.
     pub(crate) fn written(
         &mut self,
         node: NodeIndex,
         request: RequestId,
     ) -> Result<Option<Value>, WriteError> {
+        self.acknowledged(node, request).map(|it| it.value)
+    }
+
+    pub(crate) fn acknowledged(
+        &mut self,
+        node: NodeIndex,
+        request: RequestId,
+    ) -> Result<Acknowledgement, WriteError> {
         for _ in 0..1_200 {
             if let Some(result) = self.writes.remove(&(node, request)) {
                 return result;

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_chord::{ChordConfig, ChordEvent, Membership, ReadError, Table, WriteError};
-use rs2p_simnet::NodeIndex;
+use rs2p_chord::{ChordConfig, Membership, ReadError, Table, Unavailable, WriteError};
+
+use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
-use crate::network::{Net, SECOND};
+use crate::network::{Net, SECOND, both_modes};
 
 fn pair(name: impl Into<Value>, value: impl Into<Value>) -> Vec<(Value, Value)> {
     vec![(name.into(), value.into())]
 }
 
 #[test]
-fn what_has_been_written_is_read_at_once_by_every_node() {
+fn every_node_reads_a_write_at_once() {
     let mut net = Net::settled(9, 11, &ChordConfig::default());
     let members = net.members();
     for turn in 0..9 {
@@ -26,7 +27,7 @@ fn what_has_been_written_is_read_at_once_by_every_node() {
 }
 
 #[test]
-fn of_writers_of_one_key_at_the_same_moment_one_is_the_last_everywhere() {
+fn concurrent_writes_leave_the_same_record_in_all_slots() {
     for seed in 0..5 {
         let mut net = Net::settled(8, seed, &ChordConfig::default());
         let members = net.members();
@@ -53,7 +54,7 @@ fn of_writers_of_one_key_at_the_same_moment_one_is_the_last_everywhere() {
 }
 
 #[test]
-fn changes_of_a_map_by_all_nodes_at_the_same_moment_are_all_in_it() {
+fn concurrent_deltas_are_all_merged() {
     for seed in 0..5 {
         let mut net = Net::settled(8, seed, &ChordConfig::default());
         let members = net.members();
@@ -80,7 +81,7 @@ fn changes_of_a_map_by_all_nodes_at_the_same_moment_are_all_in_it() {
 }
 
 #[test]
-fn what_is_popped_is_given_once_and_gone() {
+fn pop_returns_the_value_and_deletes_it() {
     let mut net = Net::settled(6, 12, &ChordConfig::default());
     let (one, other) = (net.members()[0].1, net.members()[3].1);
     net.set(one, "key", "value").unwrap();
@@ -94,7 +95,7 @@ fn what_is_popped_is_given_once_and_gone() {
 }
 
 #[test]
-fn what_is_set_while_a_key_is_popped_is_given_or_stays() {
+fn a_write_during_a_pop_is_popped_or_stays() {
     let mut stayed = 0;
     for seed in 0..20_u32 {
         let mut net = Net::settled(7, 100 + u64::from(seed), &ChordConfig::default());
@@ -118,7 +119,7 @@ fn what_is_set_while_a_key_is_popped_is_given_or_stays() {
 }
 
 #[test]
-fn a_change_of_what_is_no_map_is_refused_and_leaves_it() {
+fn a_delta_leaves_a_value_that_is_no_map() {
     let mut net = Net::settled(5, 13, &ChordConfig::default());
     let (one, other) = (net.members()[0].1, net.members()[3].1);
     net.set(one, "key", "text").unwrap();
@@ -132,7 +133,7 @@ fn a_change_of_what_is_no_map_is_refused_and_leaves_it() {
 }
 
 #[test]
-fn a_node_that_only_uses_the_network_does_all_of_it_and_never_stores() {
+fn a_client_has_all_operations_and_stores_nothing() {
     let mut net = Net::settled(6, 14, &ChordConfig::default());
     let leech = net.join(&ChordConfig { joins: false, ..ChordConfig::default() });
     net.run_for(2 * SECOND);
@@ -152,74 +153,36 @@ fn a_node_that_only_uses_the_network_does_all_of_it_and_never_stores() {
 }
 
 #[test]
-fn where_nobody_stores_reads_and_writes_say_so() {
+fn operations_report_that_no_member_is_reachable() {
     let mut net = Net::new(15);
     let config = ChordConfig { joins: false, ..ChordConfig::default() };
     let (one, _) = (net.join(&config), net.join(&config));
     net.run_for(2 * SECOND);
-    assert_eq!(net.get(one, "key"), Err(ReadError::NobodyStores));
-    assert_eq!(net.set(one, "key", 1), Err(ReadError::NobodyStores.into()));
-}
-
-/// All keys that are told by parts, each as often as it is told.
-fn walk(net: &mut Net, node: NodeIndex) -> Vec<String> {
-    let (mut all, mut from) = (Vec::new(), None);
-    for _ in 0..100 {
-        let request = net.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
-        let until = net.sim.elapsed() + 12 * SECOND;
-        let listed =
-            std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
-                ChordEvent::Listed { request: it, result } if it == request => Some(result),
-                _ => None,
-            });
-        let (keys, next) = listed.unwrap().unwrap();
-        all.extend(keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()));
-        let Some(next) = next else { return all };
-        assert!(from.is_none_or(|from| next > from), "it goes on");
-        from = Some(next);
-    }
-    panic!("it walks for ever");
+    let (after, reason) = (config.timeout, Unavailable::NoRoute);
+    assert_eq!(net.get(one, "key"), Err(ReadError::Unavailable { after, reason }));
+    assert_eq!(net.set(one, "key", 1), Err(WriteError::NotAcknowledged { after, reason }));
 }
 
 #[test]
-fn a_walk_around_the_ring_tells_each_key_once() {
-    let config = ChordConfig { announces: false, ..ChordConfig::default() };
+fn a_listing_contains_each_key_once() {
+    let config = ChordConfig::default();
     for members in [1, 2, 7] {
         let mut net = Net::settled(members, 16, &config);
         let leech = net.join(&ChordConfig { joins: false, ..config.clone() });
         net.run_for(2 * SECOND);
-        net.fill(700);
+        net.write_all(leech, 700, 0);
         let gone = net.members()[0].1;
         net.change(gone, |chord, cx| chord.del(cx, "key 5")).unwrap();
         let expected: BTreeSet<String> =
             (0..700).filter(|it| *it != 5).map(|it| format!("key {it}")).collect();
         for node in [net.members()[0].1, leech] {
-            let mut told = walk(&mut net, node);
-            told.sort();
-            assert!(told.iter().eq(expected.iter().collect::<BTreeSet<_>>()), "{members}");
-            assert_eq!(net.sim.machine(node).unwrap().known_keys(), None);
+            assert!(net.keys(node).iter().eq(&expected), "{members} members");
         }
     }
 }
 
 #[test]
-fn each_node_knows_the_keys_that_are_announced() {
-    let mut net = Net::settled(6, 17, &ChordConfig::default());
-    net.fill(30);
-    let member = net.members()[1].1;
-    net.change(member, |chord, cx| chord.del(cx, "key 7")).unwrap();
-    let late = net.join(&ChordConfig { joins: false, ..ChordConfig::default() });
-    net.run_for(5 * SECOND);
-    let nodes: Vec<_> = net.members().into_iter().map(|(_, node)| node).chain([late]).collect();
-    for node in nodes {
-        let known = net.sim.machine(node).unwrap().known_keys().unwrap();
-        assert_eq!(known.len(), 29, "{node}");
-        assert!(!known.contains(&"key 7".into()));
-    }
-}
-
-#[test]
-fn who_is_behind_in_time_deletes_what_others_wrote_and_is_told_that_it_was_there() {
+fn clocks_do_not_order_writes() {
     let mut net = Net::settled(6, 4, &ChordConfig::default());
     let members = net.members();
     let (ahead, behind) = (members[0].1, members[3].1);
@@ -231,4 +194,127 @@ fn who_is_behind_in_time_deletes_what_others_wrote_and_is_told_that_it_was_there
         assert_eq!(net.written(behind, request), Ok(None), "{key}");
         assert_eq!(net.get(ahead, &key), Ok(None));
     }
+}
+
+#[test]
+fn compare_and_set_needs_the_current_value() {
+    let mut net = Net::settled(3, 18, &ChordConfig::default());
+    let ring = net.ring();
+    for (turn, (expected, value, applies, after)) in [
+        (Some(1), Some(2), false, None),
+        (None, Some(1), true, Some(1)),
+        (None, Some(2), false, Some(1)),
+        (Some(2), None, false, Some(1)),
+        (Some(1), Some(2), true, Some(2)),
+        (Some(2), None, true, None),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let [expected, value, after] = [expected, value, after].map(|it| it.map(Value::from));
+        let result = net.change(ring[turn % 3], |chord, cx| {
+            chord.compare_and_set(cx, "key", expected.as_ref(), value.as_ref())
+        });
+        assert_eq!(result, if applies { Ok(None) } else { Err(WriteError::Conflict) }, "{turn}");
+        assert_eq!(net.get(ring[0], "key"), Ok(after), "{turn}");
+    }
+}
+
+/// The owner fails at another moment of the operations in each run.
+#[test]
+fn one_of_concurrent_swaps_or_pops_succeeds_even_if_the_owner_fails() {
+    for config in both_modes() {
+        for seed in 0..16_u32 {
+            let mut net = Net::settled(8, seed.into(), &config);
+            let (ring, first, pops) = (net.ring_from("key"), Value::from("first"), seed % 2 == 0);
+            net.set(ring[0], "key", "first").unwrap();
+            let mut requests = Vec::new();
+            for &node in &ring[1..] {
+                let request = net.call(node, |chord, cx| match pops {
+                    true => chord.pop(cx, "key"),
+                    false => chord.compare_and_set(cx, "key", Some(&first), Some(&node.0.into())),
+                });
+                requests.push((node, request.unwrap().unwrap()));
+            }
+            net.run_for(seed * SECOND / 50);
+            net.sim.crash(ring[0], Crash::Host);
+            let mut winners = Vec::new();
+            for (node, request) in requests {
+                match net.written(node, request) {
+                    Ok(value) => winners.push((node, value)),
+                    Err(WriteError::Absent | WriteError::Conflict) => {}
+                    Err(error) => panic!("{error}, seed {seed}"),
+                }
+            }
+            let [(winner, value)] = &winners[..] else { panic!("{winners:?}, seed {seed}") };
+            assert_eq!(*value, pops.then_some(first));
+            assert_eq!(net.get(ring[1], "key"), Ok((!pops).then(|| winner.0.into())));
+        }
+    }
+}
+
+#[test]
+fn writes_of_one_node_take_effect_in_order_and_once_while_links_break() {
+    for config in both_modes() {
+        let mut net = Net::settled(5, 19, &config);
+        let node = net.ring_from("key")[4];
+        let requests: Vec<_> = (1..=5)
+            .map(|value| net.call(node, |chord, cx| chord.set(cx, "key", &value.into())))
+            .collect();
+        let owner = net.ring_from("key")[0];
+        while net.chord(owner).record(Table::HOME, "key").is_none() {
+            assert!(net.sim.elapsed() < 60 * SECOND);
+            net.run_for(SECOND / 1_000);
+        }
+        // The acknowledgement is late, so the node repeats a write that has been executed.
+        let cut = net.sim.partition_one_way(&[owner], &[node]);
+        net.run_for(5 * SECOND / 4);
+        net.sim
+            .links_of(node)
+            .to_vec()
+            .into_iter()
+            .for_each(|link| assert!(net.sim.reset_link(link)));
+        net.sim.heal(cut);
+        for (counter, request) in (1..).zip(requests) {
+            assert_eq!(
+                net.acknowledged(node, request.unwrap().unwrap()).unwrap().version.counter,
+                counter
+            );
+        }
+        assert!(net.chord(node).status().counts.retried > 0);
+        assert_eq!(net.get(node, "key"), Ok(Some(5.into())));
+    }
+}
+
+#[test]
+fn more_nodes_than_a_record_remembers_can_write_it_at_once() {
+    let mut net = Net::settled(30, 20, &ChordConfig::default());
+    let ring = net.ring();
+    let requests: Vec<_> = ring
+        .iter()
+        .map(|node| net.call(*node, |chord, cx| chord.apply_delta(cx, "map", pair(node.0, 1))))
+        .collect();
+    for (node, request) in ring.iter().zip(requests) {
+        net.written(*node, request.unwrap().unwrap()).unwrap();
+    }
+    assert_eq!(net.get(ring[0], "map").unwrap().unwrap().as_map().unwrap().len(), 30);
+    assert_eq!(net.holders(Table::HOME, "map")[0].1.version.counter, 30);
+}
+
+#[test]
+fn writes_and_deletions_are_visible_at_once() {
+    let mut net = Net::settled(8, 2, &ChordConfig::default());
+    let members = net.members();
+    for turn in 0..20u64 {
+        let (_, writer) = members[turn as usize % 8];
+        let (_, reader) = members[(turn as usize + 3) % 8];
+        net.set(writer, "key", turn).unwrap();
+        assert_eq!(net.get(reader, "key"), Ok(Some(turn.into())));
+        let request = net.call(reader, |chord, cx| chord.del(cx, "key")).unwrap().unwrap();
+        assert_eq!(net.written(reader, request), Ok(None));
+        assert_eq!(net.get(writer, "key"), Ok(None));
+    }
+    let (_, node) = members[0];
+    let request = net.call(node, |chord, cx| chord.del(cx, "key")).unwrap().unwrap();
+    assert_eq!(net.written(node, request), Err(WriteError::Absent));
 }

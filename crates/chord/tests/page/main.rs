@@ -11,7 +11,7 @@ use rs2p_wire::{Limits, Message, SubFlag};
 #[derive(Debug)]
 enum Piece {
     Bytes(Vec<u8>),
-    /// A number that differs from run to run: of a question, a time, a digest.
+    /// A number that differs from run to run.
     Number,
     /// More of the same.
     Rest,
@@ -43,7 +43,10 @@ fn piece(line: &str) -> Piece {
     if bytes == "..." {
         return Piece::Rest;
     }
-    if ["number", "time", "digest"].iter().any(|word| meaning.starts_with(word)) {
+    if ["number", "time", "incarnation", "epoch", "head", "tie"]
+        .iter()
+        .any(|word| meaning.starts_with(word))
+    {
         return Piece::Number;
     }
     let mut all = Vec::new();
@@ -88,25 +91,25 @@ fn kind(message: &Message) -> Option<(u64, u64)> {
     let Some(SubFlag::Other(flag @ 0x2c..=0x2f)) = message.sub_flag() else { return None };
     let payload = message.payload(&Limits::default()).unwrap();
     let kind = match flag {
-        0x2c => &payload[5][0],
-        0x2d => &payload[4][0],
-        _ => &payload[1],
+        0x2c | 0x2d => &payload[1][2][0],
+        _ => &payload[1][0],
     };
     Some((flag, kind.as_u64().unwrap()))
 }
 
 #[test]
 fn every_message_on_the_page_is_one_that_a_node_sends_and_none_is_left_out() {
-    let said = network::messages();
-    let said: Vec<_> = said.iter().filter_map(|it| Some((kind(it)?, it))).collect();
-    let mut shown = BTreeSet::new();
+    let sent = network::messages();
+    let sent: Vec<_> = sent.iter().filter_map(|it| Some((kind(it)?, it))).collect();
+    let (mut shown, mut unmatched) = (BTreeSet::new(), Vec::new());
     for block in blocks(include_str!("../../../../docs/protocol/chord.md")) {
-        let kinds = said.iter().filter(|(_, it)| block.is_of(it)).map(|(kind, _)| *kind);
+        let kinds = sent.iter().filter(|(_, it)| block.is_of(it)).map(|(kind, _)| *kind);
         let kinds: BTreeSet<_> = kinds.collect();
-        assert_eq!(kinds.len(), 1, "nobody says, or several messages have: {block:02x?}");
+        unmatched.extend((kinds.len() != 1).then_some(block));
         shown.extend(kinds);
     }
-    let all = [(0x2c, 7), (0x2d, 10), (0x2e, 7), (0x2f, 8)];
+    assert!(unmatched.is_empty(), "no kind of message matches, or several do: {unmatched:02x?}");
+    let all = [(0x2c, 6), (0x2d, 11), (0x2e, 6), (0x2f, 14)];
     let all = all.into_iter().flat_map(|(flag, kinds)| (0..kinds).map(move |kind| (flag, kind)));
     assert_eq!(shown, all.collect());
 }

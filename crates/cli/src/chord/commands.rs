@@ -3,16 +3,33 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::{ChordError, Membership, WriteError};
+use rs2p_chord::{ChordError, ChordEvent, Membership, Stopped, Unavailable, WriteError};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
-use crate::dictionary::{Answer, Dictionary, Item, on_key};
+use super::place::{NO_RING, standing};
+use crate::dictionary::{Answer, Dictionary, Item, Replicas, on, on_key, parse_key, read, written};
 use crate::session::{CommandError, CommandSpec, Completes, ErrorKind, Output, Style};
+use crate::words;
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
+    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))),
+    on_key(
+        "set_signed",
+        "set_signed NAME SEQ VALUE",
+        "publish a value that only this node can change; SEQ must rise",
+        (3, Some(3)),
+    ),
+    CommandSpec::new(
+        "get_signed",
+        "get_signed ID NAME",
+        "read and verify a value that the node ID has published",
+        (2, Some(2)),
+        Completes::Peers,
+    )
+    .needs_network(),
     plain("join", "store data for the network"),
     plain("unjoin", "stop storing, and hand the data to other nodes"),
     on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1))),
@@ -24,12 +41,45 @@ const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
 }
 
 impl ChordNode {
+    pub(super) async fn compare_and_set(&self, words: &[String]) -> Answer {
+        let key = parse_key(&words[0])?;
+        let value = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
+        let (old, new) = (value(&words[1])?, value(&words[2])?);
+        let chord = self.chord().ok_or(Stopped)?;
+        let request =
+            chord.request(|chord, cx| chord.compare_and_set(cx, &key, old.as_ref(), new.as_ref()));
+        let ChordEvent::Written { result, .. } = request.await?? else {
+            return Err(Stopped.into());
+        };
+        let replicas = result.map_err(|error| refused(error.into()))?.replicas;
+        Ok(written(on("cas", &key), if new.is_some() { "set" } else { "deleted" }, Some(replicas)))
+    }
+
+    pub(super) async fn set_signed(&self, words: &[String]) -> Answer {
+        let (name, value) = (parse_key(&words[0])?, words::value(&words[2])?);
+        let sequence = words[1].parse().map_err(|_| expected("a sequence number", &words[1]))?;
+        let ack = self.socket.set_signed(&name, sequence, value).await.map_err(refused)?;
+        Ok(written(on("set_signed", &name), "set", Some(ack.replicas)))
+    }
+
+    pub(super) async fn get_signed(&self, words: &[String]) -> Answer {
+        let author = words[0].parse().map_err(|_| expected("the full id of a node", &words[0]))?;
+        let name = parse_key(&words[1])?;
+        let signed = self.socket.get_signed(author, &name).await.map_err(refused)?;
+        let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
+        let output = read(on("get_signed", &name).field("sequence", sequence), value.as_ref());
+        Ok(match sequence {
+            Some(sequence) => output.line([done(&format!("sequence number {sequence}"))]),
+            None => output,
+        })
+    }
+
     pub(super) async fn join(&self) -> Answer {
-        let joined = timeout(JOINING, self.socket.join()).await;
-        joined.map_err(|_| {
-            let waited = JOINING.as_secs();
-            format!("not a member of the ring after {waited} s; it goes on trying: see `ring`")
-        })??;
+        let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
+            let (waited, reason) = (JOINING.as_secs(), standing(&self.socket.status()?));
+            return Err(format!("still joining after {waited} s: {reason}").into());
+        };
+        joined?;
         Ok(Output::reply("join").line([done("this node stores for the network")]))
     }
 
@@ -38,8 +88,8 @@ impl ChordNode {
         let lost = self.socket.unjoin().await?;
         let line = match (membership, lost) {
             (Membership::Leeching, _) => done("this node stores nothing anyway"),
-            (_, 0) => done("others have all that this node stored"),
-            (_, lost) => (Style::Bad, format!("{lost} records are lost: nobody took them in time")),
+            (_, 0) => done("all records are handed over"),
+            (_, lost) => (Style::Bad, format!("{lost} records were not handed over in time")),
         };
         Ok(Output::reply("unjoin").field("lost", lost).line([line]))
     }
@@ -50,8 +100,8 @@ impl Dictionary for ChordNode {
         self.socket.get(key).await.map_err(refused)
     }
 
-    async fn set(&self, key: &[u8], value: Value) -> Result<(), CommandError> {
-        self.socket.set(key, value).await.map_err(refused)
+    async fn set(&self, key: &[u8], value: Value) -> Result<Replicas, CommandError> {
+        self.socket.set(key, value).await.map(|ack| Some(ack.replicas)).map_err(refused)
     }
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<(), CommandError> {
@@ -62,15 +112,12 @@ impl Dictionary for ChordNode {
         })
     }
 
-    async fn delete(&self, key: &[u8]) -> Result<(), CommandError> {
-        self.socket.del(key).await.map_err(refused)
+    async fn delete(&self, key: &[u8]) -> Result<Replicas, CommandError> {
+        self.socket.del(key).await.map(|ack| Some(ack.replicas)).map_err(refused)
     }
 
     async fn pop(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {
-        match self.socket.pop(key).await {
-            Err(ChordError::Write(WriteError::Absent)) => Ok(None),
-            popped => popped.map(Some).map_err(refused),
-        }
+        self.socket.pop(key).await.map_err(refused)
     }
 
     async fn popitem(&self) -> Result<Option<Item>, CommandError> {
@@ -99,9 +146,17 @@ impl Dictionary for ChordNode {
 }
 
 fn refused(error: ChordError) -> CommandError {
-    let absent = matches!(error, ChordError::Write(WriteError::Absent));
-    let kind = if absent { ErrorKind::NotFound } else { ErrorKind::Failed };
-    CommandError::new(kind, error.to_string())
+    let kind = match error {
+        ChordError::Write(WriteError::Absent) => ErrorKind::NotFound,
+        ChordError::Write(WriteError::Conflict) => ErrorKind::Conflict,
+        _ => ErrorKind::Failed,
+    };
+    // The library's advice does not name the options of this program.
+    CommandError::new(kind, error.to_string().replace(&Unavailable::NoRoute.to_string(), NO_RING))
+}
+
+fn expected(what: &str, word: &str) -> CommandError {
+    CommandError::new(ErrorKind::Usage, format!("`{word}` is not {what}"))
 }
 
 fn done(text: &str) -> (Style, String) {

@@ -4,11 +4,13 @@ mod commands;
 mod place;
 mod render;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rs2p_base::net::NetProblem;
-use rs2p_chord::{Bootstrap, Chord, ChordEvent, ChordSocket, ChordStartError};
+use rs2p_chord::{Bootstrap, Chord, ChordEvent, ChordSocket, ChordStartError, Partition};
 use rs2p_mesh::{AnyEvent, Handle};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
@@ -31,6 +33,8 @@ struct ChordNode {
     mesh: MeshPart,
     /// Whether it stores from the start.
     joins: bool,
+    /// Whether it creates the ring if the bootstrap network lists no other node.
+    creates_if_first: bool,
     /// Whether other nodes take its data at the end: a node with a file of its own is expected back.
     hands_over: bool,
     store: Option<PathBuf>,
@@ -38,11 +42,16 @@ struct ChordNode {
 
 impl ChordNode {
     async fn start(options: &ChordOptions, store: Option<PathBuf>) -> Result<Self, Failure> {
-        let ChordOptions { mesh, no_join, no_announce, timeout, .. } = options;
-        // It joins once it has met others: until then it would be a ring of its own, where nothing
-        // of theirs is to be found.
+        let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
+        // Discovery can miss an existing ring. Two rings merge like the sides of a partition, which
+        // only availability permits.
+        let creates_if_first = mesh.connect.is_empty() && *partition == Partition::Availability;
+        let has_seeds = !mesh.connect.is_empty() || !mesh.bootstrap.is_empty();
+        let creates = *create || (!has_seeds && (!mesh.lan || creates_if_first));
+        // It joins after its first attempts to connect, so that --create prefers an existing ring.
         let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
-        let mut builder = builder.joins(false).announces(!no_announce).timeout(*timeout);
+        let mut builder =
+            builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
         if let Some(path) = &store {
             builder = builder.store(path);
         }
@@ -54,7 +63,19 @@ impl ChordNode {
         let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
         let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet", weigh)?;
         let hands_over = options.store.file.is_none();
-        Ok(Self { socket, mesh, joins: !no_join, hands_over, store })
+        Ok(Self { socket, mesh, joins: !no_join, creates_if_first, hands_over, store })
+    }
+
+    async fn bootstrap(&self, call: Call<'_>) -> Result<Output, CommandError> {
+        let output = self.mesh.run(call).await?;
+        // The list is updated atomically, so only one of several new nodes finds it empty.
+        if self.creates_if_first
+            && output.get("found").is_some_and(|found| found == 0)
+            && let Some(chord) = self.chord()
+        {
+            chord.with(|chord, _| chord.allow_creation())?;
+        }
+        Ok(output)
     }
 
     /// The protocol, for what the socket does not offer.
@@ -72,6 +93,7 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
 impl Layer for ChordNode {
     const NAME: &str = "chord";
     const ENTRY: &str = "connect";
+    const REPORTS_CHANGES: bool = false;
     const NOTE: &str = "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
                         leading json: any JSON value.";
 
@@ -89,6 +111,8 @@ impl Layer for ChordNode {
             let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
             if let Some(Ok(Err(error))) = joining {
                 tracing::warn!("{error}");
+            } else {
+                tokio::spawn(explain_delay(self.socket.clone()));
             }
         }
     }
@@ -101,16 +125,16 @@ impl Layer for ChordNode {
         self.mesh.peer_count()
     }
 
-    async fn caught_up(&self) {
-        if self.joins {
-            // It fails only if the node has stopped, which the session notices by itself.
-            let _ = self.socket.joined().await;
-        }
-    }
+    /// Requests go to the owner of their key, so they need not wait until this node has joined.
+    async fn caught_up(&self) {}
 
     async fn run(&self, call: Call<'_>) -> Result<Output, CommandError> {
         let words = call.words;
         match call.name {
+            "cas" => self.compare_and_set(words).await,
+            "set_signed" => self.set_signed(words).await,
+            "get_signed" => self.get_signed(words).await,
+            "bootstrap" => self.bootstrap(call).await,
             "join" => self.join().await,
             "unjoin" => self.unjoin().await,
             "explain" => self.explain(words).await,
@@ -139,7 +163,12 @@ impl Layer for ChordNode {
         if of != Completes::Keys {
             return self.mesh.candidates(of);
         }
-        let keys = self.chord().and_then(|chord| chord.read(Chord::known_keys).ok()?);
+        // Completion cannot wait for the network, so it offers the keys that this node stores.
+        let stored = |chord: &Chord| -> BTreeSet<_> {
+            let records = chord.records().take(MAX_SCANNED).filter(|(_, it)| it.value.is_some());
+            records.filter_map(|(_, record)| record.key.clone()).collect()
+        };
+        let keys = self.chord().and_then(|chord| chord.read(stored).ok());
         dictionary::offered(keys.unwrap_or_default(), begun)
     }
 
@@ -151,10 +180,19 @@ impl Layer for ChordNode {
         self.mesh.leave().await;
         let others_store = self.socket.status().is_ok_and(|status| status.storing_peers > 0);
         if self.hands_over && others_store {
-            // Should that take too long, the copies have to do.
+            // Should that take too long, the other replicas still have the records.
             let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
         }
         self.socket.close().await.map_err(Failure::failed)
+    }
+}
+
+/// Logs why the node has not joined, if that takes long.
+async fn explain_delay(socket: ChordSocket) {
+    if timeout(EXPLAIN_AFTER, socket.joined()).await.is_err()
+        && let Ok(status) = socket.status()
+    {
+        tracing::warn!("{}", place::standing(&status));
     }
 }
 
@@ -169,4 +207,7 @@ fn failure(error: ChordStartError) -> Failure {
 }
 
 /// How long the end may wait for others to take what the node has.
-const HANDING_OVER: std::time::Duration = std::time::Duration::from_secs(10);
+const HANDING_OVER: Duration = Duration::from_secs(10);
+const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
+/// Records that one completion examines, while the node is blocked.
+const MAX_SCANNED: usize = 50_000;

@@ -1,7 +1,7 @@
-//! Where on the ring things are: the ways to a key, this node's place, and how the node is doing.
+//! The commands `explain`, `ring` and `status`.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordStatus, Membership, Path, distance};
+use rs2p_chord::{ChordStatus, Membership, Partition, Path, distance};
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
@@ -58,18 +58,28 @@ impl ChordNode {
         let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
         let status = self.socket.status()?;
         let counts = status.counts;
+        let partition = match status.partition {
+            Partition::Availability => "availability",
+            Partition::Consistency => "consistency",
+        };
         let json = json!({
+            "partition": partition,
+            "lease": status.lease.map(|lease| json!({
+                "from": lease.range.from.to_string(),
+                "to": lease.range.to.to_string(),
+                "epoch": lease.epoch,
+            })),
+            "replicas": ids(&status.replicas),
             "membership": membership(status.membership),
             "predecessor": status.predecessor.map(|id| id.to_string()),
             "successors": ids(&status.successors),
             "storing_peers": status.storing_peers,
-            "silent_peers": status.silent_peers,
+            "suspect_peers": status.suspect_peers,
             "fingers": status.fingers,
             "shortcuts": status.shortcuts,
             "records": status.records,
             "tombstones": status.tombstones,
             "bytes": status.bytes,
-            "keys": status.keys,
             "operations": status.operations,
             "store": self.store.as_ref().map(|path| path.to_string_lossy()),
             "store_problem": unsaved,
@@ -81,22 +91,24 @@ impl ChordNode {
                 "hops": counts.hops,
                 "most_hops": counts.most_hops,
                 "retried": counts.retried,
-                "redated": counts.redated,
-                "repaired": counts.repaired,
+                "leases": counts.leases,
+                "forced": counts.forced,
+                "transferred": counts.transferred,
                 "moved": counts.moved,
-                "read_repairs": counts.read_repairs,
                 "refused": counts.refused,
                 "malformed": counts.malformed,
-                "silent": counts.silent,
+                "suspected": counts.suspected,
             },
         });
-        let storing =
-            format!("{} of the peers; {} do not answer", status.storing_peers, status.silent_peers);
+        let storing = format!(
+            "{} of the peers; {} do not answer",
+            status.storing_peers, status.suspect_peers
+        );
         let records = format!(
             "{} ({} B) for this node and its neighbours, {} of them deletions",
             status.records, status.bytes, status.tombstones
         );
-        let asked = format!("{} questions answered, {} passed on", counts.served, counts.routed);
+        let requests = format!("{} served, {} forwarded", counts.served, counts.routed);
         let lookups = match counts.lookups {
             0 => "none yet".to_owned(),
             lookups => format!(
@@ -114,9 +126,18 @@ impl ChordNode {
             Ok(output
                 .field("chord", json)
                 .line(row("ring", standing(&status)))
+                .line(row("lease", lease(&status)))
+                .line(row("replicas", replicas(&status)))
+                .line(row(
+                    "partition",
+                    match counts.forced {
+                        0 => partition.to_owned(),
+                        forced => format!("{partition}; takeovers without a majority: {forced}"),
+                    },
+                ))
                 .line(row("storing", storing))
                 .line(row("records", records))
-                .line(row("asked", asked))
+                .line(row("requests", requests))
                 .line(row("lookups", lookups))
                 .line(row("store", store)))
         })
@@ -127,7 +148,7 @@ impl ChordNode {
         let plain = |text: &str| (Style::Plain, text.to_owned());
         let mut line = vec![(Style::Bold, format!("{:8}", path.table.name()))];
         let Some(owner) = path.hops.last() else {
-            line.push((Style::Bad, "nobody answered in time".to_owned()));
+            line.push((Style::Bad, "timed out".to_owned()));
             return line;
         };
         for (at, hop) in path.hops.iter().enumerate() {
@@ -150,26 +171,42 @@ fn membership(membership: Membership) -> &'static str {
     match membership {
         Membership::Leeching => "leeching",
         Membership::Joining => "joining",
-        Membership::Settling => "settling",
+        Membership::Syncing => "syncing",
         Membership::Joined => "joined",
         Membership::Leaving => "leaving",
         _ => "other",
     }
 }
 
-fn standing(status: &ChordStatus) -> String {
+/// The role of the node, or why it is waiting.
+pub(super) fn standing(status: &ChordStatus) -> String {
     match status.membership {
-        Membership::Leeching => {
-            "this node uses the network and stores nothing: `join` changes that"
+        Membership::Leeching => "this node is a client: `join` makes it store data",
+        Membership::Joining if status.storing_peers == 0 => {
+            return format!("this node waits for a ring, because {NO_RING}");
         }
-        Membership::Joining => "this node is looking for its place",
-        Membership::Settling => {
-            "this node stores; its neighbours are still render it what they hold"
+        Membership::Joining => "this node is looking for its place in the ring",
+        Membership::Syncing => {
+            "this node waits for records and a lease from the previous replicas of its range"
         }
-        Membership::Leaving => "this node is handing over what it has",
-        _ => "this node stores",
+        Membership::Leaving => "this node is handing over its records",
+        _ => "this node is a member",
     }
     .to_owned()
+}
+
+fn lease(status: &ChordStatus) -> String {
+    let Some(lease) = status.lease else { return "none".to_owned() };
+    if lease.range.from == lease.range.to {
+        return format!("epoch {}, for the whole ring", lease.epoch);
+    }
+    let [from, to] = [lease.range.from, lease.range.to].map(|id| percent(place(id)));
+    format!("epoch {}, from {from} to {to} of the ring", lease.epoch)
+}
+
+fn replicas(status: &ChordStatus) -> String {
+    let Some((_, others)) = status.replicas.split_first() else { return "none".to_owned() };
+    others.iter().fold("this node".to_owned(), |text, id| text + ", " + &name(&id.to_string()).1)
 }
 
 fn ids(all: &[NodeId]) -> Vec<String> {
@@ -195,3 +232,6 @@ fn place(id: NodeId) -> f64 {
 fn percent(share: f64) -> String {
     format!("{:.2} %", share * 100.0)
 }
+
+pub(super) const NO_RING: &str =
+    "no storing node is reachable: connect to one, or start the first node with --create";

@@ -1,11 +1,11 @@
-//! What people and programs are output of a DHT.
+//! Renders the events of a DHT.
 
 use rs2p_chord::ChordEvent;
 
 use crate::key;
 use crate::session::{Output, Style};
 
-/// What an event of the DHT is output as, if at all.
+/// The output for an event, if it has one.
 pub(super) fn event(event: &ChordEvent) -> Option<Output> {
     let of_key = |name: &str, key: &[u8], text: &str| {
         Output::event(name)

@@ -73,7 +73,6 @@ fn change(output: &Output) -> String {
     match (output.get("event").and_then(Json::as_str), output.get("value")) {
         (Some("delete"), _) => format!("del\t{key}\n"),
         (Some("update"), Some(value)) => format!("set\t{key}\t{}\n", crate::json::to_line(value)),
-        (Some("add"), _) => format!("set\t{key}\n"),
         _ => String::new(),
     }
 }

@@ -24,7 +24,7 @@ pub(super) async fn run(
     let taken = match wait {
         Some(wait) => tokio::time::timeout(wait, taken).await.unwrap_or_else(|_| {
             let text = format!("the lease of `{key}` was not free within {wait:?}");
-            Err(Failure::command(ErrorKind::Leased, Some(&text)))
+            Err(Failure::command(ErrorKind::Conflict, Some(&text)))
         }),
         None => taken.await,
     };
@@ -93,7 +93,7 @@ impl Lease {
         };
         match answer.kind() {
             None => Ok(true),
-            Some(ErrorKind::Leased | ErrorKind::NotFound) => Ok(false),
+            Some(ErrorKind::Conflict | ErrorKind::NotFound) => Ok(false),
             Some(_) => Err(failure(&answer)),
         }
     }
@@ -130,7 +130,7 @@ impl Lease {
                 // Dropping it would end it as well, but not wait for its end.
                 let _ = child.kill().await;
                 let text = format!("the lease of `{key}` was lost, so the command was ended");
-                return Err(Failure::command(ErrorKind::Leased, Some(&text)));
+                return Err(Failure::command(ErrorKind::Conflict, Some(&text)));
             }
         }
     }

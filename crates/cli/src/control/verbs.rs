@@ -73,6 +73,25 @@ Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.")]
         #[command(flatten)]
         target: Target,
     },
+    /// Set a key only if it has an expected value: compare-and-set (`rs2p chord`).
+    #[command(after_help = "\
+Examples:
+  rs2p cas leader json:null ada       # only if the key is absent
+  rs2p cas leader ada json:null       # delete it only if it is still ada
+
+Exit status: 0 set, 3 no node runs, 7 the key has another value.")]
+    Cas {
+        /// The key: text, or bytes as hex:00ff
+        key: String,
+        /// The expected value, in the same forms as for `set`; json:null for an absent key
+        #[arg(allow_hyphen_values = true)]
+        old: String,
+        /// The new value; json:null deletes the key
+        #[arg(allow_hyphen_values = true)]
+        new: String,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Delete a key.
     #[command(after_help = "\
 Example:
@@ -97,7 +116,7 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
         #[command(flatten)]
         target: Target,
     },
-    /// Print changes of keys as they happen.
+    /// Print changes of keys as they happen (`rs2p sync`).
     #[command(after_help = "\
 In a pipe each line is `set`, the key and the value, or `del` and the key, separated by tabs.
 
@@ -213,6 +232,7 @@ impl Verb {
         match self {
             Self::Get { target, .. }
             | Self::Set { target, .. }
+            | Self::Cas { target, .. }
             | Self::Del { target, .. }
             | Self::Ls { target, .. }
             | Self::Watch { target, .. }
@@ -239,6 +259,9 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
             words.extend(expire.map(|time| format!("--expire={}s", time.as_secs())));
             words.extend(force.then(|| "--force".to_owned()));
             (target, words)
+        }
+        Verb::Cas { key, old, new, target } => {
+            (target, vec!["cas".to_owned(), key, value_word(old)?, value_word(new)?])
         }
         Verb::Del { key, force, target } => {
             let force = force.then(|| "--force".to_owned());

@@ -323,6 +323,10 @@ impl<L: Layer> Client<L> {
 
     /// Sends the changes of keys that begin so to this client; without a beginning, all events.
     fn watch(&mut self, prefix: Option<&String>) -> Result<Output, CommandError> {
+        if prefix.is_some() && !L::REPORTS_CHANGES {
+            let text = "a DHT does not report changes of keys: poll with `get`, or use `rs2p sync`";
+            return Err(CommandError::new(ErrorKind::Usage, text));
+        }
         let prefix = prefix.map(|word| key::parse(word)).transpose()?;
         let (mut events, printer) = (self.host.events(), self.printer.clone());
         if matches!(self.kind, Kind::Process) {

@@ -23,6 +23,9 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// What `help` says of the words in its list.
     const NOTE: &str;
 
+    /// Whether events report the changes of all keys, which `watch PREFIX` needs.
+    const REPORTS_CHANGES: bool = true;
+
     /// The table of commands, in the order in which they are listed.
     fn commands(&self) -> Vec<&'static CommandSpec>;
 
@@ -215,8 +218,8 @@ pub(crate) enum ErrorKind {
     Unreachable,
     /// There is no such key.
     NotFound,
-    /// Another node has the key's lease.
-    Leased,
+    /// Another node has the key's lease, or the key does not have the expected value.
+    Conflict,
     OtherNetwork,
 }
 
@@ -226,7 +229,7 @@ impl ErrorKind {
         Self::Usage,
         Self::Unreachable,
         Self::NotFound,
-        Self::Leased,
+        Self::Conflict,
         Self::OtherNetwork,
     ];
 
@@ -237,7 +240,7 @@ impl ErrorKind {
             Self::Usage => 2,
             Self::Unreachable => 3,
             Self::NotFound => 4,
-            Self::Leased => 7,
+            Self::Conflict => 7,
             Self::OtherNetwork => 8,
         }
     }

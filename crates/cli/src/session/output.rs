@@ -173,7 +173,7 @@ impl Output {
         let list = |name: &str| field(name).and_then(Json::as_array).into_iter().flatten();
         let mut data = Vec::new();
         match self.json.get("reply")?.as_str()? {
-            "get" | "pop" => match field("value")? {
+            "get" | "get_signed" | "pop" => match field("value")? {
                 Json::Null => {}
                 value => data = json::to_bytes(value),
             },

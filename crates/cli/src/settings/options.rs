@@ -6,12 +6,13 @@ use std::time::Duration;
 use clap::{ArgAction, Args, ValueEnum};
 use rs2p_base::Endpoint;
 use rs2p_bytestag::Key;
-use rs2p_chord::ChordConfig;
+use rs2p_chord::{ChordConfig, Partition};
 use rs2p_sync::SyncConfig;
 use tracing_subscriber::filter::LevelFilter;
 
 use super::values::{
-    Lease, byte_size, dial_address, listen_address, no_bootstrap, node_id, node_name, timeout,
+    Lease, byte_size, dial_address, listen_address, no_bootstrap, node_id, node_name, partition,
+    timeout,
 };
 
 /// Options of every node.
@@ -249,10 +250,22 @@ pub(crate) struct ChordOptions {
     #[arg(long, env = "RS2P_NO_JOIN", help_heading = "DHT")]
     pub(crate) no_join: bool,
 
-    /// Do not broadcast new keys, which saves large networks one message to all nodes for each key;
-    /// the command `keys` queries the ring instead
-    #[arg(long, env = "RS2P_NO_ANNOUNCE", help_heading = "DHT")]
-    pub(crate) no_announce: bool,
+    /// Create the ring if no reachable node has one; use it on one node if all have --connect
+    #[arg(long, env = "RS2P_CREATE", help_heading = "DHT")]
+    pub(crate) create: bool,
+
+    /// What happens to a key when most of its replicas are unreachable; use the same on all nodes.
+    /// availability: other nodes take over, and writes can be lost when a partition heals;
+    /// consistency: reads and writes fail until the replicas return
+    #[arg(
+        long,
+        env = "RS2P_PARTITION",
+        value_name = "MODE",
+        default_value = "availability",
+        value_parser = partition,
+        help_heading = "DHT"
+    )]
+    pub(crate) partition: Partition,
 
     /// Time limit of a read or write, from 100ms to 1h
     #[arg(
@@ -275,13 +288,17 @@ pub(crate) struct SeedOptions {
 
     #[command(flatten)]
     pub(crate) store: StoreOptions,
+
+    /// Create the ring if no reachable seed has one; use it on one seed if all have --connect
+    #[arg(long, env = "RS2P_CREATE")]
+    pub(crate) create: bool,
 }
 
 /// A seed is a node of a Chord DHT that stores.
 impl From<SeedOptions> for ChordOptions {
-    fn from(SeedOptions { mesh, store }: SeedOptions) -> Self {
-        let timeout = ChordConfig::default().timeout;
-        Self { mesh, store, no_join: false, no_announce: false, timeout }
+    fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
+        let ChordConfig { timeout, partition, .. } = ChordConfig::default();
+        Self { mesh, store, no_join: false, create, partition, timeout }
     }
 }
 

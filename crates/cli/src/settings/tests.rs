@@ -115,7 +115,7 @@ fn a_wrong_file_is_refused_with_line_reason_and_suggestion() {
     let cases: [(&[u8], &str, &str); 24] = [
         (b"subnet = 'a'\nlistne = 'b'\n", "FILE:2: unknown key `listne`", "did you mean `listen`?"),
         (b"[sync]\nlese = '2m'\n", "FILE:2: unknown key `lese`", "`lease`"),
-        (b"[chord]\nno_anounce = true\n", "FILE:2: unknown key", "`no_announce`"),
+        (b"[chord]\nno_joim = true\n", "FILE:2: unknown key", "`no_join`"),
         (b"[seed]\nno_join = true\n", "FILE:2: unknown key `no_join`", ""),
         (b"[snyc]\nlease = '2m'\n", "FILE:1: unknown table `snyc`", "sync"),
         (b"config = 'other'\n", "FILE:1: unknown key `config`", ""),
@@ -174,6 +174,7 @@ fn defaults_are_those_of_the_libraries() {
     let Ok(Command::Sync(sync)) = parsed("sync", &[], b"") else { panic!("no options") };
     assert_eq!(format!("{:?}", sync.config()), format!("{:?}", rs2p_sync::SyncConfig::default()));
     let Ok(Command::Chord(chord)) = parsed("chord", &[], b"") else { panic!("no options") };
+    assert_eq!(chord.partition, rs2p_chord::Partition::default());
     assert_eq!(chord.timeout, rs2p_chord::ChordConfig::default().timeout);
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rs2p_base::{Endpoint, EndpointError};
 use rs2p_bytestag::Key;
+use rs2p_chord::Partition;
 use rs2p_sync::SyncConfig;
 
 /// An address to listen on: `HOST:PORT`, or a port of `localhost` as `PORT` or `:PORT`.
@@ -82,6 +83,15 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
         return Err(format!("`{text}`: a timeout is from 100ms to 1h"));
     }
     Ok(timeout)
+}
+
+/// The behaviour of a DHT in a partition.
+pub(super) fn partition(text: &str) -> Result<Partition, &'static str> {
+    match text {
+        "availability" => Ok(Partition::Availability),
+        "consistency" => Ok(Partition::Consistency),
+        _ => Err("expected `availability` or `consistency`"),
+    }
 }
 
 /// A number of bytes, with or without a unit. As in Bytestag, `M` is `MiB`.

@@ -12,7 +12,8 @@ use serde_json::{Value as Json, json};
 use super::SyncNode;
 use super::render::{seconds, time};
 use crate::dictionary::{
-    self, Answer, Dictionary, Item, duration, no_such_key, on_key, parse_key, remark, value_text,
+    self, Answer, Dictionary, Item, Replicas, duration, no_such_key, on_key, parse_key, remark,
+    value_text,
 };
 use crate::session::{Ahead, Call, CommandError, CommandSpec, ErrorKind, row};
 use crate::settings::{Lease, expiry};
@@ -240,7 +241,7 @@ impl SyncNode {
                     duration(left),
                     time(*until)
                 );
-                CommandError::new(ErrorKind::Leased, text)
+                CommandError::new(ErrorKind::Conflict, text)
             }
             WriteError::NoSuchKey { .. } => {
                 CommandError::new(ErrorKind::NotFound, error.to_string())
@@ -255,16 +256,16 @@ impl Dictionary for SyncNode {
         Ok(self.socket.get(key)?)
     }
 
-    async fn set(&self, key: &[u8], value: Value) -> Result<(), CommandError> {
-        self.socket.set(key, value).await.map_err(|error| self.refused(error))
+    async fn set(&self, key: &[u8], value: Value) -> Result<Replicas, CommandError> {
+        self.socket.set(key, value).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<(), CommandError> {
         self.socket.update(items).await.map_err(|error| self.refused(error))
     }
 
-    async fn delete(&self, key: &[u8]) -> Result<(), CommandError> {
-        self.socket.del(key).await.map_err(|error| self.refused(error))
+    async fn delete(&self, key: &[u8]) -> Result<Replicas, CommandError> {
+        self.socket.del(key).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
     async fn pop(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {

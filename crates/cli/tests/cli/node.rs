@@ -93,17 +93,30 @@ impl Node {
         Self::run(&[&[layer], args].concat(), [("RS2P_QUIET", "")])
     }
 
-    /// A DHT of so many nodes, all of which store.
+    /// A stable ring of up to three members.
     pub(crate) fn chord_ring(count: usize) -> Vec<Self> {
-        let mut nodes = vec![Self::start_chord(&[])];
+        Self::chord_ring_with(count, &[])
+    }
+
+    pub(crate) fn chord_ring_with(count: usize, args: &[&str]) -> Vec<Self> {
+        let mut nodes = vec![Self::start_chord(args)];
         while nodes.len() < count {
             let address = nodes[0].address.clone();
-            nodes.push(Self::start_chord(&["--connect", &address]));
+            nodes.push(Self::start_chord(&[args, &["--connect", &address]].concat()));
         }
         for node in &mut nodes {
-            assert_eq!(node.ask("join"), serde_json::json!({ "reply": "join" }));
+            node.await_replicas(count);
         }
         nodes
+    }
+
+    /// Waits until the range of a Chord node has so many replicas.
+    pub(crate) fn await_replicas(&mut self, count: usize) {
+        let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
+        let latest = now() + DEADLINE;
+        while self.ask("status")["chord"]["replicas"].as_array().unwrap().len() != count {
+            assert!(now() < latest, "{}", self.ask("status"));
+        }
     }
 
     fn run<K: AsRef<OsStr>>(

@@ -72,6 +72,7 @@ fn wrong_usage_is_status_2_with_the_reason() {
     refused(&["mesh", "--config", "missing.toml"], "missing.toml");
     refused(&["chord", "--timeout", "soon"], "500ms");
     refused(&["chord", "--timeout", "10ms"], "from 100ms to 1h");
+    refused(&["chord", "--partition", "both"], "`consistency`");
     refused(&["chord", "--no-leasing"], "--no-leasing");
     refused(&["mesh", "--bootstrap", "a:0"], "port 0");
     refused(&["seed", "--bootstrap", "a:1"], "by --connect");

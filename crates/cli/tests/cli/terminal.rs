@@ -161,7 +161,7 @@ fn keys_of_a_dht_are_completed() {
     let mut terminal = Terminal::run(&["chord"], &[]);
     terminal.wait("> ");
     terminal.press("set colour green\r");
-    terminal.wait("is a new key");
+    terminal.wait("set on 1 replica");
     terminal.press("\x0c");
     terminal.wait("> ");
     terminal.press("get col\t");

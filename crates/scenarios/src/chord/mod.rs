@@ -3,6 +3,9 @@
 mod byzantine;
 mod circle;
 mod evidence;
+mod focus;
+mod history;
+mod messages;
 mod node;
 mod old;
 mod operations;
@@ -35,6 +38,8 @@ use crate::mesh::{distribution, histogram};
 use crate::storage::Saved;
 use crate::traffic::{ENDLESS, Traffic};
 use circle::Circle;
+use focus::Focus;
+use history::Outcome;
 use node::{Node, Told};
 use old::Old;
 use operations::{Operations, Owners};
@@ -56,6 +61,10 @@ pub struct ChordLayer {
     settle: Duration,
     /// The share of nodes that are limited to the old messages.
     old: f64,
+    focus: Option<Focus>,
+    checks_ring: bool,
+    /// Whether the higher epoch must win a partition. In chaos, both sides can execute the same write.
+    checks_epochs: bool,
     bug: Option<String>,
     seed: u64,
     ids: Vec<NodeId>,
@@ -83,12 +92,13 @@ pub struct ChordLayer {
 const KNOWN: usize = 3;
 
 const RING: &str = "the ring is one, and safe";
+const LINEARIZABLE: &str = "each key is linearizable";
 const READ: &str = "a read gives the latest that was acknowledged";
 
 impl ChordLayer {
     /// Whether the ring must be in order now.
     fn is_strict(&self, world: &World<Node>) -> bool {
-        self.phases > 1 && world.sim.elapsed() >= self.lenient_until
+        self.checks_ring && self.phases > 1 && world.sim.elapsed() >= self.lenient_until
     }
 
     /// The length of the list that the ring must stand with at every moment, if it must.
@@ -148,9 +158,18 @@ impl ChordLayer {
                 self.operations.on_read_failed();
             }
             ChordEvent::Written { result, .. } => {
-                let is_acknowledged = matches!(result, Ok(_) | Err(WriteError::Absent));
+                if self.checks_epochs
+                    && let (Some(write), Ok(acknowledgement)) = (open.write, result)
+                {
+                    self.operations.truth.set_epoch(write, acknowledgement.version.epoch);
+                }
+                let outcome = match result {
+                    Ok(acknowledgement) => open.done(acknowledgement.value.as_ref()),
+                    Err(WriteError::Absent | WriteError::Conflict) => Outcome::Rejected,
+                    Err(_) => Outcome::Unknown,
+                };
                 if let Err(error) = result
-                    && !is_acknowledged
+                    && outcome == Outcome::Unknown
                 {
                     let failed = || evidence::failed("write", node, &open, now, error);
                     self.findings.note("unacked", failed);
@@ -158,7 +177,7 @@ impl ChordLayer {
                     let write = || evidence::slow("write", node, &open, now);
                     self.findings.note_slow("writes", now.saturating_sub(open.begun), write);
                 }
-                self.operations.on_written(now, open, is_acknowledged);
+                self.operations.on_written(now, open, outcome);
             }
             ChordEvent::Explained { paths, .. } => {
                 let owner = |path: &Path| self.circle.owner(world, path.position.point());
@@ -179,9 +198,12 @@ impl ChordLayer {
 
     /// The owners of the key's positions, for a lookup.
     fn owners(&self, world: &World<Node>, key: Key, operation: Operation) -> Owners {
+        if operation != Operation::Explain {
+            return Owners::default();
+        }
         Table::ALL.map(|table| {
             let point = table.position(&key.name()).point();
-            self.circle.owner(world, point).filter(|_| operation == Operation::Explain)
+            self.circle.owner(world, point)
         })
     }
 
@@ -189,7 +211,7 @@ impl ChordLayer {
     fn note_records(&mut self, world: &World<Node>, verdict: &verdict::Verdict) {
         let now = world.sim.elapsed();
         let owner = |name: &Bytes| {
-            let point = Table::ALL[0].position(name).point();
+            let point = Table::HOME.position(name).point();
             self.circle.owner(world, point).and_then(|owner| self.circle.node(owner))
         };
         if let Some((key, seen)) = &verdict.first_lost {
@@ -230,6 +252,8 @@ impl Trial for ChordLayer {
             ("ordered_s", "seconds into the phase from which on all had them"),
             ("ok", "share of the reads that gave what they must, in time"),
             ("reads", "reads that ended"),
+            ("failed", "reads that ended without a result"),
+            ("pending", "operations that have not ended"),
             ("old_reads", "reads that ended of nodes limited to the old messages"),
             ("old_ok", "share of them that gave what they must"),
             ("acked", "writes that were acknowledged"),
@@ -269,6 +293,12 @@ impl Trial for ChordLayer {
         "chord/partition",
         "chord/loss",
         "chord/mixed",
+        "chord/pauses",
+        "chord/old-disks",
+        "chord/cuts",
+        "chord/clock",
+        "chord/replicas",
+        "chord/consistency",
         "chord/chaos",
         "chord/byzantine",
         "chord/misroute",
@@ -282,12 +312,15 @@ impl Trial for ChordLayer {
             patience: options.patience(seed),
             settle: options.settle(seed),
             old: options.old.clamp(0.0, 1.0),
+            focus: options.focus.then(Focus::default),
+            checks_epochs: true,
+            checks_ring: !options.false_suspicions,
             bug: bug.map(Into::into),
             seed,
             ids: Vec::new(),
             disks: Disks::default(),
             circle: Circle::default(),
-            operations: Operations::default(),
+            operations: Operations::new(options.config(seed).partition),
             phases: 0,
             is_frozen: false,
             lenient_until: Duration::ZERO,
@@ -306,7 +339,7 @@ impl Trial for ChordLayer {
         let NodeInit { node, address, now, seed, lives, disk, .. } = init;
         let saved = Saved::read(&disk);
         if self.phases > 1 {
-            // Who joins a ring knows members of it: else it would begin one of its own.
+            // Its other seeds may be joining, too.
             let mut rng = stream(self.seed, "knows", u64::from(node.0) << 32 | lives);
             let known = self.circle.some(&mut rng, KNOWN).into_iter();
             seeds.extend(known.filter(|known| *known != node).map(NodeIndex::address));
@@ -315,6 +348,9 @@ impl Trial for ChordLayer {
         let salt = format!("life {lives} of run {}", self.seed);
         mesh_init.id =
             NodeId::derive(&address.to_string(), &mesh_init.network.protocol_id(), &salt);
+        if self.focus.is_some() {
+            mesh_init.id = Focus::id(node, mesh_init.id);
+        }
         mesh_init.id = saved.id.unwrap_or(mesh_init.id);
         let index = node.0 as usize;
         if self.ids.len() <= index {
@@ -325,9 +361,10 @@ impl Trial for ChordLayer {
             return Node::old(MeshNode::new(mesh_init, Old::default()));
         }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
-            self.operations.truth.excuse(key);
+            self.operations.on_destroyed(key);
         }
-        let mut chord = Chord::new(self.config.clone());
+        let creates = Some(node.0 == 0 && lives == 0);
+        let mut chord = Chord::new(ChordConfig { creates, ..self.config.clone() });
         if let Err(error) = chord.restore(saved.records) {
             unreachable!("a node can read what it has written: {error}");
         }
@@ -360,22 +397,27 @@ impl Trial for ChordLayer {
     fn act(&mut self, world: &mut World<Node>, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
         self.freeze(world, workload.frozen);
         if workload.disturbed {
+            self.checks_epochs = false;
             self.lenient_until = world.sim.elapsed() + self.settle;
-            self.operations.truth.disturb(self.lenient_until);
+            self.operations.disturb(world.sim.elapsed(), self.lenient_until);
         }
+        let mut focus = self.focus.take();
         let (ids, circle) = (&self.ids, &self.circle);
         let is_user = |node: NodeIndex| self.is_old(node) || circle.contains(ids[node.0 as usize]);
-        let Some(plan) = workload.plan(world, rng, is_user) else { return };
+        let plan = workload.plan(world, rng, focus.as_mut(), is_user);
+        self.focus = focus;
+        let Some(plan) = plan else { return };
         let plan = if self.is_old(plan.node) { plan.reading() } else { plan };
-        let (now, is_strict) = (world.sim.elapsed(), self.is_strict(world));
+        let now = world.sim.elapsed();
         let owners = self.owners(world, plan.key, plan.operation);
         let number = self.operations.truth.next();
-        let open = self.operations.begin(plan, now, is_strict, owners);
+        let open = self.operations.begin(plan, now, owners);
+        let expected = self.operations.expected(plan.key);
         let request = world.call(plan.node, |node, now| match node.old_mut() {
             Some(old) => Some(old.with(now, |old, cx| old.get(cx, &plan.key.name()))),
             None => node
                 .chord_mut()?
-                .with(now, |chord, cx| plan.begin(chord, cx, number, self.patience)),
+                .with(now, |chord, cx| plan.begin(chord, cx, number, expected, self.patience)),
         });
         self.operations.begun(world, plan.node, request.flatten(), open);
     }
@@ -418,8 +460,10 @@ impl Trial for ChordLayer {
             let first = parts.next();
             if parts.any(|part| Some(part) != first) {
                 (self.lenient_until, ring) = (now + self.settle, Ok(()));
+                self.operations.disturb(now, self.lenient_until);
             }
         }
+        self.operations.check()?;
         match ring {
             Err(broken) if self.is_strict(world) => Err((RING, broken)),
             _ => Ok(()),
@@ -464,13 +508,22 @@ impl Trial for ChordLayer {
             "copies" => self.findings.get("copies_min"),
             "p50_ms" | "p99_ms" | "max_ms" => self.findings.get("reads"),
             "write_p50_ms" | "write_p99_ms" => self.findings.get("writes"),
+            "failed" => self.findings.get("ok"),
             "acked" => self.findings.get("unacked"),
             _ => self.findings.get(figure),
         }
     }
 
     fn describe(content: &Content<'_, Told, OutFrame>) -> Option<String> {
-        describe::frame(content)
+        let text = describe::frame(content)?;
+        let name = match content {
+            Content::Sent(frame) => messages::name(frame.message()),
+            Content::Received(message) => messages::name(message),
+            _ => None,
+        };
+        let named =
+            name.zip(text.split_once(": [")).map(|(name, (_, rest))| format!("{name} [{rest}"));
+        Some(named.unwrap_or(text))
     }
 
     fn sample(&mut self, world: &World<Node>) -> Vec<(&'static str, &'static str, f64)> {

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use rs2p_base::NodeId;
-use rs2p_chord::Table;
+use rs2p_chord::{Partition, Table};
 use rs2p_simnet::{Broken, Distribution, NodeIndex};
 use rs2p_wire::Value;
 
-use super::truth::{Key, Truth, WriteId};
+use super::history::{Call, History, Outcome};
+use super::truth::{Key, Truth, WriteId, numbers};
 use super::users::{Operation, Plan};
-use super::{READ, Verdict};
+use super::{LINEARIZABLE, READ, Verdict};
 use crate::mesh::{distribution, histogram};
 use crate::population::Population;
 
@@ -19,6 +20,12 @@ use crate::population::Population;
 #[derive(Debug)]
 pub(super) struct Operations<C> {
     pub(super) truth: Truth,
+    history: History,
+    partition: Partition,
+    /// Operations that began earlier can have stale results.
+    strict_since: Duration,
+    /// The result of the last read of each key.
+    last_read: BTreeMap<Key, Option<Value>>,
     /// Those that have not ended, by node, life and call.
     open: BTreeMap<(NodeIndex, u64, C), Open>,
     pub(super) phase: Phase,
@@ -36,10 +43,10 @@ pub(super) struct Operations<C> {
 pub(super) struct Open {
     pub(super) key: Key,
     pub(super) begun: Duration,
-    write: Option<WriteId>,
+    pub(super) write: Option<WriteId>,
     pub(super) is_read: bool,
-    /// Whether it must find everything that was acknowledged before it began.
-    is_strict: bool,
+    /// Its index in the history of the key.
+    entry: usize,
     /// The owners of the key's positions when it began, for lookups.
     owners: Owners,
 }
@@ -62,8 +69,16 @@ pub(super) struct Phase {
     writes: Histogram<u64>,
 }
 
-/// For how long a write can still have an effect after its node has ended.
-const AFTERMATH: Duration = Duration::from_secs(5);
+impl Open {
+    /// The outcome of a success that has returned this value.
+    pub(super) fn done(&self, value: Option<&Value>) -> Outcome {
+        let found = value.map_or(Some(Vec::new()), |value| numbers(self.key, value));
+        // No write has this number.
+        let mut found = found.unwrap_or_else(|| vec![WriteId::MAX]);
+        found.sort_unstable();
+        Outcome::Done(found)
+    }
+}
 
 impl Phase {
     fn new(since: Duration) -> Self {
@@ -82,10 +97,14 @@ impl Phase {
     }
 }
 
-impl<C> Default for Operations<C> {
-    fn default() -> Self {
+impl<C: Ord> Operations<C> {
+    pub(super) fn new(partition: Partition) -> Self {
         Self {
             truth: Truth::default(),
+            history: History::default(),
+            partition,
+            strict_since: Duration::ZERO,
+            last_read: BTreeMap::new(),
             open: BTreeMap::new(),
             phase: Phase::new(Duration::ZERO),
             former_hops: None,
@@ -95,9 +114,32 @@ impl<C> Default for Operations<C> {
             sampled: (0, 0),
         }
     }
-}
 
-impl<C: Ord> Operations<C> {
+    /// Ranges can lack a majority until then. That excuses nothing with consistency.
+    pub(super) fn disturb(&mut self, now: Duration, until: Duration) {
+        if self.partition == Partition::Availability {
+            self.strict_since = until;
+            self.truth.disturb(now, until);
+        }
+    }
+
+    /// Faults have destroyed the latest record of a key. That is an excuse only during a disturbance.
+    pub(super) fn on_destroyed(&mut self, key: Key) {
+        if self.strict_since > self.phase.since {
+            self.truth.excuse(key);
+        }
+    }
+
+    /// Checks that each key is linearizable.
+    pub(super) fn check(&mut self) -> Verdict {
+        self.history.check(self.strict_since).map_err(|broken| (LINEARIZABLE, broken))
+    }
+
+    /// The value that a compare-and-set expects.
+    pub(super) fn expected(&self, key: Key) -> Option<&Value> {
+        self.last_read.get(&key)?.as_ref()
+    }
+
     /// A phase begins.
     pub(super) fn begin_phase(&mut self, now: Duration) {
         let hops = (!self.phase.hops.is_empty()).then(|| self.phase.hops.mean());
@@ -106,24 +148,24 @@ impl<C: Ord> Operations<C> {
     }
 
     /// A user begins an operation. `owners` are those of the key's positions.
-    pub(super) fn begin(
-        &mut self,
-        plan: Plan,
-        now: Duration,
-        is_strict: bool,
-        owners: Owners,
-    ) -> Open {
-        let operation = plan.operation;
-        let write =
-            plan.writes().then(|| self.truth.begin(plan.key, operation == Operation::Delete, now));
-        Open {
-            key: plan.key,
-            begun: now,
-            write,
-            is_read: operation == Operation::Get,
-            is_strict,
-            owners,
-        }
+    pub(super) fn begin(&mut self, plan: Plan, now: Duration, owners: Owners) -> Open {
+        let (Plan { node, key, operation, .. }, value) = (plan, self.truth.next());
+        let call = match operation {
+            // A lookup is like a read that never ends.
+            Operation::Get | Operation::Explain => Call::Get,
+            Operation::Set => Call::Set(value),
+            Operation::Delete => Call::Delete,
+            Operation::Pop => Call::Pop,
+            Operation::Delta => Call::Delta(value),
+            Operation::Swap => {
+                let expected = self.expected(key).and_then(|it| numbers(key, it)?.pop());
+                Call::Swap { expected, value }
+            }
+        };
+        let is_deletion = matches!(call, Call::Delete | Call::Pop);
+        let write = plan.writes().then(|| self.truth.begin(key, is_deletion, now));
+        let entry = self.history.begin(key, node, call, now);
+        Open { key, begun: now, write, is_read: operation == Operation::Get, entry, owners }
     }
 
     /// A node has accepted an operation, or rejected it.
@@ -139,7 +181,7 @@ impl<C: Ord> Operations<C> {
             return;
         }
         if let Some(write) = open.write {
-            self.truth.give_up(write, open.begun);
+            self.truth.reject(write, open.begun);
         }
         self.phase.failed += u64::from(open.is_read);
         self.phase.unacknowledged += u64::from(open.write.is_some());
@@ -163,7 +205,7 @@ impl<C: Ord> Operations<C> {
         open: Open,
         value: Option<&Value>,
     ) -> Verdict {
-        let begun = if open.is_strict { open.begun } else { Duration::ZERO };
+        let begun = if open.begun >= self.strict_since { open.begun } else { Duration::ZERO };
         if let Err(seen) = self.truth.judge(open.key, begun, value) {
             let key = String::from_utf8_lossy(&open.key.name()).into_owned();
             let begun = open.begun.as_secs_f64();
@@ -171,6 +213,8 @@ impl<C: Ord> Operations<C> {
             return Err((READ, Broken::at(node, seen)));
         }
         let took = now.saturating_sub(open.begun).as_micros() as u64;
+        self.history.end(open.key, open.entry, open.done(value), now);
+        self.last_read.insert(open.key, value.cloned());
         self.phase.ok += 1;
         self.sampled.0 += 1;
         self.sampled.1 += 1;
@@ -186,18 +230,21 @@ impl<C: Ord> Operations<C> {
     }
 
     /// A write has ended.
-    pub(super) fn on_written(&mut self, now: Duration, open: Open, is_acknowledged: bool) {
+    pub(super) fn on_written(&mut self, now: Duration, open: Open, outcome: Outcome) {
         let Some(write) = open.write else { return };
-        if is_acknowledged {
-            let took = now.saturating_sub(open.begun).as_micros() as u64;
-            self.phase.acknowledged += 1;
-            self.phase.writes.saturating_record(took);
-            self.writes.saturating_record(took);
-            self.truth.acknowledge(write, now);
-        } else {
-            self.phase.unacknowledged += 1;
-            self.truth.give_up(write, now + AFTERMATH);
+        match outcome {
+            Outcome::Done(_) => self.truth.acknowledge(write, now),
+            Outcome::Rejected => self.truth.reject(write, now),
+            Outcome::Unknown => {
+                self.phase.unacknowledged += 1;
+                return;
+            }
         }
+        self.history.end(open.key, open.entry, outcome, now);
+        let took = now.saturating_sub(open.begun).as_micros() as u64;
+        self.phase.acknowledged += 1;
+        self.phase.writes.saturating_record(took);
+        self.writes.saturating_record(took);
     }
 
     /// Lookups have ended: for each position of a key the nodes on the way, and the owner now.
@@ -222,14 +269,7 @@ impl<C: Ord> Operations<C> {
 
     /// Forgets operations at nodes that have ended.
     pub(super) fn forget_gone(&mut self, nodes: &impl Population) {
-        let (now, truth) = (nodes.now(), &mut self.truth);
-        self.open.retain(|(node, life, _), open| {
-            let is_there = nodes.is_up(*node) && nodes.lives(*node) == *life;
-            if let Some(write) = open.write.filter(|_| !is_there) {
-                truth.give_up(write, now + AFTERMATH);
-            }
-            is_there
-        });
+        self.open.retain(|(node, life, _), _| nodes.is_up(*node) && nodes.lives(*node) == *life);
     }
 
     /// The figures of the phase, in a ring of so many members.
@@ -239,6 +279,8 @@ impl<C: Ord> Operations<C> {
         let mut figures = BTreeMap::from([
             ("members", members),
             ("reads", ended as f64),
+            ("failed", phase.failed as f64),
+            ("pending", self.open.len() as f64),
             ("acked", phase.acknowledged as f64),
             ("unacked", phase.unacknowledged as f64),
             ("lookups", phase.lookups as f64),

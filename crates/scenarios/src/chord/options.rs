@@ -2,30 +2,44 @@
 
 use std::time::Duration;
 
-use rs2p_chord::ChordConfig;
+use rs2p_chord::{ChordConfig, Partition};
 use rs2p_simnet::{Span, Spread};
 use serde::Deserialize;
 
-/// Options of the nodes; what is left out is as in [`ChordConfig::default`], but that keys are not
-/// announced.
+/// Options of the nodes; what is left out is as in [`ChordConfig::default`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
-    announces: bool,
+    partition: Mode,
+    /// Whether nodes 0, 1 and 2 are neighbours that own most keys and begin most operations.
+    pub(super) focus: bool,
+    /// Whether faults make running members look dead. The invariant of the ring assumes that they do
+    /// not, so it is not checked then. Reads and writes are.
+    pub(super) false_suspicions: bool,
     /// The share of nodes that are limited to the old messages.
     pub(super) old: f64,
-    copies: Option<usize>,
+    replicas: Option<usize>,
     successors: Option<usize>,
     shortcuts: Option<usize>,
     timeout: Option<Spread<Span>>,
     stabilise: Option<Spread<Span>>,
-    compare: Option<Spread<Span>>,
     tombstone_age: Option<Spread<Span>>,
     /// How long users wait for what they read. 30 s if nothing is said.
     patience: Option<Spread<Span>>,
-    /// For how long the ring may be out of order, and reads may miss something, once nodes hear
-    /// each other that have not for a while. Not at all if nothing is said.
+    /// For how long after a partition the ring may be out of order and, with availability, reads may
+    /// be stale. By default, partitions excuse nothing.
     settle: Option<Spread<Span>>,
+}
+
+/// Chooses the [`Partition`] of all nodes.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Mode {
+    #[default]
+    Availability,
+    Consistency,
+    /// Availability with an even seed, consistency with an odd one.
+    Either,
 }
 
 impl Options {
@@ -36,13 +50,16 @@ impl Options {
             spread.map_or(usual, |it| it.draw(seed, &place).into())
         };
         ChordConfig {
-            announces: self.announces,
-            copies: self.copies.unwrap_or(usual.copies),
+            partition: match self.partition {
+                Mode::Availability => Partition::Availability,
+                Mode::Either if seed.is_multiple_of(2) => Partition::Availability,
+                Mode::Consistency | Mode::Either => Partition::Consistency,
+            },
+            replicas: self.replicas.unwrap_or(usual.replicas),
             successors: self.successors.unwrap_or(usual.successors),
             shortcuts: self.shortcuts.unwrap_or(usual.shortcuts),
             timeout: draw("timeout", self.timeout, usual.timeout),
             stabilise: draw("stabilise", self.stabilise, usual.stabilise),
-            compare: draw("compare", self.compare, usual.compare),
             tombstone_age: draw("tombstone_age", self.tombstone_age, usual.tombstone_age),
             ..usual
         }

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
-use rs2p_chord::ChordNode;
+use rs2p_chord::{ChordNode, Record};
 use rs2p_simnet::{Disk, NodeIndex};
-use rs2p_wire::{Limits, read_values};
 
 use super::truth::Key;
 use crate::holders::Holders;
@@ -25,17 +24,14 @@ pub(super) struct Disks {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Version {
     key: Bytes,
-    time: u64,
-    author: Vec<u8>,
+    version: rs2p_chord::Version,
 }
 
 impl Version {
     /// The version of a record; `None` if it does not contain its key.
-    fn of(record: &[u8]) -> Option<Self> {
-        let values = read_values(record, 5, &Limits::default()).ok()?;
-        let [_, time, author, key, _] = &values[..] else { return None };
-        let (author, key) = (author.as_slice()?.to_vec(), Bytes::copy_from_slice(key.as_slice()?));
-        Some(Self { key, time: time.as_u64()?, author })
+    fn of(name: &[u8], bytes: &[u8]) -> Option<Self> {
+        let (_, record) = Record::from_stored(name, bytes)?;
+        Some(Self { key: record.key?, version: record.version })
     }
 }
 
@@ -55,7 +51,7 @@ impl Disks {
         }
         let records = saved.records.iter();
         let versions =
-            records.filter_map(|(spot, record)| Some((spot.clone(), Version::of(record)?)));
+            records.filter_map(|(name, record)| Some((name.clone(), Version::of(name, record)?)));
         let mut destroyed = self.holders.restart(node, versions);
         let has_later = |it: &Version| self.holders.next(it).is_some_and(|next| next.key == it.key);
         destroyed.retain(|version| !has_later(version));
@@ -75,8 +71,12 @@ impl Disks {
         if follower.has_news(count) {
             let changes = chord.take_changes();
             let lasting = changes.iter().filter(|_| !self.copies.contains(&node));
-            for (spot, record) in lasting {
-                self.holders.set(node, spot.clone(), record.as_deref().and_then(Version::of));
+            for (name, record) in lasting {
+                self.holders.set(
+                    node,
+                    name.clone(),
+                    record.as_deref().and_then(|it| Version::of(name, it)),
+                );
             }
             follower.write(changes, Vec::new(), count);
         }

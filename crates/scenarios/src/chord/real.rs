@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::NodeId;
-use rs2p_chord::Table;
+use rs2p_chord::{Partition, Table};
 use rs2p_simnet::{Distribution, NodeIndex};
 use serde_json::Value as Json;
 
+use super::history::Outcome;
 use super::operations::{Operations, Owners};
 use super::truth::Key;
 use super::users::{Operation, Workload};
@@ -41,14 +42,15 @@ impl RealLayer for ChordLayer {
         "write_p50_ms",
         "write_p99_ms",
     ];
-    const OPTIONS: &'static [&'static str] = &["announces", "patience", "settle"];
+    const OPTIONS: &'static [&'static str] =
+        &["partition", "patience", "settle", "false_suspicions"];
     type Users = ChordUsers;
 
     fn arguments(options: &Options, seed: u64) -> Vec<String> {
         let patience = options.patience(seed).as_millis();
         let mut arguments = vec!["--timeout".to_owned(), format!("{patience}ms")];
-        if !options.config(seed).announces {
-            arguments.push("--no-announce".to_owned());
+        if options.config(seed).partition == Partition::Consistency {
+            arguments.extend(["--partition", "consistency"].map(str::to_owned));
         }
         arguments
     }
@@ -61,8 +63,6 @@ pub(crate) struct ChordUsers {
     members: BTreeMap<NodeId, NodeIndex>,
     /// For how long reads can miss something after a partition.
     settle: Duration,
-    phases: u64,
-    lenient_until: Duration,
     /// The neighbours of each node, as it last reported them.
     rings: BTreeMap<NodeIndex, Json>,
     /// Reads of all keys at the end of a phase.
@@ -112,11 +112,9 @@ impl ChordUsers {
 impl Users<ChordLayer> for ChordUsers {
     fn new(options: &Options, seed: u64) -> Self {
         Self {
-            operations: Operations::default(),
+            operations: Operations::new(options.config(seed).partition),
             members: BTreeMap::new(),
             settle: options.settle(seed),
-            phases: 0,
-            lenient_until: Duration::ZERO,
             rings: BTreeMap::new(),
             audit: BTreeMap::new(),
             lost: 0,
@@ -125,18 +123,16 @@ impl Users<ChordLayer> for ChordUsers {
     }
 
     fn begin(&mut self, fleet: &Fleet) {
-        self.phases += 1;
         self.operations.begin_phase(fleet.now());
     }
 
     fn act(&mut self, fleet: &mut Fleet, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
         let is_member = |node: NodeIndex| self.members.values().any(|member| *member == node);
-        let Some(plan) = workload.plan(fleet, rng, is_member) else { return };
-        let is_strict = self.phases > 1 && fleet.now() >= self.lenient_until;
+        let Some(plan) = workload.plan(fleet, rng, None, is_member) else { return };
         let is_lookup = plan.operation == Operation::Explain;
         let owners = if is_lookup { self.owners(fleet, plan.key) } else { Owners::default() };
-        let words = plan.command(self.operations.truth.next());
-        let open = self.operations.begin(plan, fleet.now(), is_strict, owners);
+        let words = plan.command(self.operations.truth.next(), self.operations.expected(plan.key));
+        let open = self.operations.begin(plan, fleet.now(), owners);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let call = fleet.ask(plan.node, &words);
         self.operations.begun(fleet, plan.node, call, open);
@@ -166,7 +162,7 @@ impl Users<ChordLayer> for ChordUsers {
         let Some(open) = self.operations.end(fleet, node, call) else { return Ok(()) };
         match (answer["reply"].as_str(), error) {
             (Some("get"), _) => {
-                return self.operations.on_read(now, node, open, value.as_ref());
+                self.operations.on_read(now, node, open, value.as_ref())?;
             }
             (Some("explain"), _) => {
                 let paths: Vec<Vec<NodeId>> =
@@ -177,19 +173,26 @@ impl Users<ChordLayer> for ChordUsers {
             }
             (_, Some(_)) if open.is_read => self.operations.on_read_failed(),
             (_, error) => {
-                let is_done = error.is_none_or(|error| error.contains("no such key"));
-                self.operations.on_written(now, open, is_done);
+                let rejections = ["no such key", "no key", "the expected value"];
+                let outcome = match error {
+                    None => open.done(value.as_ref()),
+                    Some(error) if rejections.iter().any(|it| error.contains(it)) => {
+                        Outcome::Rejected
+                    }
+                    Some(_) => Outcome::Unknown,
+                };
+                self.operations.on_written(now, open, outcome);
             }
         }
-        Ok(())
+        self.operations.check()
     }
 
     fn check(&mut self, fleet: &Fleet) {
         self.operations.forget_gone(fleet);
         let mut parts = fleet.components().into_iter().flatten();
         let first = parts.next();
-        if parts.any(|part| Some(part) != first) {
-            self.lenient_until = fleet.now() + self.settle;
+        if !self.settle.is_zero() && parts.any(|part| Some(part) != first) {
+            self.operations.disturb(fleet.now(), fleet.now() + self.settle);
         }
     }
 

@@ -1,21 +1,25 @@
 //! Bugs to plant into nodes of the DHT. They stand between a node and the world, and change what it
-//! says or hears.
+//! sends or receives.
 
 use std::time::Duration;
 
 use rs2p_base::{Input, Output, Time};
+use rs2p_chord::Table;
 use rs2p_simnet::{Fate, NodeIndex, Tamper};
-use rs2p_wire::{Limits, Message, SubFlag, Value};
+use rs2p_wire::Value;
 
 use super::Boxed;
+use super::messages::{self, REQUEST, RING, SET, SWAP, fields, neighbours};
 use super::node::{Node, Told};
+use crate::byzantine::Parts;
 
 /// The bugs, each with what is wrong.
 pub(super) const BUGS: &[(&str, &str)] = &[
-    ("first-join", "who joins knows its successor only, as Chord was published at first"),
+    ("first-join", "a joining node knows its successor only, as Chord was published at first"),
     ("long-step", "after a minute, it takes over every second entry of its successor's list"),
     ("lost-ack", "one in three acknowledgements of writes is lost"),
     ("stale-owner", "an owner acknowledges what replaces a value, and keeps the old one"),
+    ("blind-swap", "an owner executes compare-and-set and pop without comparing"),
 ];
 
 pub(super) fn bug(name: &str, node: NodeIndex) -> Option<Boxed> {
@@ -23,7 +27,8 @@ pub(super) fn bug(name: &str, node: NodeIndex) -> Option<Boxed> {
         "first-join" => Box::new(FirstJoin),
         "long-step" => Box::new(LongStep::default()),
         "lost-ack" => Box::new(LostAck { count: node.0 }),
-        "stale-owner" => Box::new(StaleOwner),
+        "stale-owner" => Box::new(HeldValue { change: SET }),
+        "blind-swap" => Box::new(HeldValue { change: SWAP }),
         _ => return None,
     })
 }
@@ -36,23 +41,13 @@ impl Tamper<Node> for FirstJoin {
         if node.chord().is_none_or(|chord| chord.ring().is_some()) {
             return Some(input);
         }
-        rewrite(input, |payload| match payload {
-            // Who is before its place, and the successors of that one.
-            [flag, _, _, _, Value::Array(answer)] if is(flag, ANSWER) => {
-                let [kind, _, Value::Array(list)] = &mut answer[..] else { return false };
-                is(kind, FOUND) && cut(list, 1)
-            }
-            // What its successor knows.
-            [flag, word, _, Value::Array(list)] if is(flag, RING) => is(word, VIEW) && cut(list, 0),
-            _ => false,
+        rewrite(input, |payload| {
+            // A view comes from its successor, and the answer to a lookup from its predecessor.
+            let length = usize::from(fields(payload, RING, "View").is_none());
+            neighbours(payload)?.1.truncate(length);
+            Some(())
         })
     }
-}
-
-fn cut(list: &mut Vec<Value>, length: usize) -> bool {
-    let is_longer = list.len() > length;
-    list.truncate(length);
-    is_longer
 }
 
 /// Skips members, once the ring is a safe one.
@@ -66,21 +61,16 @@ impl Tamper<Node> for LongStep {
         if now.since(*self.since.get_or_insert(now)) < Duration::from_secs(60) {
             return Some(input);
         }
-        rewrite(input, |payload| match payload {
-            [flag, word, _, Value::Array(list)] if is(flag, RING) && is(word, VIEW) => {
-                let mut place = 0;
-                list.retain(|_| {
-                    place += 1;
-                    place % 2 == 0
-                });
-                place > 0
-            }
-            _ => false,
+        rewrite(input, |payload| {
+            fields(payload, RING, "View")?;
+            let (_, successors) = neighbours(payload)?;
+            *successors = successors.iter().skip(1).step_by(2).cloned().collect();
+            Some(())
         })
     }
 }
 
-/// Does not tell that it has kept something.
+/// Drops acknowledgements of writes.
 struct LostAck {
     count: u32,
 }
@@ -88,7 +78,7 @@ struct LostAck {
 impl Tamper<Node> for LostAck {
     fn output(&mut self, _: &Node, _: Time, output: Output<Told>) -> Fate<Node> {
         let Output::Send { frame, .. } = &output else { return Fate::Pass(output) };
-        if is_ack(frame.message()).unwrap_or(false) {
+        if messages::name(frame.message()) == Some("Written") {
             self.count += 1;
             if self.count.is_multiple_of(3) {
                 return Fate::Drop;
@@ -98,76 +88,34 @@ impl Tamper<Node> for LostAck {
     }
 }
 
-fn is_ack(message: &Message) -> Option<bool> {
-    if message.sub_flag() != Some(SubFlag::Other(ANSWER)) {
-        return Some(false);
-    }
-    let payload = message.payload(&Limits::default()).ok()?;
-    let kind = payload.get(4)?.as_array()?.first()?;
-    Some(is(kind, KEPT))
+/// Replaces the first field of a change by the value that the owner has: the new value of a set, or
+/// the expected value of a swap.
+struct HeldValue {
+    change: u64,
 }
 
-/// Takes what it has already for what it is told to keep in its place.
-struct StaleOwner;
-
-impl Tamper<Node> for StaleOwner {
+impl Tamper<Node> for HeldValue {
     fn input(&mut self, node: &mut Node, _: Time, input: Input) -> Option<Input> {
         rewrite(input, |payload| {
-            let [flag, _, _, _, _, Value::Array(op)] = payload else { return false };
-            if !is(flag, REQUEST) {
-                return false;
-            }
-            let [kind, table, _, time, author, key, value] = &mut op[..] else { return false };
-            if !is(kind, KEEP) {
-                return false;
-            }
-            let table = table.as_u64().and_then(|at| rs2p_chord::Table::ALL.get(at as usize));
-            let (Some(table), Some(name)) = (table, key.as_slice()) else { return false };
-            let Some(held) = node.chord().and_then(|chord| chord.record(*table, name)) else {
-                return false;
+            let [_, key, _, Value::Array(change), ..] = fields(payload, REQUEST, "Write")? else {
+                return None;
             };
-            *time = held.version.time.into();
-            *author = Value::Binary(held.version.author.to_bytes().to_vec());
-            *value = held.value.as_ref().map_or(Value::Nil, rs2p_wire::RawValue::to_value);
-            true
+            let [kind, first, ..] = &mut change[..] else { return None };
+            let held = node.chord()?.record(Table::HOME, key.as_slice()?)?.value.as_ref()?;
+            (kind.as_u64()? == self.change)
+                .then(|| *first = Value::Binary(held.as_bytes().to_vec()))
         })
     }
 }
 
-/// A message as it was, or with its payload changed.
-fn rewrite(input: Input, change: impl FnOnce(&mut [Value]) -> bool) -> Option<Input> {
-    let Input::Message { link, message } = &input else { return Some(input) };
-    let is_between_two =
-        matches!(message.sub_flag(), Some(SubFlag::Other(REQUEST | ANSWER | RING)));
-    if !is_between_two {
-        return Some(input);
+/// Changes the payload of a message, unless `change` returns `None`.
+fn rewrite(input: Input, change: impl FnOnce(&mut [Value]) -> Option<()>) -> Option<Input> {
+    if let Input::Message { link, message } = &input
+        && messages::is_chord(message)
+        && let Some(mut parts) = Parts::of(message)
+        && change(&mut parts.payload).is_some()
+    {
+        return Some(Input::Message { link: *link, message: parts.message()? });
     }
-    match rewritten(message, change) {
-        Some(message) => Some(Input::Message { link: *link, message }),
-        None => Some(input),
-    }
+    Some(input)
 }
-
-fn rewritten(message: &Message, change: impl FnOnce(&mut [Value]) -> bool) -> Option<Message> {
-    let limits = Limits::default();
-    let mut payload = message.payload(&limits).ok()?;
-    if !change(&mut payload) {
-        return None;
-    }
-    let (kind, encoding) = (message.kind(), message.sender_encoding());
-    let sender = std::str::from_utf8(message.sender()).ok()?;
-    Message::encode(kind, encoding, sender, message.time(), &payload, &limits).ok()
-}
-
-pub(super) fn is(value: &Value, number: u64) -> bool {
-    value.as_u64() == Some(number)
-}
-
-/// Sub-flags between rs2p nodes, and what is said with them (`docs/protocol/chord.md`).
-pub(super) const REQUEST: u64 = 0x2c;
-pub(super) const ANSWER: u64 = 0x2d;
-pub(super) const RING: u64 = 0x2e;
-pub(super) const KEEP: u64 = 2;
-pub(super) const FOUND: u64 = 0;
-pub(super) const KEPT: u64 = 4;
-pub(super) const VIEW: u64 = 3;

@@ -37,9 +37,11 @@ struct Write {
     known: Duration,
     /// Since when it changes nothing any more.
     ended: Duration,
+    /// The epoch of its acknowledgement, if that decides against concurrent writes.
+    epoch: Option<u64>,
 }
 
-const NEVER: Duration = Duration::MAX;
+pub(super) const NEVER: Duration = Duration::MAX;
 
 impl Key {
     /// Its name.
@@ -75,14 +77,25 @@ impl Truth {
     /// A user begins to write.
     pub(super) fn begin(&mut self, key: Key, is_deletion: bool, now: Duration) -> WriteId {
         let id = self.next();
-        self.writes.push(Write { key, is_deletion, begun: now, known: NEVER, ended: NEVER });
+        self.writes.push(Write {
+            key,
+            is_deletion,
+            begun: now,
+            known: NEVER,
+            ended: NEVER,
+            epoch: None,
+        });
         self.of_key.entry(key).or_default().push(id);
         id
     }
 
     /// Faults are expected until then: separate parts of the network can accept writes of the same key, and
-    /// the clocks of these parts can differ.
-    pub(super) fn disturb(&mut self, until: Duration) {
+    /// the higher epoch wins, not the later write.
+    pub(super) fn disturb(&mut self, now: Duration, until: Duration) {
+        if now <= self.disturbed_until {
+            let undecided = self.writes.iter_mut().filter(|it| it.ended == self.disturbed_until);
+            undecided.for_each(|write| write.ended = until);
+        }
         self.disturbed_until = until;
     }
 
@@ -93,8 +106,13 @@ impl Truth {
         (write.known, write.ended) = (write.known.min(now), ended);
     }
 
-    /// It has not, and after this time nothing comes of it any more.
-    pub(super) fn give_up(&mut self, id: WriteId, at: Duration) {
+    /// Once it is acknowledged, it replaces all writes of its key with lower epochs.
+    pub(super) fn set_epoch(&mut self, id: WriteId, epoch: u64) {
+        self.writes[id as usize].epoch = Some(epoch);
+    }
+
+    /// It has been rejected. A write without a result, in contrast, can take effect at any time.
+    pub(super) fn reject(&mut self, id: WriteId, at: Duration) {
         self.writes[id as usize].ended = at.max(self.disturbed_until);
     }
 
@@ -149,23 +167,29 @@ impl Truth {
         let all = self.of_key.get(&key).map_or(&[][..], Vec::as_slice);
         // The last one to begin of those that must be known: what had ended before it is replaced.
         let known = all.iter().rev().filter(|id| self.writes[**id as usize].known <= begun);
-        let latest = known.map(|id| self.writes[*id as usize]).max_by_key(|write| write.begun);
+        let known = known.map(|id| self.writes[*id as usize]);
+        let latest = known.clone().max_by_key(|write| write.begun);
         let Some(latest) = latest else { return Ok(()) };
-        let stands = |id: &WriteId| self.writes[*id as usize].ended >= latest.begun;
+        let highest = known.max_by_key(|write| write.epoch).unwrap_or(latest);
+        let replacement = |id: &WriteId| match self.writes[*id as usize] {
+            write if write.ended < latest.begun => Some(latest),
+            write => (write.epoch.is_some() && write.epoch < highest.epoch).then_some(highest),
+        };
+        let stands = |id: &WriteId| replacement(id).is_none();
         let Some(value) = value else {
             let is_deletion = |id: &&WriteId| self.writes[**id as usize].is_deletion;
             return if all.iter().filter(is_deletion).any(stands) {
                 Ok(())
             } else {
-                Err(format!("nothing, though {} stands", told(latest)))
+                Err(format!("nothing, though {} stands", describe(latest)))
             };
         };
         let found = numbers(key, value).unwrap_or_default();
-        match found.iter().find(|id| !stands(id)) {
+        match found.iter().find_map(|id| Some((id, replacement(id)?))) {
             None => Ok(()),
-            Some(old) => {
-                let (old, new) = (told(self.writes[*old as usize]), told(latest));
-                Err(format!("{old}, though {new} has replaced it"))
+            Some((old, new)) => {
+                let (old, new) = (describe(self.writes[*old as usize]), describe(new));
+                Err(format!("{old} though {new} has replaced it"))
             }
         }
     }
@@ -178,14 +202,14 @@ impl Truth {
         match all.iter().find(lacks) {
             None => Ok(()),
             Some(lacking) => {
-                let lacking = told(self.writes[*lacking as usize]);
+                let lacking = describe(self.writes[*lacking as usize]);
                 Err(format!("a map of {} entries without {lacking}", found.len()))
             }
         }
     }
 }
 
-fn told(write: Write) -> String {
+fn describe(write: Write) -> String {
     let what = match (write.key, write.is_deletion) {
         (Key::Map(_), _) => "change",
         (_, true) => "deletion",
@@ -195,7 +219,8 @@ fn told(write: Write) -> String {
         NEVER => "not acknowledged".to_owned(),
         known => format!("acknowledged at {:.3} s", known.as_secs_f64()),
     };
-    format!("the {what} of {:.3} s, {end},", write.begun.as_secs_f64())
+    let epoch = write.epoch.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default();
+    format!("the {what} of {:.3} s, {end}{epoch},", write.begun.as_secs_f64())
 }
 
 /// The value of a write: a map with its number, which no other write has, and something more.
@@ -210,7 +235,7 @@ pub(super) fn numbered_delta(number: WriteId) -> Vec<(Value, Value)> {
 }
 
 /// The writes that a value is of.
-fn numbers(key: Key, value: &Value) -> Option<Vec<WriteId>> {
+pub(super) fn numbers(key: Key, value: &Value) -> Option<Vec<WriteId>> {
     let number = |value: &Value| WriteId::try_from(value.as_u64()?).ok();
     let entries = value.as_map()?.iter();
     match key {

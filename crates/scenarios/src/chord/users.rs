@@ -1,5 +1,7 @@
 //! What users do with the DHT.
 
+use std::time::Duration;
+
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::RequestId;
@@ -9,6 +11,7 @@ use rs2p_simnet::{NodeIndex, Span, Spread};
 use rs2p_wire::Value;
 use serde::Deserialize;
 
+use super::focus::Focus;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
 use crate::population::Population;
 use crate::real::to_json;
@@ -25,8 +28,8 @@ pub struct Workload {
     /// Bytes of text in each value.
     #[serde(default = "short_text")]
     size: Spread<u64>,
-    /// How often they read, set, delete, merge changes into maps, or look up where a key lies:
-    /// shares of their sum.
+    /// How often they read, set, delete, merge changes into maps, pop, compare and set, or look up
+    /// where a key lies: shares of their sum.
     #[serde(default = "six")]
     get: u32,
     #[serde(default = "two")]
@@ -36,16 +39,20 @@ pub struct Workload {
     #[serde(default = "one")]
     delta: u32,
     #[serde(default)]
+    pop: u32,
+    #[serde(default)]
+    swap: u32,
+    #[serde(default)]
     explain: u32,
     /// Whether nodes leave out what they do now and then to keep the ring in order, from the first
     /// operation on, until users of a later phase do something.
     #[serde(default)]
     pub(super) frozen: bool,
     /// Whether faults of all kinds are expected: until they are over, and for the time `settle` afterwards,
-    /// the ring can be out of order, and reads can miss writes.
+    /// the ring can be out of order, and with availability reads can miss writes.
     #[serde(default)]
     pub(super) disturbed: bool,
-    /// How long a node has to be there for its user to do something.
+    /// How long a node has to be there for its user to do something. With 0, it need not be a member yet.
     #[serde(default = "ten_seconds")]
     settled: Spread<Span>,
 }
@@ -81,6 +88,9 @@ pub(super) enum Operation {
     Set,
     Delete,
     Delta,
+    Pop,
+    /// Compare-and-set, which expects the value that was read last.
+    Swap,
     Explain,
 }
 
@@ -99,11 +109,17 @@ impl Workload {
         &self,
         nodes: &impl Population,
         rng: &mut Xoshiro256PlusPlus,
+        focus: Option<&mut Focus>,
         is_member: impl Fn(NodeIndex) -> bool,
     ) -> Option<Plan> {
         let seed = nodes.seed();
-        let since = nodes.now().checked_sub(self.settled.draw(seed, "settled").into())?;
-        let node = nodes.draw(rng, |node| nodes.is_steady_since(node, since) && is_member(node))?;
+        let settled: Duration = self.settled.draw(seed, "settled").into();
+        let since = nodes.now().checked_sub(settled)?;
+        let is_user =
+            |node| nodes.is_steady_since(node, since) && (settled.is_zero() || is_member(node));
+        let is_focused = focus.is_some() && nodes.node_count() > Focus::NODES && rng.random();
+        let focused = is_focused.then(|| NodeIndex(rng.random_range(0..Focus::NODES)));
+        let node = focused.filter(|node| is_user(*node)).or_else(|| nodes.draw(rng, is_user))?;
         let operation = self.operation(rng);
         let keys = self.keys.draw(seed, "keys").clamp(1, 1_000_000);
         let number = rng.random_range(0..keys) as u32;
@@ -113,6 +129,7 @@ impl Workload {
             _ => false,
         };
         let key = if is_map { Key::Map(number) } else { Key::Plain(number) };
+        let key = focus.map_or(key, |focus| focus.key(key));
         let size = rng.random_range(self.size.least()..=self.size.most());
         Some(Plan { node, key, operation, size: usize::try_from(size).unwrap_or(usize::MAX) })
     }
@@ -123,6 +140,8 @@ impl Workload {
             (self.set, Operation::Set),
             (self.delete, Operation::Delete),
             (self.delta, Operation::Delta),
+            (self.pop, Operation::Pop),
+            (self.swap, Operation::Swap),
             (self.explain, Operation::Explain),
         ];
         let sum: u32 = shares.iter().map(|(share, _)| *share).sum();
@@ -149,36 +168,45 @@ impl Plan {
         chord: &mut Chord,
         cx: &mut Context<'_, Chord>,
         number: WriteId,
-        patience: std::time::Duration,
+        expected: Option<&Value>,
+        timeout: Duration,
     ) -> Option<RequestId> {
         let key = self.key.name();
         match self.operation {
-            Operation::Get => chord.get_within(cx, key, patience).ok(),
+            Operation::Get => chord.get_within(cx, key, timeout).ok(),
             Operation::Set => chord.set(cx, key, &numbered(number, self.size)).ok(),
             Operation::Delete => chord.del(cx, key).ok(),
             Operation::Delta => chord.apply_delta(cx, key, numbered_delta(number)).ok(),
+            Operation::Pop => chord.pop(cx, key).ok(),
+            Operation::Swap => {
+                chord.compare_and_set(cx, key, expected, Some(&numbered(number, self.size))).ok()
+            }
             Operation::Explain => chord.explain(cx, key).ok(),
         }
     }
 
     /// The same as a command of `rs2p chord`.
-    pub(super) fn command(self, number: WriteId) -> Vec<String> {
-        let (verb, value) = match self.operation {
-            Operation::Get => ("get", None),
-            Operation::Set => {
-                ("set", Some(format!("json:{}", to_json(&numbered(number, self.size)))))
-            }
-            Operation::Delete => ("del", None),
+    pub(super) fn command(self, number: WriteId, expected: Option<&Value>) -> Vec<String> {
+        let word = |value: &Value| format!("json:{}", to_json(value));
+        let value = word(&numbered(number, self.size));
+        let (verb, values) = match self.operation {
+            Operation::Get => ("get", vec![]),
+            Operation::Set => ("set", vec![value]),
+            Operation::Delete => ("del", vec![]),
             Operation::Delta => {
-                ("delta", Some(to_json(&Value::Map(numbered_delta(number))).to_string()))
+                ("delta", vec![to_json(&Value::Map(numbered_delta(number))).to_string()])
             }
-            Operation::Explain => ("explain", None),
+            Operation::Pop => ("pop", vec![]),
+            Operation::Swap => {
+                ("cas", vec![expected.map_or_else(|| "json:null".into(), word), value])
+            }
+            Operation::Explain => ("explain", vec![]),
         };
-        [verb.to_owned(), self.key.text()].into_iter().chain(value).collect()
+        [verb.to_owned(), self.key.text()].into_iter().chain(values).collect()
     }
 
     /// Whether something may be written.
     pub(super) fn writes(self) -> bool {
-        matches!(self.operation, Operation::Set | Operation::Delete | Operation::Delta)
+        !matches!(self.operation, Operation::Get | Operation::Explain)
     }
 }

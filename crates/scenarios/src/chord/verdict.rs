@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use rs2p_chord::{Spot, Table, Version};
+use rs2p_chord::{Slot, Table, Version};
 use rs2p_simnet::World;
 use rs2p_wire::RawValue;
 
@@ -45,7 +45,7 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
     for node in world.counting() {
         let Some(chord) = world.machine(node).and_then(Node::chord) else { continue };
         let mut records = 0;
-        for (spot, record) in chord.records() {
+        for (slot, record) in chord.records() {
             records += 1;
             let Some(key) = &record.key else { continue };
             let found = latest.entry(key.clone()).or_insert_with(|| Latest {
@@ -58,7 +58,7 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
                 found.copies = [0; 5];
             }
             if found.version == record.version {
-                found.copies[place(spot)] += 1;
+                found.copies[place(slot)] += 1;
             }
         }
         load.saturating_record(records);
@@ -92,9 +92,9 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
     verdict
 }
 
-/// How soon after a write its copies are counted: after the next comparison.
-pub(super) const UNDER_WAY: Duration = Duration::from_secs(45);
+/// How soon after a write its copies are counted: after the next heartbeat of its mirrors.
+pub(super) const UNDER_WAY: Duration = Duration::from_secs(10);
 
-fn place(spot: Spot) -> usize {
-    Table::ALL.iter().position(|table| *table == spot.table()).unwrap_or(0)
+fn place(slot: Slot) -> usize {
+    Table::ALL.iter().position(|table| *table == slot.table()).unwrap_or(0)
 }

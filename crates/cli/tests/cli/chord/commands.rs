@@ -8,11 +8,10 @@ use crate::node::{Node, output};
 fn what_one_node_sets_every_other_gets() {
     let mut nodes = Node::chord_ring(3);
     let set = nodes[0].ask("set colour 'dark green'");
-    assert_eq!(set, json!({ "reply": "set", "key": "colour" }));
+    assert_eq!(set, json!({ "reply": "set", "key": "colour", "replicas": 3 }));
     for node in &mut nodes {
         let got = node.ask("get colour");
         assert_eq!(got, json!({ "reply": "get", "key": "colour", "value": "dark green" }));
-        assert_eq!(node.event("add"), json!({ "event": "add", "key": "colour" }));
         let absent = node.ask("get shape");
         assert_eq!(absent, json!({ "reply": "get", "key": "shape", "value": null }));
     }
@@ -22,40 +21,35 @@ fn what_one_node_sets_every_other_gets() {
 }
 
 #[test]
-fn del_pop_and_popitem_delete_and_tell() {
+fn del_pop_and_popitem_delete_keys() {
     let mut nodes = Node::chord_ring(2);
     let (first, rest) = nodes.split_at_mut(1);
     let (one, two) = (&mut first[0], &mut rest[0]);
     assert_eq!(one.ask("update a 1 b json:2 c json:[3]"), json!({ "reply": "update" }));
-    assert_eq!(two.ask("del a"), json!({ "reply": "del", "key": "a" }));
-    assert_eq!(one.event("delete"), json!({ "event": "delete", "key": "a" }));
+    assert_eq!(two.ask("del a"), json!({ "reply": "del", "key": "a", "replicas": 2 }));
     assert_eq!(two.ask("pop b"), json!({ "reply": "pop", "key": "b", "value": 2 }));
-    assert_eq!(one.event("delete")["key"], "b");
     assert_eq!(one.ask("popitem"), json!({ "reply": "popitem", "key": "c", "value": [3] }));
-    assert_eq!(two.event("delete")["key"], "a");
     assert_eq!(one.ask("len"), json!({ "reply": "len", "len": 0 }));
     assert_eq!(two.ask("get c")["value"], Value::Null);
 }
 
 #[test]
-fn all_keys_and_values_are_told_in_the_order_of_the_keys() {
-    for announce in [&[][..], &["--no-announce"]] {
-        let mut node = Node::start_chord(announce);
-        assert_eq!(node.ask("keys"), json!({ "reply": "keys", "keys": [] }));
-        assert_eq!(node.ask("copy"), json!({ "reply": "copy", "copy": {} }));
-        assert_eq!(node.ask("update b 1 a json:{} hex:ff00 json:2"), json!({ "reply": "update" }));
-        assert_eq!(node.ask("keys")["keys"], json!(["a", "b", { "bin": "ff00" }]));
-        assert_eq!(node.ask("values"), json!({ "reply": "values", "values": [{}, "1", 2] }));
-        let items = json!([["a", {}], ["b", "1"], [{ "bin": "ff00" }, 2]]);
-        assert_eq!(node.ask("items"), json!({ "reply": "items", "items": items }));
-        let copy = json!({ "a": {}, "b": "1", "hex:ff00": 2 });
-        assert_eq!(node.ask("copy"), json!({ "reply": "copy", "copy": copy }));
-        assert_eq!(node.ask("len"), json!({ "reply": "len", "len": 3 }));
-    }
+fn all_keys_and_values_are_returned_in_the_order_of_the_keys() {
+    let mut node = Node::start_chord(&[]);
+    assert_eq!(node.ask("keys"), json!({ "reply": "keys", "keys": [] }));
+    assert_eq!(node.ask("copy"), json!({ "reply": "copy", "copy": {} }));
+    assert_eq!(node.ask("update b 1 a json:{} hex:ff00 json:2"), json!({ "reply": "update" }));
+    assert_eq!(node.ask("keys")["keys"], json!(["a", "b", { "bin": "ff00" }]));
+    assert_eq!(node.ask("values"), json!({ "reply": "values", "values": [{}, "1", 2] }));
+    let items = json!([["a", {}], ["b", "1"], [{ "bin": "ff00" }, 2]]);
+    assert_eq!(node.ask("items"), json!({ "reply": "items", "items": items }));
+    let copy = json!({ "a": {}, "b": "1", "hex:ff00": 2 });
+    assert_eq!(node.ask("copy"), json!({ "reply": "copy", "copy": copy }));
+    assert_eq!(node.ask("len"), json!({ "reply": "len", "len": 3 }));
 }
 
 #[test]
-fn a_delta_is_merged_into_the_value_which_is_told_whole() {
+fn a_delta_is_merged_into_the_value_which_is_returned_whole() {
     let mut nodes = Node::chord_ring(2);
     let first = nodes[0].ask("delta place '{\"x\":1,\"y\":[2]}'");
     let expected = json!({ "reply": "delta", "key": "place", "value": { "x": 1, "y": [2] } });
@@ -84,9 +78,13 @@ fn a_command_that_fails_says_why_and_the_node_goes_on() {
     refused("pop hex:ff", "no key hex:ff");
     refused("update a 1 b", "`b` has no value");
     refused("update a 1 b json:x", "holds no JSON");
-    refused("delta text '{}'", "no map");
+    refused("delta text '{}'", "not a map");
     refused("delta text 7", "no JSON object");
     refused(&format!("get {}", "x".repeat(2_000)), "over the limit of 1024");
+    refused("set_signed a 1 b", "network with a key");
+    refused("set_signed a first b", "not a sequence number");
+    refused("get_signed 0 a", "id of a node");
+    refused("watch a", "does not report changes");
     refused("join now", "join");
     refused("renew text", "no command `renew`");
     assert_eq!(node.ask("keys")["keys"], json!(["text"]), "nothing of it was carried out");
@@ -105,7 +103,7 @@ fn a_read_that_fails_says_so_when_its_time_is_over_and_what_was_said_meanwhile_f
     for command in ["get colour", "set colour green"] {
         let failed = answer();
         assert_eq!(failed["command"], command);
-        assert!(failed["error"].as_str().unwrap().contains("nobody stores anything"), "{failed}");
+        assert!(failed["error"].as_str().unwrap().contains("no storing node"), "{failed}");
     }
     assert_eq!(answer()["reply"], "id");
 }
@@ -129,4 +127,39 @@ fn a_node_of_another_network_means_status_8() {
     assert_eq!(failed.status.code(), Some(8));
     let error = String::from_utf8(failed.stderr).unwrap();
     assert!(error.contains("--subnet"), "{error}");
+}
+
+#[test]
+fn cas_writes_only_if_the_key_has_the_expected_value() {
+    let mut nodes = Node::chord_ring(2);
+    let reply = nodes[0].ask("cas leader json:null ada");
+    assert_eq!(reply, json!({ "reply": "cas", "key": "leader", "replicas": 2 }));
+    for (old, new, status, value) in [
+        ("json:null", "bob", 7, json!("ada")),
+        ("ada", "bob", 0, json!("bob")),
+        ("ada", "json:null", 7, json!("bob")),
+        ("bob", "json:null", 0, Value::Null),
+    ] {
+        let done = nodes[1].command(&["cas", "leader", old, new]).output().unwrap();
+        assert_eq!(done.status.code(), Some(status), "{done:?}");
+        assert_eq!(nodes[0].ask("get leader")["value"], value);
+    }
+}
+
+#[test]
+fn only_the_author_changes_a_signed_record_and_only_with_a_higher_sequence_number() {
+    let directory = tempfile::tempdir().unwrap();
+    let key = directory.path().join("key").to_str().unwrap().to_owned();
+    assert!(output(&["network", "new", &key]).status.success());
+    let mut nodes = Node::chord_ring_with(2, &["--key", &key]);
+    let author = nodes[0].id.clone();
+    let get = format!("get_signed {author} version");
+    let reply = |sequence: Option<u64>, value: Option<&str>| json!({ "reply": "get_signed", "key": "version", "sequence": sequence, "value": value });
+    assert_eq!(nodes[1].ask(&get), reply(None, None));
+    assert_eq!(nodes[0].ask("set_signed version 2 new")["replicas"], 2);
+    let forged = nodes[1].ask(&format!("set rs2p:signed/{author}/version forged"));
+    for rejected in [forged, nodes[0].ask("set_signed version 1 old")] {
+        assert!(rejected["error"].as_str().unwrap().contains("signature"), "{rejected}");
+    }
+    assert_eq!(nodes[1].ask(&get), reply(Some(2), Some("new")));
 }

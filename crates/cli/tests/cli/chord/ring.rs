@@ -1,11 +1,11 @@
-//! Who stores, where, and for how long.
+//! Membership: creating, joining and leaving a ring, and failures.
 
 use serde_json::{Value, json};
 
 use crate::node::Node;
 
 #[test]
-fn a_node_tells_when_it_has_joined_and_who_its_neighbours_are() {
+fn a_member_reports_its_neighbours_and_its_lease() {
     let mut nodes = Node::chord_ring(3);
     let ids: Vec<_> = nodes.iter().map(|node| node.id.clone()).collect();
     let mut shares = 0.0;
@@ -29,6 +29,9 @@ fn a_node_tells_when_it_has_joined_and_who_its_neighbours_are() {
         shares += ring["share"].as_f64().unwrap();
         let status = node.ask("status");
         assert_eq!(status["id"], node.id);
+        let lease = &status["chord"]["lease"];
+        assert_eq!((&lease["from"], &lease["to"]), (&status["id"], &ring["successors"][0]));
+        assert!(lease["epoch"].as_u64().unwrap() > 1, "{lease}");
         assert_eq!(status["chord"]["successors"], ring["successors"]);
     }
     assert!((0.999..1.001).contains(&shares), "the ring is divided: {shares}");
@@ -61,7 +64,7 @@ fn unjoin_hands_over_and_the_node_goes_on_using_the_network() {
 }
 
 #[test]
-fn unjoin_with_nobody_to_take_it_tells_what_is_lost() {
+fn the_last_member_reports_the_records_that_it_cannot_hand_over() {
     let mut node = Node::start_chord(&[]);
     node.ask("set colour green");
     assert_eq!(node.ask("unjoin"), json!({ "reply": "unjoin", "lost": 5 }));
@@ -80,7 +83,7 @@ fn a_leeching_node_reads_and_writes_and_stores_nothing() {
 }
 
 #[test]
-fn explain_tells_the_way_to_each_of_the_five_places() {
+fn explain_shows_the_route_to_each_of_the_five_places() {
     let mut nodes = Node::chord_ring(3);
     let ids: Vec<_> = nodes.iter().map(|node| json!(node.id)).collect();
     let key = json!({ "bin": "ff00" });
@@ -99,9 +102,10 @@ fn explain_tells_the_way_to_each_of_the_five_places() {
 
 #[test]
 fn what_a_script_sets_is_there_when_it_has_quit() {
-    let mut one = Node::start_chord(&[]);
+    // A takeover must not hide it if a range still needs the vote of a node that has left.
+    let mut one = Node::start_chord(&["--partition=consistency"]);
     for number in 0..5 {
-        let mut two = Node::start_chord(&["--connect", &one.address]);
+        let mut two = Node::start_chord(&["--partition=consistency", "--connect", &one.address]);
         two.say(&format!("set key{number} json:{number}"));
         assert_eq!(two.wait("set", |line| line["reply"] == "set")["key"], format!("key{number}"));
         two.quit();
@@ -120,5 +124,42 @@ fn a_value_survives_the_death_of_a_node_that_held_it() {
     nodes.pop().unwrap().kill();
     for number in 0..20 {
         assert_eq!(nodes[number % 2].ask(&format!("get key{number}"))["value"], number);
+    }
+}
+
+#[test]
+fn a_node_with_connect_waits_until_another_node_creates_the_ring() {
+    let client = Node::start_chord(&["--no-join"]);
+    let mut node = Node::start_chord(&["--connect", &client.address, "--timeout", "500ms"]);
+    let failed = node.ask("get colour");
+    assert!(failed["error"].as_str().unwrap().contains("--create"), "{failed}");
+    let status = String::from_utf8(node.command(&["status"]).output().unwrap().stdout).unwrap();
+    assert!(status.contains("waits for a ring"), "{status}");
+    let _creator = Node::start_chord(&["--connect", &node.address, "--create"]);
+    node.await_replicas(2);
+}
+
+#[test]
+fn the_first_node_at_a_seed_creates_the_ring_only_with_availability() {
+    let seed = Node::start_as("seed", &[]);
+    let start =
+        |args: &[&str]| Node::start_chord(&[&["--bootstrap", &seed.address], args].concat());
+    let mut first = start(&[]);
+    assert_eq!(first.ask("set colour green")["replicas"], 1);
+    assert_eq!(start(&[]).ask("get colour")["value"], "green");
+    let mut strict =
+        start(&["--subnet", "strict", "--partition", "consistency", "--timeout", "500ms"]);
+    assert!(strict.ask("get colour")["error"].as_str().unwrap().contains("--create"));
+}
+
+#[test]
+fn the_last_of_three_members_answers_only_with_availability() {
+    for (partition, outcome) in [("availability", "value"), ("consistency", "error")] {
+        let mut nodes = Node::chord_ring_with(3, &["--partition", partition]);
+        assert_eq!(nodes[0].ask("set colour green")["replicas"], 3);
+        nodes.drain(1..).for_each(Node::kill);
+        let answer = nodes[0].ask("pop colour");
+        assert!(answer[outcome].is_string(), "{partition}: {answer}");
+        assert_eq!(nodes[0].ask("status")["chord"]["partition"], partition);
     }
 }

@@ -1,6 +1,5 @@
 //! A DHT that is kept in files.
 
-use serde_json::json;
 use tempfile::TempDir;
 
 use crate::node::{Node, output};
@@ -55,14 +54,10 @@ fn a_network_whose_nodes_all_end_comes_back() {
     for number in 0..20 {
         assert_eq!(nodes[number % 3].ask(&format!("get key{number}"))["value"], number);
     }
-    // Who comes now is output of all keys, too.
     let address = nodes[0].address.clone();
     let mut new = Node::start_chord(&["--no-join", "--connect", &address]);
-    for _ in 0..20 {
-        new.event("add");
-    }
-    assert_eq!(new.ask("len")["len"], 20, "and of none that is deleted");
-    assert_eq!(nodes[1].ask("del key7"), json!({ "reply": "del", "key": "key7" }));
+    assert_eq!(new.ask("len")["len"], 20, "the deleted key is not listed");
+    assert_eq!(nodes[1].ask("del key7")["reply"], "del");
 }
 
 #[test]

@@ -32,10 +32,9 @@ c = {\"n\":1}
     for remark in [
         "there are no keys",
         "there is no such key",
-        "set",
+        "set on 1 replica",
         "2 keys set",
-        "deleted",
-        "colour is a new key",
+        "deleted on 1 replica",
         "this node stores for the network now",
     ] {
         assert!(remarks.contains(&format!("\n{remark}\n")), "{remark}: {remarks}");
@@ -47,7 +46,15 @@ fn ring_explain_and_status_are_tables() {
     let other = Node::start_chord(&[]);
     let args = ["chord", "--memory", "--connect", &other.address];
     let (text, _) = script(&args, "join\nset a 1\nring\nexplain a\nstatus\n");
-    for begin in ["owns      ", "before    ", "next      ", "records   ", "lookups   "] {
+    for begin in [
+        "owns      ",
+        "before    ",
+        "next      ",
+        "lease     epoch ",
+        "replicas  this node, ",
+        "records   ",
+        "lookups   ",
+    ] {
         assert!(text.contains(&format!("\n{begin}")), "{begin}: {text}");
     }
     for table in ["sha1    ", "sha224  ", "sha256  ", "sha384  ", "sha512  "] {

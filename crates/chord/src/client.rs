@@ -1,0 +1,259 @@
+//! The operations of this node's user. Each is a request to the owner of the key's home.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::{NodeId, RequestId, Time};
+use rs2p_wire::RawValue;
+
+use crate::context::Cx;
+use crate::error::{KeyTooLong, ReadError, TooManyOperations, Unavailable, WriteError};
+use crate::event::{Acknowledgement, ChordEvent, Path};
+use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Reply};
+use crate::space::{Slot, Table, WriteId};
+
+#[derive(Debug, Default)]
+pub(crate) struct Client {
+    /// By the number of their call.
+    running: BTreeMap<u64, Operation>,
+    /// The keys that are being written, and the writes that wait for that. Owners recognise repeated
+    /// attempts only if a client has one write per key in progress.
+    queues: BTreeMap<Bytes, VecDeque<(Operation, Op)>>,
+    explanations: BTreeMap<RequestId, Vec<Path>>,
+    count: usize,
+}
+
+#[derive(Debug)]
+struct Operation {
+    request: RequestId,
+    kind: Kind,
+    began: Time,
+    timeout: Duration,
+}
+
+#[derive(Debug)]
+enum Kind {
+    Get,
+    List,
+    Explain(Slot),
+    Write(Bytes),
+    /// Reads the value, and deletes it if it is still the same. So only one client obtains it, and
+    /// that client has it even if the reply to the deletion is lost.
+    Pop(Bytes),
+}
+
+impl Client {
+    /// Operations in progress.
+    pub(crate) fn len(&self) -> usize {
+        self.count
+    }
+
+    pub(crate) fn get(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &[u8],
+        timeout: Duration,
+    ) -> Result<RequestId, ReadError> {
+        let op = get(checked(cx, key)?);
+        let operation = Operation { timeout, ..self.admit::<ReadError>(cx, Kind::Get)? };
+        Ok(self.run(cx, calls, operation, op))
+    }
+
+    pub(crate) fn list(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        from: NodeId,
+    ) -> Result<RequestId, ReadError> {
+        let operation = self.admit::<ReadError>(cx, Kind::List)?;
+        Ok(self.run(cx, calls, operation, Op::List { from }))
+    }
+
+    pub(crate) fn explain(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &[u8],
+    ) -> Result<RequestId, ReadError> {
+        checked(cx, key)?;
+        let operation = self.admit::<ReadError>(cx, Kind::Get)?;
+        for slot in Table::ALL.map(|table| Slot::of(table, key)) {
+            let op = Op::Find { point: slot.point(), wants_neighbours: false };
+            self.run(cx, calls, Operation { kind: Kind::Explain(slot), ..operation }, op);
+        }
+        Ok(operation.request)
+    }
+
+    /// Writes a key, or pops it if there is no `change`.
+    pub(crate) fn write(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &[u8],
+        change: Option<Change>,
+    ) -> Result<RequestId, WriteError> {
+        let key = checked(cx, key)?;
+        let (kind, op) = match change {
+            Some(change) => (Kind::Write(key.clone()), write(key.clone(), change)),
+            None => (Kind::Pop(key.clone()), get(key.clone())),
+        };
+        let operation = self.admit::<WriteError>(cx, kind)?;
+        let request = operation.request;
+        match self.queues.entry(key) {
+            Entry::Occupied(mut queue) => queue.get_mut().push_back((operation, op)),
+            Entry::Vacant(queue) => {
+                queue.insert(VecDeque::new());
+                self.run(cx, calls, operation, op);
+            }
+        }
+        Ok(request)
+    }
+
+    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
+        let Some(operation) = self.running.remove(&call.number) else { return };
+        if let Ok(reply) = &call.result {
+            let hops = reply.route.hops.len().saturating_sub(1) as u64;
+            cx.counts.lookups += 1;
+            cx.counts.hops += hops;
+            cx.counts.most_hops = cx.counts.most_hops.max(hops);
+        }
+        let (request, after) = (operation.request, operation.timeout);
+        if let Kind::Explain(slot) = operation.kind {
+            return self.on_path(cx, request, slot, call.result.ok());
+        }
+        let failed = |answer: Result<Answer, Unavailable>| match cx.mesh.check_id() {
+            Ok(()) => ReadError::Unavailable {
+                after,
+                reason: answer.err().unwrap_or(Unavailable::InvalidReply),
+            },
+            Err(duplicate) => duplicate.into(),
+        };
+        let event = match (&operation.kind, call.result.map(|reply| reply.answer)) {
+            (Kind::Get, Ok(Answer::Value { value })) => {
+                ChordEvent::Read { request, result: Ok(Some(value.to_value())) }
+            }
+            (Kind::Get, Ok(Answer::Absent)) => ChordEvent::Read { request, result: Ok(None) },
+            (Kind::Get | Kind::Explain(_), other) => {
+                ChordEvent::Read { request, result: Err(failed(other)) }
+            }
+            (Kind::List, Ok(Answer::Listed { keys, next })) => {
+                ChordEvent::Listed { request, result: Ok((keys, next)) }
+            }
+            (Kind::List, other) => ChordEvent::Listed { request, result: Err(failed(other)) },
+            (
+                Kind::Pop(key),
+                Ok(
+                    Answer::Value { value }
+                    | Answer::Written { is_applied: false, value: Some(value), .. },
+                ),
+            ) => {
+                let op = write(key.clone(), Change::Swap { expected: Some(value), value: None });
+                self.run(cx, calls, operation, op);
+                return;
+            }
+            (Kind::Write(key) | Kind::Pop(key), answer) => {
+                match self.queues.get_mut(key).and_then(VecDeque::pop_front) {
+                    Some((next, op)) => drop(self.run(cx, calls, next, op)),
+                    None => drop(self.queues.remove(key)),
+                }
+                ChordEvent::Written {
+                    request,
+                    result: write_result(cx, &operation, call.op, answer),
+                }
+            }
+        };
+        self.count -= 1;
+        cx.events.push(event);
+    }
+
+    fn on_path(&mut self, cx: &mut Cx<'_>, request: RequestId, slot: Slot, reply: Option<Reply>) {
+        let (hops, address) =
+            reply.map(|reply| (reply.route.hops, reply.address)).unwrap_or_default();
+        let mut paths = self.explanations.remove(&request).unwrap_or_default();
+        paths.push(Path { table: slot.table(), position: slot.position(), hops, address });
+        if paths.len() < Table::ALL.len() {
+            self.explanations.insert(request, paths);
+            return;
+        }
+        paths.sort_by_key(|path| path.table);
+        self.count -= 1;
+        cx.events.push(ChordEvent::Explained { request, paths });
+    }
+
+    fn admit<E>(&mut self, cx: &mut Cx<'_>, kind: Kind) -> Result<Operation, E>
+    where
+        E: From<TooManyOperations> + From<rs2p_mesh::DuplicateId>,
+    {
+        cx.mesh.check_id()?;
+        if self.count >= cx.config.max_operations {
+            return Err(TooManyOperations { limit: cx.config.max_operations }.into());
+        }
+        self.count += 1;
+        Ok(Operation {
+            request: cx.mesh.request_id(),
+            kind,
+            began: cx.now,
+            timeout: cx.config.timeout,
+        })
+    }
+
+    fn run(&mut self, cx: &Cx<'_>, calls: &mut Calls, operation: Operation, op: Op) -> RequestId {
+        let (request, left) =
+            (operation.request, operation.timeout.saturating_sub(cx.now.since(operation.began)));
+        self.running.insert(calls.start(cx, Caller::Client, op, left), operation);
+        request
+    }
+}
+
+fn write_result(
+    cx: &Cx<'_>,
+    operation: &Operation,
+    op: Op,
+    answer: Result<Answer, Unavailable>,
+) -> Result<Acknowledgement, WriteError> {
+    let is_pop = matches!(operation.kind, Kind::Pop(_));
+    let change = if let Op::Write { change, .. } = op { Some(change) } else { None };
+    match (answer, change) {
+        (Ok(Answer::Written { is_applied: true, version, replicas, value }), Some(change)) => {
+            let value = match change {
+                Change::Swap { expected, .. } if is_pop => expected,
+                _ => value,
+            };
+            Ok(Acknowledgement {
+                version,
+                replicas: replicas as usize,
+                value: value.as_ref().map(RawValue::to_value),
+            })
+        }
+        (Ok(Answer::Written { .. }), Some(Change::Merge { .. })) => Err(WriteError::NoMap),
+        (Ok(Answer::Written { .. }), Some(Change::Swap { .. })) if !is_pop => {
+            Err(WriteError::Conflict)
+        }
+        (Ok(Answer::Written { .. }), Some(Change::Swap { .. } | Change::Delete))
+        | (Ok(Answer::Absent), None) => Err(WriteError::Absent),
+        (Ok(Answer::Refused { reason }), _) => Err(reason.into()),
+        (other, _) => {
+            cx.mesh.check_id()?;
+            Err(WriteError::NotAcknowledged {
+                after: operation.timeout,
+                reason: other.err().unwrap_or(Unavailable::InvalidReply),
+            })
+        }
+    }
+}
+
+fn checked(cx: &Cx<'_>, key: &[u8]) -> Result<Bytes, KeyTooLong> {
+    let (length, limit) = (key.len(), cx.config.max_key);
+    if length > limit { Err(KeyTooLong { length, limit }) } else { Ok(Bytes::copy_from_slice(key)) }
+}
+
+fn get(key: Bytes) -> Op {
+    Op::Get { slot: Slot::of(Table::HOME, &key), key: Some(key) }
+}
+
+fn write(key: Bytes, change: Change) -> Op {
+    Op::Write { slot: Slot::of(Table::HOME, &key), key: Some(key), id: WriteId::default(), change }
+}

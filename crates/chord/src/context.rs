@@ -1,0 +1,113 @@
+//! What all modules of a node share during one call.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_base::{Deadlines, NodeId, Time};
+use rs2p_mesh::Mesh;
+use rs2p_wire::{Limits, MessageWriter};
+
+use crate::config::ChordConfig;
+use crate::event::ChordEvent;
+use crate::space::{Contact, Wire};
+use crate::status::ChordCounts;
+
+/// The time, the options, and the outputs of a node. It contains the state of no module.
+pub(crate) struct Cx<'a> {
+    pub(crate) now: Time,
+    pub(crate) id: NodeId,
+    /// A random number that distinguishes this run of the node from earlier ones.
+    pub(crate) incarnation: u64,
+    pub(crate) config: &'a ChordConfig,
+    pub(crate) mesh: &'a mut Mesh,
+    pub(crate) rng: &'a mut Xoshiro256PlusPlus,
+    pub(crate) counts: &'a mut ChordCounts,
+    pub(crate) timers: &'a mut Deadlines<Timer>,
+    pub(crate) events: &'a mut Vec<ChordEvent>,
+}
+
+/// What a node waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// The failure detector checks peers and dials.
+    Peers,
+    /// A member asks its successor for its view.
+    Stabilise,
+    /// The node looks up its own id: to join, or to find another ring.
+    Locate,
+    /// A member looks up a finger.
+    Finger,
+    /// A request is sent again, or times out.
+    Requests,
+    /// Claims, transfers and writes repeat unanswered messages.
+    Replica,
+    /// An owner checks its replicas, and the node looks for misplaced records.
+    Heartbeat,
+    /// An owner sends the records that it has collected for mirrors.
+    Mirrors,
+    /// A leaving member offers its records again.
+    Leave,
+    /// Something that concerns legacy peers is due.
+    Legacy,
+}
+
+impl Cx<'_> {
+    /// Sets a timer, unless it is due earlier.
+    pub(crate) fn wake(&mut self, timer: Timer, after: Duration) {
+        let at = self.now + after.max(Duration::from_millis(1));
+        if self.timers.get(&timer).is_none_or(|planned| planned > at) {
+            self.timers.set(timer, Some(at));
+        }
+    }
+
+    /// As [`wake`](Self::wake), up to a quarter earlier or later, so that nodes do not act in step.
+    pub(crate) fn wake_around(&mut self, timer: Timer, after: Duration) {
+        let after = after.mul_f64(self.rng.random_range(0.75..1.25));
+        self.wake(timer, after);
+    }
+
+    /// This node; `None` if it cannot be dialled.
+    pub(crate) fn contact(&self) -> Option<Contact> {
+        Some(Contact { id: self.id, address: self.mesh.local().advertised()?.clone() })
+    }
+
+    pub(crate) fn limits(&self) -> Limits {
+        self.mesh.local().config().limits
+    }
+
+    /// Whether there is a link to a peer, and its send queue is not full.
+    pub(crate) fn has_room(&self, peer: NodeId) -> bool {
+        self.mesh.link_to(peer).is_some_and(|link| self.mesh.room_on(link).is_ok())
+    }
+
+    /// Sends a message to an rs2p peer.
+    pub(crate) fn send(&mut self, peer: NodeId, sub_flag: u64, message: &impl Wire) {
+        self.whisper(peer, 2, |writer| {
+            writer.unsigned(sub_flag);
+            message.write(writer);
+        });
+    }
+
+    /// Sends so many packets to a peer. Drops and counts them if the peer is gone or far behind.
+    pub(crate) fn whisper(
+        &mut self,
+        peer: NodeId,
+        packets: usize,
+        write: impl FnOnce(&mut MessageWriter),
+    ) {
+        let is_reading =
+            |link: &_| self.mesh.link(*link).is_some_and(|it| it.queued() < MAX_QUEUED);
+        let sent = self.mesh.link_to(peer).filter(is_reading).and_then(|link| {
+            let mut writer = self.mesh.begin_whisper(self.now, link, packets, USUAL_SIZE)?;
+            write(&mut writer);
+            self.mesh.finish_whisper(self.now, link, writer).ok()
+        });
+        self.counts.dropped += u64::from(sent.is_none());
+    }
+}
+
+/// Bytes in the send queue of a link from which messages are dropped. Their senders repeat them.
+const MAX_QUEUED: usize = 8 << 20;
+/// Bytes that most messages do not exceed.
+const USUAL_SIZE: usize = 512;

@@ -1,0 +1,12 @@
+//! The DHT on real sockets and files.
+
+mod bootstrap;
+mod builder;
+mod disk;
+mod socket;
+mod walk;
+
+pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
+pub use builder::{ChordBuilder, ChordStartError};
+pub use socket::{ChordError, ChordSocket};
+pub use walk::{Items, Keys, Values};

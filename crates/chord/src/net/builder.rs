@@ -1,0 +1,156 @@
+//! Configures and starts a node.
+
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::net::Stopped;
+use rs2p_mesh::{KnownPeer, MeshBuilder, MeshSocket, StartError};
+use rs2p_store::{FollowError, NodeFile, StoreError};
+use thiserror::Error;
+
+use crate::config::{ChordConfig, Partition};
+use crate::net::disk;
+use crate::net::socket::ChordSocket;
+use crate::node::Chord;
+use crate::replica::RestoreError;
+
+/// Options of a node that is about to be started.
+pub struct ChordBuilder {
+    mesh: MeshBuilder,
+    subnet: String,
+    chord: ChordConfig,
+    store: Option<PathBuf>,
+}
+
+impl ChordBuilder {
+    pub(crate) fn new() -> Self {
+        Self {
+            mesh: MeshSocket::builder(),
+            subnet: "chord".to_owned(),
+            chord: ChordConfig::default(),
+            store: None,
+        }
+    }
+
+    rs2p_mesh::mesh_options!(self.mesh);
+
+    /// The network's name. Default: `chord`, as in py2p and js2p.
+    #[must_use]
+    pub fn subnet(mut self, subnet: impl Into<String>) -> Self {
+        self.subnet = subnet.into();
+        self
+    }
+
+    /// Whether the node stores data, or is a client: see [`ChordConfig::joins`]. Default `true`.
+    #[must_use]
+    pub fn joins(mut self, joins: bool) -> Self {
+        self.chord.joins = joins;
+        self
+    }
+
+    /// Whether the node creates a ring: see [`ChordConfig::creates`]. Default: if it has no seeds.
+    #[must_use]
+    pub fn creates(mut self, creates: bool) -> Self {
+        self.chord.creates = Some(creates);
+        self
+    }
+
+    /// What a range does without a majority of its replicas. Default [`Partition::Availability`].
+    #[must_use]
+    pub fn partition(mut self, partition: Partition) -> Self {
+        self.chord.partition = partition;
+        self
+    }
+
+    /// How long reads and writes may take: see [`ChordConfig::timeout`]. Default 10 s.
+    #[must_use]
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.chord.timeout = timeout;
+        self
+    }
+
+    /// All options of the DHT at once.
+    #[must_use]
+    pub fn chord_config(mut self, config: ChordConfig) -> Self {
+        self.chord = config;
+        self
+    }
+
+    /// Keeps the node's id and records in a file, which is created if necessary. The node
+    /// acknowledges writes only when they are on its disk.
+    #[must_use]
+    pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
+        self.store = Some(path.into());
+        self
+    }
+
+    /// Binds, and starts the node in the tokio runtime that runs this.
+    ///
+    /// # Errors
+    /// The node cannot listen, the system provides no random numbers, or the file cannot be used. A
+    /// damaged file is renamed, and the error contains its new path. The next start creates an
+    /// empty one.
+    pub async fn start(self) -> Result<ChordSocket, ChordStartError> {
+        self.bind().await
+    }
+
+    /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
+    fn bind(self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
+        Box::pin(async move {
+            let Self { mut mesh, subnet, chord, store } = self;
+            let mut file = match store {
+                Some(path) => Some(NodeFile::open(path, disk::kind(&subnet)).await?),
+                None => None,
+            };
+            let known = file.as_ref().and_then(|file| file.known_peers.as_deref());
+            let known = known.and_then(|known| KnownPeer::decode(known).ok()).unwrap_or_default();
+            // It joins only once it is dialling the peers of its last run, or it would consider itself alone.
+            let joins = chord.joins;
+            let mut chord = Chord::new(ChordConfig { joins: false, ..chord });
+            if let Some(file) = &mut file {
+                chord.restore(std::mem::take(&mut file.records))?;
+                chord.acknowledge_saved();
+            }
+            let kept = file.as_ref().and_then(|file| file.identity.clone());
+            let identity = mesh.settle_identity(kept)?;
+            let mesh = mesh.subnet(subnet);
+            let chord = mesh.host(chord).await?;
+            chord.mesh().remember(known).map_err(|_| StartError::from(Stopped))?;
+            if joins {
+                // A node that cannot be dialled stays a client.
+                let _ = chord.with(Chord::join).map_err(StartError::from)?;
+            }
+            let follower = match file {
+                Some(file) => {
+                    let running = disk::Running(chord.clone());
+                    Some(file.follow(running, identity).await.map_err(|error| match error {
+                        FollowError::Stopped(_) => ChordStartError::Start(Stopped.into()),
+                        FollowError::Store(error) => ChordStartError::Id(error),
+                    })?)
+                }
+                None => None,
+            };
+            Ok(ChordSocket { chord, follower })
+        })
+    }
+}
+
+/// Why a node does not start.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ChordStartError {
+    /// It cannot listen, or has no random numbers.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// Its file cannot be used, or was damaged and has been set aside.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// Its id cannot be written into the file.
+    #[error(transparent)]
+    Id(Arc<StoreError>),
+    /// The file contains an entry that this version cannot decode.
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+}

@@ -1,0 +1,536 @@
+//! The async handle to a node of a DHT.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use num_bigint::BigUint;
+use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
+use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent};
+use rs2p_store::{FollowError, Follower, StoreError};
+use rs2p_wire::Value;
+use thiserror::Error;
+use tokio::sync::watch;
+
+use crate::error::{NotReachable, ReadError, WriteError};
+use crate::event::{Acknowledgement, ChordEvent, Path};
+use crate::net::builder::ChordBuilder;
+use crate::net::walk::{Items, Keys, Values};
+use crate::node::Chord;
+use crate::ring::Ring;
+use crate::space::Signed;
+use crate::status::{ChordStatus, Membership};
+
+/// A running node of a DHT. Clones are handles to the same node; it stops when the last one is
+/// dropped.
+///
+/// ```
+/// use rs2p_chord::ChordSocket;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let one = ChordSocket::builder().start().await?;
+/// let two = ChordSocket::builder().start().await?;
+/// two.connect(one.address().ok_or("node one does not listen")?).await?;
+///
+/// one.set("colour", "green").await?;
+/// let colour = two.get("colour").await?.ok_or("the key is absent")?;
+/// assert_eq!(colour.as_str(), Some("green"));
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct ChordSocket {
+    pub(crate) chord: Handle<Chord>,
+    pub(crate) follower: Option<Follower>,
+}
+
+impl ChordSocket {
+    /// The DHT of a node that also runs other protocols, from
+    /// [`MeshSocket::protocol`](rs2p_mesh::MeshSocket::protocol).
+    #[must_use]
+    pub fn new(chord: Handle<Chord>) -> Self {
+        Self { chord, follower: None }
+    }
+
+    /// Options for a node; [`start`](ChordBuilder::start) starts it.
+    #[must_use]
+    pub fn builder() -> ChordBuilder {
+        ChordBuilder::new()
+    }
+
+    /// The node's id, which is its place on the ring.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.mesh().id()
+    }
+
+    /// The node's place on the ring as a number below 2^384.
+    #[must_use]
+    pub fn ring_position(&self) -> BigUint {
+        BigUint::from_bytes_be(&self.id().to_bytes())
+    }
+
+    /// The address on which the node listens, with the actual port.
+    #[must_use]
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.mesh().address()
+    }
+
+    /// The underlying mesh, for messages and peers.
+    #[must_use]
+    pub fn mesh(&self) -> &MeshSocket {
+        self.chord.mesh()
+    }
+
+    /// Connects to a node: see [`MeshSocket::connect`].
+    ///
+    /// # Errors
+    /// The address is unreachable, or the node there belongs to another network.
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        self.mesh().connect(to).await
+    }
+
+    /// The value of a key, from the owner of its home. Text and bytes are the same key.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// The owner does not answer in time: see [`ReadError`]. An absent key is not an error.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, ChordError> {
+        self.read(|chord, cx| chord.get(cx, key)).await
+    }
+
+    /// As [`get`](Self::get), with another timeout.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn get_within(
+        &self,
+        key: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<Option<Value>, ChordError> {
+        self.read(|chord, cx| chord.get_within(cx, key, timeout)).await
+    }
+
+    /// The value of a key, or `default` when there is none.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn get_or(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Into<Value>,
+    ) -> Result<Value, ChordError> {
+        Ok(self.get(key).await?.unwrap_or_else(|| default.into()))
+    }
+
+    /// Whether there is such a key.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, ChordError> {
+        Ok(self.get(key).await?.is_some())
+    }
+
+    /// Sets a key, and waits until its replicas have stored it. Cancel safe: when the future is
+    /// dropped, the write continues.
+    ///
+    /// # Errors
+    /// The write exceeds a limit, or is not acknowledged in time. In the latter case it may still
+    /// take effect.
+    pub async fn set(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+    ) -> Result<Acknowledgement, ChordError> {
+        let value = value.into();
+        self.write(|chord, cx| chord.set(cx, key, &value)).await
+    }
+
+    /// Replaces the value of a key if it is `expected`, and returns whether it was. `None` stands for
+    /// an absent key in both places. Waits and cancels as [`set`](Self::set).
+    ///
+    /// ```
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = rs2p_chord::ChordSocket::builder().start().await?;
+    /// assert!(node.compare_and_set("leader", None, Some("ada".into())).await?);
+    /// assert!(!node.compare_and_set("leader", None, Some("bob".into())).await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn compare_and_set(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> Result<bool, ChordError> {
+        match self
+            .write(|chord, cx| chord.compare_and_set(cx, key, expected.as_ref(), value.as_ref()))
+            .await
+        {
+            Err(ChordError::Write(WriteError::Conflict)) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// Stores a value that no other node can change: see [`Signed`]. Waits and cancels as
+    /// [`set`](Self::set).
+    ///
+    /// # Errors
+    /// The network has no key, or `sequence` is not higher than that of the stored value; or as
+    /// [`set`](Self::set).
+    pub async fn set_signed(
+        &self,
+        name: impl AsRef<[u8]>,
+        sequence: u64,
+        value: impl Into<Value>,
+    ) -> Result<Acknowledgement, ChordError> {
+        let value = value.into();
+        self.write(|chord, cx| chord.set_signed(cx, name, sequence, &value)).await
+    }
+
+    /// Reads and verifies what a node has stored with [`set_signed`](Self::set_signed). Cancel safe.
+    ///
+    /// # Errors
+    /// The author has not signed the value; or as [`get`](Self::get).
+    pub async fn get_signed(
+        &self,
+        author: NodeId,
+        name: impl AsRef<[u8]>,
+    ) -> Result<Option<Signed>, ChordError> {
+        let key = Signed::key(author, name);
+        let Some(stored) = self.get(&key).await? else { return Ok(None) };
+        Ok(Some(Signed::verify(&key, &stored).ok_or(ReadError::Forged)?))
+    }
+
+    /// Sets many keys, some of them at the same time, and waits for all.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), for the first that fails; others may have been set.
+    pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
+        &self,
+        items: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<(), ChordError> {
+        crate::net::walk::set_all(
+            self,
+            items
+                .into_iter()
+                .map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into())),
+        )
+        .await
+    }
+
+    /// Deletes a key. Waits and cancels as [`set`](Self::set).
+    ///
+    /// # Errors
+    /// There is no such key; or as [`set`](Self::set).
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<Acknowledgement, ChordError> {
+        self.write(|chord, cx| chord.del(cx, key)).await
+    }
+
+    /// Merges entries into the map of a key, or creates the map, and returns the result. Concurrent
+    /// deltas are all applied. Waits and cancels as [`set`](Self::set).
+    ///
+    /// # Errors
+    /// The value is not a map; or as [`set`](Self::set).
+    pub async fn apply_delta(
+        &self,
+        key: impl AsRef<[u8]>,
+        delta: impl IntoIterator<Item = (Value, Value)>,
+    ) -> Result<Value, ChordError> {
+        let delta = Vec::from_iter(delta);
+        let merged = self.write(|chord, cx| chord.apply_delta(cx, key, delta)).await?;
+        Ok(merged.value.unwrap_or(Value::Nil))
+    }
+
+    /// Deletes a key and returns its value; `None` if it has none. Of concurrent calls, only one
+    /// obtains the value. If the future is dropped, the key may be deleted all the same.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, ChordError> {
+        match self.write(|chord, cx| chord.pop(cx, key)).await {
+            Err(ChordError::Write(WriteError::Absent)) => Ok(None),
+            result => Ok(result?.value),
+        }
+    }
+
+    /// [Pops](Self::pop) any key, and returns it with its value; `None` if there are no keys other
+    /// than signed ones. Each item goes to one caller.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, ChordError> {
+        // Each node begins with its own range, so that they seldom compete for a key.
+        for mut keys in [Keys::starting_at(self.clone(), self.id()), self.keys()] {
+            while let Some(key) = keys.next().await.transpose()? {
+                if Signed::permits(&key, None)
+                    && let Some(value) = self.pop(&key).await?
+                {
+                    return Ok(Some((key, value)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// All keys, from one owner after the other. This is no snapshot: keys that are added or deleted
+    /// meanwhile may or may not appear.
+    #[must_use]
+    pub fn keys(&self) -> Keys {
+        Keys::new(self.clone())
+    }
+
+    /// All values, in no order. Some are fetched at the same time.
+    #[must_use]
+    pub fn values(&self) -> Values {
+        Values::new(self.items())
+    }
+
+    /// All keys and their values, in no order. Some are fetched at the same time.
+    #[must_use]
+    pub fn items(&self) -> Items {
+        Items::new(self)
+    }
+
+    /// All keys and their values, at once: for dictionaries that fit into memory.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first that fails.
+    pub async fn copy(&self) -> Result<BTreeMap<Bytes, Value>, ChordError> {
+        let mut items = self.items();
+        let mut all = BTreeMap::new();
+        while let Some(item) = items.next().await {
+            let (key, value) = item?;
+            all.insert(key, value);
+        }
+        Ok(all)
+    }
+
+    /// Joins the ring, and waits as [`joined`](Self::joined). Cancel safe: if the future is
+    /// dropped, the node continues to join.
+    ///
+    /// # Errors
+    /// The node cannot be dialled, or has stopped.
+    pub async fn join(&self) -> Result<(), ChordError> {
+        self.chord.with(|chord, cx| chord.join(cx))??;
+        self.joined().await
+    }
+
+    /// Waits until the node has the records and the lease of its range. There is no timeout: a node
+    /// with seeds waits until it finds a ring. Cancel safe.
+    ///
+    /// # Errors
+    /// The node is a client, or has stopped.
+    pub async fn joined(&self) -> Result<(), ChordError> {
+        let outcome = |chord: &Chord| match chord.membership() {
+            Membership::Joined => Some(Ok(())),
+            Membership::Leeching => Some(Err(ChordError::NotJoining)),
+            _ => None,
+        };
+        self.wait_for(outcome).await?
+    }
+
+    /// Leaves the ring, and waits up to 30 s until its records are handed over. Returns the number
+    /// of records that no other member has accepted. The node continues as a client. Cancel safe:
+    /// if the future is dropped, the node still leaves.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn unjoin(&self) -> Result<usize, Stopped> {
+        let begin =
+            |chord: &mut Chord, cx: &mut Context<'_, Chord>| Ok::<_, Infallible>(chord.unjoin(cx));
+        match self.chord.request(begin).await? {
+            Ok(ChordEvent::Left { lost, .. }) => Ok(lost),
+            Ok(_) => Err(Stopped),
+        }
+    }
+
+    /// The member before this one on the ring.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn predecessor(&self) -> Result<Option<NodeId>, Stopped> {
+        self.chord.read(|chord| chord.ring().and_then(Ring::predecessor))
+    }
+
+    /// The member after this one on the ring.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn successor(&self) -> Result<Option<NodeId>, Stopped> {
+        self.chord.read(|chord| chord.ring().and_then(Ring::successor))
+    }
+
+    /// The route to each of a key's positions, node by node. Cancel safe.
+    ///
+    /// # Errors
+    /// The key is too long, too many operations are in progress, or the node has stopped.
+    pub async fn explain(&self, key: impl AsRef<[u8]>) -> Result<Vec<Path>, ChordError> {
+        match self.request(|chord, cx| chord.explain(cx, key)).await? {
+            ChordEvent::Explained { paths, .. } => Ok(paths),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// Subscribes to the events of the DHT.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn events(&self) -> Result<EventStream<ChordEvent>, Stopped> {
+        self.subscribe(StreamConfig::default())
+    }
+
+    /// As [`events`](Self::events), with other limits for the queue.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<ChordEvent>, Stopped> {
+        let weigh = |event: &ChordEvent| match event {
+            ChordEvent::Add { key } | ChordEvent::Delete { key } => key.len(),
+            _ => 0,
+        };
+        let known = |event: &NodeEvent<AnyEvent>| {
+            let NodeEvent::Protocol(event) = event else { return None };
+            match event.of::<Chord>()? {
+                // The caller of the operation, or the store, receives these.
+                ChordEvent::Read { .. }
+                | ChordEvent::Written { .. }
+                | ChordEvent::Listed { .. }
+                | ChordEvent::Unsaved => None,
+                event => Some(event.clone()),
+            }
+        };
+        self.mesh().node().subscribe(config, known, weigh)
+    }
+
+    /// Waits until `look` returns a value. It is called at once, and after each change of the node.
+    /// Cancel safe if `look` is.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn wait_for<R>(&self, look: impl FnMut(&Chord) -> Option<R>) -> Result<R, Stopped> {
+        self.chord.wait_for(look).await
+    }
+
+    /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
+    /// without a file. Changes are kept meanwhile, and written as soon as possible.
+    #[must_use]
+    pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        match &self.follower {
+            Some(follower) => follower.problems(),
+            None => watch::channel(None).1,
+        }
+    }
+
+    /// The state of the node, for monitoring.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn status(&self) -> Result<ChordStatus, Stopped> {
+        self.chord.read(Chord::status)
+    }
+
+    /// Stops the node, which keeps its records if it has a file, and leaves them to the replicas if
+    /// not: call [`unjoin`](Self::unjoin) before to hand them over. A disk that fails gets some
+    /// seconds to recover.
+    ///
+    /// # Errors
+    /// [`ChordError::Unsaved`]: some records are not in the file.
+    pub async fn close(&self) -> Result<(), ChordError> {
+        let saved = match &self.follower {
+            Some(follower) => follower.close().await,
+            None => Ok(()),
+        };
+        self.mesh().close().await;
+        saved.map_err(ChordError::Unsaved)
+    }
+
+    /// Waits until all records of this moment are on the disk. Without a file there is nothing to
+    /// wait for.
+    ///
+    /// # Errors
+    /// The disk fails, or the node has stopped.
+    pub async fn save(&self) -> Result<(), ChordError> {
+        let Some(follower) = &self.follower else { return Ok(()) };
+        follower.save().await.map_err(|error| match error {
+            FollowError::Stopped(_) => ChordError::Stopped(Stopped),
+            FollowError::Store(error) => ChordError::NotSaved(error),
+        })
+    }
+
+    /// Starts an operation, and waits for its end.
+    pub(crate) async fn request<E: Into<ChordError>>(
+        &self,
+        begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, E>,
+    ) -> Result<ChordEvent, ChordError> {
+        self.chord.request(begin).await?.map_err(Into::into)
+    }
+
+    async fn read(
+        &self,
+        begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, ReadError>,
+    ) -> Result<Option<Value>, ChordError> {
+        match self.request(begin).await? {
+            ChordEvent::Read { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    async fn write(
+        &self,
+        begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, WriteError>,
+    ) -> Result<Acknowledgement, ChordError> {
+        match self.request(begin).await? {
+            ChordEvent::Written { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+}
+
+impl fmt::Debug for ChordSocket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (id, address) = (self.id(), self.address());
+        f.debug_struct("ChordSocket").field("id", &id).field("address", &address).finish()
+    }
+}
+
+/// Why an operation on a [`ChordSocket`] failed.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum ChordError {
+    /// A read failed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// A write is not acknowledged.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// The node cannot join.
+    #[error(transparent)]
+    Join(#[from] NotReachable),
+    /// The node does not try to join.
+    #[error("this node is a client: let it listen, and call join")]
+    NotJoining,
+    /// The file cannot be written now. The node keeps its records in memory, and writes them when the
+    /// disk works again.
+    #[error("the node's records will be saved as soon as possible: {0}")]
+    NotSaved(Arc<StoreError>),
+    /// The node was closed while its file could not be written.
+    #[error("{0}")]
+    Unsaved(Arc<StoreError>),
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}

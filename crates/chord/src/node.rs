@@ -1,0 +1,262 @@
+//! Wires the modules together. This is the whole path of a request:
+//!
+//! ```text
+//! client ─► calls ─► dispatch ─► (peers: on_message ─► dispatch) ─► replica
+//!   ▲                                                                  │
+//!   └────── calls ◄─ deliver ◄── (peers: on_message ─► deliver) ◄── answer
+//! ```
+
+mod chord;
+mod lifecycle;
+mod operations;
+mod view;
+
+use rs2p_base::{Capability, NodeId};
+use rs2p_mesh::{PeerInfo, PeerKind, Received};
+use rs2p_wire::{MainFlag, SubFlag};
+
+pub use self::chord::{Chord, ChordNode};
+use self::lifecycle::Lifecycle;
+use crate::client::Client;
+use crate::config::Partition;
+use crate::context::{Cx, Timer};
+use crate::error::Unavailable;
+use crate::legacy::{Effect, Legacy};
+use crate::replica::{REPLICA, Replica, ReplicaMessage};
+use crate::ring::{Member, Neighbours, Peers, RING, Reach};
+use crate::route::{
+    self, Answer, Caller, Calls, Completed, Fingers, Locator, NextHop, Op, REPLY, REQUEST, Reply,
+    Request, Route,
+};
+use crate::space::Wire;
+
+const CAPABILITY: Capability = Capability::new(2);
+
+#[derive(Debug, Default)]
+struct Node {
+    lifecycle: Lifecycle,
+    client: Client,
+    replica: Replica,
+    legacy: Legacy,
+    calls: Calls,
+    fingers: Fingers,
+    locator: Locator,
+    member: Member,
+    peers: Peers,
+}
+
+impl Node {
+    /// `None` if the message is malformed.
+    fn on_message(&mut self, cx: &mut Cx<'_>, received: &Received) -> Option<()> {
+        let from = received.neighbour();
+        let packet = received.message().elements(&cx.limits()).ok()?.nth(1)?;
+        let is_broadcast = received.kind() == MainFlag::Broadcast;
+        let is_direct =
+            !is_broadcast && is_from_peer(cx, received) && self.peers.on_heard(cx.now, from);
+        match received.sub_flag()? {
+            SubFlag::Other(REQUEST) if is_direct => {
+                let mut request = Request::read(packet)?;
+                request.route.visit(from, cx.id)?;
+                self.dispatch(cx, request, None);
+            }
+            SubFlag::Other(REPLY) if is_direct => self.deliver(cx, Reply::read(packet)?),
+            SubFlag::Other(RING) if is_direct => {
+                self.member.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
+            }
+            SubFlag::Other(REPLICA) if is_direct => {
+                self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
+            }
+            SubFlag::Other(REPLICA) if is_broadcast => {
+                let lost =
+                    Wire::read(packet).filter(|it| matches!(it, ReplicaMessage::Lost { .. }))?;
+                let sender = received.sender_id().filter(|id| *id != cx.id)?;
+                let targets = self.peers.gossip_targets(cx);
+                cx.mesh.relay_where(cx.now, received, |id, _| targets.contains(&id));
+                self.replica.on_message(cx, &mut self.peers, sender, lost);
+            }
+            SubFlag::Other(_) => return None,
+            SubFlag::Handshake if is_direct => {
+                self.peers.on_role(from, packet.text_bytes()? == b"0")
+            }
+            SubFlag::Handshake if is_broadcast => {}
+            _ => {
+                let (legacy, calls, view) = self.legacy();
+                legacy.on_message(cx, calls, view, received)?;
+            }
+        }
+        Some(())
+    }
+
+    /// Forwards a request, or serves it. `first` overrides the choice of the next hop.
+    fn dispatch(&mut self, cx: &mut Cx<'_>, request: Request, first: Option<NodeId>) {
+        let mut hop = first.map_or_else(
+            || route::next_hop(cx.id, &self.member, &self.peers, &request),
+            NextHop::Peer,
+        );
+        if hop == NextHop::Local
+            && let Some(peer) =
+                self.replica.detour(request.to.unwrap_or_else(|| request.op.point()))
+            && self.peers.reach(peer) == Reach::Live
+            && !request.route.hops.contains(&peer)
+        {
+            hop = NextHop::Peer(peer);
+        }
+        match (hop, &request.op) {
+            (NextHop::Peer(peer), _) if route::forward(cx, &mut self.peers, peer, &request) => {}
+            (NextHop::Local, Op::Find { point, wants_neighbours: true })
+                if self.member.range().is_some_and(|range| range.contains(*point))
+                    && !self.locator.admit(cx.now, self.replica.lease().is_some()) =>
+            {
+                self.answer(cx, request.route, Answer::NotReady);
+            }
+            (NextHop::Local, Op::Find { wants_neighbours, .. }) => {
+                let neighbours = if *wants_neighbours {
+                    self.member.neighbours()
+                } else {
+                    Neighbours::default()
+                };
+                self.answer(cx, request.route, Answer::Found { neighbours });
+            }
+            (NextHop::Local, _) => {
+                let (legacy, _, view) = self.legacy();
+                if let Some((route, op)) = legacy.intercept(cx, view, request.route, request.op) {
+                    self.replica.serve(cx, &self.peers, &mut self.calls, route, op);
+                }
+            }
+            (NextHop::None, _) if request.route.hops.len() == 1 => {
+                let is_lone_client = self.lifecycle.is_lone_client(&self.peers)
+                    && cx.config.partition == Partition::Availability;
+                if !(is_lone_client && self.legacy.serve_without_ring(cx, &request)) {
+                    self.calls.on_rejected(cx, request.route.number, Unavailable::NoRoute);
+                }
+            }
+            _ => self.answer(cx, request.route, Answer::NotReady),
+        }
+    }
+
+    fn answer(&mut self, cx: &mut Cx<'_>, route: Route, answer: Answer) {
+        let may_dial = route.hops.len() > 2 || matches!(answer, Answer::Found { .. });
+        let address = cx.mesh.local().advertised().filter(|_| may_dial).cloned();
+        self.deliver(cx, Reply { route, address, answer });
+    }
+
+    fn deliver(&mut self, cx: &mut Cx<'_>, reply: Reply) {
+        if reply.route.hops.first() == Some(&cx.id) {
+            self.calls.on_reply(cx, reply);
+        } else {
+            route::send_reply(cx, &mut self.peers, &reply);
+        }
+    }
+
+    fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed) {
+        if let (Caller::Client | Caller::Replica, Ok(reply)) = (call.caller, &call.result) {
+            self.fingers.add_shortcut(cx, &mut self.peers, reply);
+        }
+        match call.caller {
+            Caller::Client => {
+                if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
+                    self.client.on_completed(cx, &mut self.calls, call);
+                }
+            }
+            Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
+            Caller::Replica => self.replica.on_completed(cx, call),
+            Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
+            Caller::Locator => Locator::on_completed(cx, &mut self.member, &mut self.peers, call),
+        }
+    }
+
+    /// Passes the effects of each module to the next one, until there are none.
+    fn flush(&mut self, cx: &mut Cx<'_>) {
+        loop {
+            if let Some((route, answer)) = self.replica.poll_answer() {
+                self.answer(cx, route, answer);
+            } else if let Some(call) = self.calls.poll_completed() {
+                self.on_completed(cx, call);
+            } else if let Some(effect) = self.legacy.poll_effect() {
+                match effect {
+                    Effect::Serve(route, op) => {
+                        self.replica.serve(cx, &self.peers, &mut self.calls, route, op)
+                    }
+                    Effect::Answer(route, answer) => self.answer(cx, route, answer),
+                    Effect::Complete(call) => self.client.on_completed(cx, &mut self.calls, *call),
+                }
+            } else if self.peers.take_changed() {
+                self.member.review(cx, &mut self.peers);
+                self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
+                self.replica.on_peers_changed();
+            } else {
+                self.lifecycle.review(
+                    cx,
+                    &mut self.member,
+                    &self.peers,
+                    &mut self.replica,
+                    &mut self.legacy,
+                );
+                self.replica.flush(cx, &mut self.peers, &mut self.calls, self.member.range());
+                if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
+                    self.dispatch(cx, request, first);
+                } else if let Some((route, answer)) = self.replica.poll_answer() {
+                    self.answer(cx, route, answer);
+                } else if !self.flush_legacy(cx) {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Returns whether there are new effects or requests.
+    fn flush_legacy(&mut self, cx: &mut Cx<'_>) -> bool {
+        let (legacy, calls, view) = self.legacy();
+        legacy.flush(cx, calls, view);
+        legacy.has_effects() || calls.has_unsent()
+    }
+
+    fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
+        let Self { replica, legacy, calls, fingers, locator, member, peers, .. } = self;
+        match timer {
+            Timer::Peers => peers.on_timer(cx),
+            Timer::Stabilise => member.stabilise(cx, peers),
+            Timer::Locate => locator.locate(cx, member, peers, calls),
+            Timer::Finger => fingers.refresh(cx, member, peers, calls),
+            Timer::Requests => calls.on_timer(cx),
+            Timer::Replica => replica.on_tick(cx, peers),
+            // The flush that follows sends them.
+            Timer::Mirrors => {}
+            Timer::Leave => replica.hand_off(),
+            Timer::Legacy => legacy.on_timer(cx),
+            Timer::Heartbeat => {
+                legacy.on_heartbeat(cx);
+                replica.on_heartbeat(cx);
+                peers.release_unused(cx);
+                fingers.prune_shortcuts(peers);
+                cx.wake_around(Timer::Heartbeat, cx.config.stabilise());
+            }
+        }
+    }
+
+    fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo) {
+        let Some(handshake) = cx.mesh.link(peer.link).and_then(|link| link.peer()).cloned() else {
+            return;
+        };
+        if peer.kind == PeerKind::Rs2p && handshake.can(CAPABILITY) {
+            self.peers.on_connected(cx, peer.id, handshake.address.clone());
+            self.legacy.on_rs2p_connected(cx, peer.id);
+        } else {
+            self.legacy.on_connected(cx, peer, handshake.address.clone());
+        }
+    }
+
+    fn on_disconnected(&mut self, peer: NodeId) {
+        self.peers.on_disconnected(peer);
+        self.replica.on_disconnected(peer);
+        self.legacy.on_disconnected(peer);
+    }
+}
+
+/// Whether a message is from the peer itself, and not from another node with the same id.
+fn is_from_peer(cx: &Cx<'_>, received: &Received) -> bool {
+    let instance = |link| cx.mesh.link(link).and_then(|link| link.peer()?.instance);
+    // A peer can have two links for a moment.
+    let is_same = |link| link == received.link() || instance(link) == instance(received.link());
+    cx.mesh.link_to(received.neighbour()).is_some_and(is_same)
+}

@@ -1,0 +1,219 @@
+//! The DHT as a protocol of a mesh node.
+
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{Rng as _, SeedableRng as _};
+use rs2p_base::{Capability, Deadlines, Identity, NodeId, RequestId};
+use rs2p_mesh::{Context, MeshEvent, MeshInit, MeshNode, PeerInfo, Protocol, Received};
+use rs2p_wire::{MainFlag, SubFlag};
+
+use super::Node;
+use crate::config::{ChordConfig, Partition};
+use crate::context::{Cx, Timer};
+use crate::event::ChordEvent;
+use crate::replica::REPLICA;
+use crate::ring::{RING, Ring};
+use crate::route::{REPLY, REQUEST};
+use crate::space::Lease;
+use crate::status::{ChordCounts, ChordStatus, Membership};
+
+/// A node of a Chord DHT, without I/O.
+///
+/// It is a [`Protocol`], so it can share a node with others. `ChordSocket` runs it on real sockets,
+/// and a [`ChordNode`] in the simulator. Operations return a [`RequestId`], and end with a
+/// [`ChordEvent`] that contains it.
+#[derive(Debug)]
+pub struct Chord {
+    pub(super) node: Node,
+    pub(super) signer: Option<Box<Identity>>,
+    config: ChordConfig,
+    incarnation: u64,
+    rng: Xoshiro256PlusPlus,
+    counts: ChordCounts,
+    timers: Deadlines<Timer>,
+    events: Vec<ChordEvent>,
+    is_upkeep_paused: bool,
+}
+
+/// A node that runs a DHT and nothing else.
+pub type ChordNode = MeshNode<Chord>;
+
+impl Chord {
+    /// What rs2p nodes of a DHT announce to their peers. See `docs/protocol/chord.md`.
+    pub const CAPABILITY: Capability = super::CAPABILITY;
+
+    /// A node without records.
+    #[must_use]
+    pub fn new(config: ChordConfig) -> Self {
+        Self {
+            node: Node::default(),
+            signer: None,
+            config,
+            incarnation: 0,
+            rng: Xoshiro256PlusPlus::seed_from_u64(0),
+            counts: ChordCounts::default(),
+            timers: Deadlines::new(),
+            events: Vec::new(),
+            is_upkeep_paused: false,
+        }
+    }
+
+    /// Whether this node is in the ring, and serves a range.
+    #[must_use]
+    pub fn membership(&self) -> Membership {
+        self.node.lifecycle.membership(&self.node.member, &self.node.replica)
+    }
+
+    /// The neighbours of this node; `None` unless it is a member.
+    #[must_use]
+    pub fn ring(&self) -> Option<&Ring<NodeId>> {
+        self.node.member.ring()
+    }
+
+    /// The last lease of this node, unless it knows that the lease has ended.
+    #[must_use]
+    pub fn lease(&self) -> Option<Lease> {
+        self.node.replica.lease()
+    }
+
+    /// The state of the node, for monitoring.
+    #[must_use]
+    pub fn status(&self) -> ChordStatus {
+        let Node { client, replica, fingers, peers, .. } = &self.node;
+        ChordStatus {
+            membership: self.membership(),
+            partition: self.config.partition,
+            lease: self.lease(),
+            replicas: replica.replicas(),
+            predecessor: self.ring().and_then(Ring::predecessor),
+            successors: self.ring().map_or(Vec::new(), |ring| ring.successors().to_vec()),
+            fingers: fingers.linked(peers),
+            shortcuts: fingers.shortcuts(),
+            storing_peers: peers.members().count() + self.node.legacy.storing_peers(),
+            suspect_peers: peers.suspects(),
+            records: replica.store().len(),
+            tombstones: replica.store().tombstones(),
+            bytes: replica.store().bytes(),
+            operations: client.len(),
+            counts: self.counts,
+        }
+    }
+
+    /// Suspends or resumes periodic maintenance, to measure lookups without it as the Chord paper
+    /// does. Failures that a request runs into are still handled.
+    pub fn pause_upkeep(&mut self, cx: &mut Context<'_, Self>, pauses: bool) {
+        self.is_upkeep_paused = pauses;
+        self.enter(cx, |_, cx| {
+            PERIODIC.into_iter().for_each(|timer| cx.wake(timer, Duration::ZERO))
+        });
+    }
+
+    /// Calls the modules. Their events and timers take effect in [`Protocol::flush`].
+    pub(super) fn enter<R>(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        act: impl FnOnce(&mut Node, &mut Cx<'_>) -> R,
+    ) -> R {
+        let Self { node, config, rng, counts, timers, events, .. } = self;
+        let (now, id, incarnation) = (cx.now(), cx.id(), self.incarnation);
+        act(
+            node,
+            &mut Cx { now, id, incarnation, config, mesh: cx.mesh(), rng, counts, timers, events },
+        )
+    }
+}
+
+impl Protocol for Chord {
+    const NAME: &'static str = "chord";
+    type Event = ChordEvent;
+    type Timer = ();
+
+    fn configure(&mut self, init: &mut MeshInit) {
+        self.rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
+        init.seed = self.rng.next_u64();
+        let mesh = &mut init.config;
+        mesh.capabilities.push(Self::CAPABILITY);
+        mesh.relayed_above.push(SubFlag::Notify);
+        mesh.relayed_above.extend([REQUEST, REPLY, RING, REPLICA].map(SubFlag::Other));
+        mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
+        self.signer = mesh.signer.clone().map(Box::new);
+        self.node.lifecycle.may_create = self.config.creates.unwrap_or(mesh.seeds.is_empty());
+        let may_follow_legacy =
+            self.config.creates.is_none() && self.config.partition == Partition::Availability;
+        self.node.lifecycle.seeds = may_follow_legacy.then_some(mesh.seeds.len());
+    }
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        // It differs even if a simulation restarts a node with the same seed.
+        self.rng = Xoshiro256PlusPlus::seed_from_u64(self.rng.next_u64() ^ cx.now().as_millis());
+        self.incarnation = self.rng.next_u64();
+        self.enter(cx, |node, cx| {
+            node.member.greet(cx);
+            cx.wake_around(Timer::Heartbeat, cx.config.stabilise());
+            if cx.config.joins && cx.contact().is_some() {
+                node.lifecycle.join();
+            }
+        });
+    }
+
+    fn accepts(&self, message: &Received) -> bool {
+        match message.sub_flag() {
+            Some(
+                SubFlag::Handshake
+                | SubFlag::Notify
+                | SubFlag::Other(REQUEST | REPLY | RING | REPLICA),
+            ) => true,
+            Some(SubFlag::Store | SubFlag::Delta | SubFlag::Retrieve | SubFlag::Retrieved) => {
+                message.kind() == MainFlag::Whisper
+            }
+            _ => false,
+        }
+    }
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
+        if self.enter(cx, |node, cx| node.on_message(cx, received)).is_none() {
+            self.counts.malformed += 1;
+        }
+    }
+
+    fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
+        self.enter(cx, |node, cx| node.on_connected(cx, peer));
+    }
+
+    fn on_disconnected(&mut self, _: &mut Context<'_, Self>, peer: NodeId) {
+        self.node.on_disconnected(peer);
+    }
+
+    fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &MeshEvent) {
+        if let MeshEvent::ConnectResult { request, .. } = event {
+            self.node.peers.on_dial_ended(cx.now(), *request);
+        }
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
+        while let Some(timer) = self.timers.pop_due(cx.now()) {
+            if !(self.is_upkeep_paused && PERIODIC.contains(&timer)) {
+                self.enter(cx, |node, cx| node.on_timer(cx, timer));
+            }
+        }
+    }
+
+    fn flush(&mut self, cx: &mut Context<'_, Self>) {
+        self.enter(cx, Node::flush);
+        self.events.drain(..).for_each(|event| cx.emit(event));
+        if let Some(next) =
+            self.timers.next().filter(|next| cx.timer(()).is_none_or(|set| *next < set))
+        {
+            cx.set_timer((), next.since(cx.now()));
+        }
+    }
+
+    fn completes(event: &ChordEvent) -> Option<RequestId> {
+        event.request()
+    }
+}
+
+const PERIODIC: [Timer; 4] = [Timer::Stabilise, Timer::Locate, Timer::Finger, Timer::Heartbeat];
+/// Nodes in a peers list for another rs2p node, which finds more by lookups.
+const MAX_LISTED: usize = 8;

@@ -1,0 +1,274 @@
+//! What the user of a [`Chord`] can do. Each method checks its arguments and calls one module.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::{NodeId, RequestId};
+use rs2p_mesh::Context;
+use rs2p_wire::{RawValue, Value};
+
+use super::chord::Chord;
+use crate::context::Cx;
+use crate::error::{NotReachable, ReadError, WriteError};
+use crate::replica::{RestoreError, StorageChanges};
+use crate::route::Change;
+use crate::space::{Range, Record, Signed, Slot, Table, ZERO};
+
+/// Reads and writes. Writes of one node to one key take effect in the order of their calls.
+impl Chord {
+    /// Reads a key. Ends with [`Read`](crate::ChordEvent::Read).
+    ///
+    /// # Errors
+    /// The key is too long, too many operations are in progress, or another node has this id.
+    pub fn get(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| {
+            node.client.get(cx, &mut node.calls, key.as_ref(), cx.config.timeout)
+        })
+    }
+
+    /// As [`get`](Self::get), with another timeout.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn get_within(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        timeout: Duration,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.get(cx, &mut node.calls, key.as_ref(), timeout))
+    }
+
+    /// Lists some keys in the order of their homes, from a point or from the beginning of the ring.
+    /// Ends with [`Listed`](crate::ChordEvent::Listed).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn list(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        from: Option<NodeId>,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.list(cx, &mut node.calls, from.unwrap_or(ZERO)))
+    }
+
+    /// Finds the route to each position of a key. Ends with [`Explained`](crate::ChordEvent::Explained).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn explain(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.explain(cx, &mut node.calls, key.as_ref()))
+    }
+
+    /// Sets a key. This and all other writes end with [`Written`](crate::ChordEvent::Written).
+    ///
+    /// # Errors
+    /// The value is nil or too large; or as [`get`](Self::get). Nothing was written then.
+    pub fn set(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+    ) -> Result<RequestId, WriteError> {
+        self.write(cx, key.as_ref(), |cx| Ok(Change::Set { value: encode(cx, value)? }))
+    }
+
+    /// Deletes a key. Ends with [`WriteError::Absent`] if it has no value.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn del(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, WriteError> {
+        self.write(cx, key.as_ref(), |_| Ok(Change::Delete))
+    }
+
+    /// As [`del`](Self::del), and returns the value. Of concurrent calls, only one obtains it.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn pop(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, WriteError> {
+        self.enter(cx, |node, cx| node.client.write(cx, &mut node.calls, key.as_ref(), None))
+    }
+
+    /// Merges entries into the map of a key, or creates the map. Ends with [`WriteError::NoMap`] if
+    /// the key has another kind of value.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn apply_delta(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        delta: Vec<(Value, Value)>,
+    ) -> Result<RequestId, WriteError> {
+        self.write(cx, key.as_ref(), |cx| {
+            Ok(Change::Merge { delta: encode(cx, &Value::Map(delta))? })
+        })
+    }
+
+    /// Replaces the value of a key if it is `expected`, and ends with [`WriteError::Conflict`]
+    /// otherwise. `None` stands for an absent key in both places.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn compare_and_set(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        expected: Option<&Value>,
+        value: Option<&Value>,
+    ) -> Result<RequestId, WriteError> {
+        self.write(cx, key.as_ref(), |cx| {
+            let [expected, value] =
+                [expected, value].map(|it| it.map(|it| encode(cx, it)).transpose());
+            Ok(Change::Swap { expected: expected?, value: value? })
+        })
+    }
+
+    /// Signs a value, and stores it under [`Signed::key`] of this node and `name`. The owner rejects
+    /// it unless `sequence` is higher than that of the stored value.
+    ///
+    /// # Errors
+    /// The network has no key; or as [`set`](Self::set).
+    pub fn set_signed(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        name: impl AsRef<[u8]>,
+        sequence: u64,
+        value: &Value,
+    ) -> Result<RequestId, WriteError> {
+        let value = self.enter(cx, |_, cx| encode_any(cx, value))?;
+        let signer = self.signer.as_ref().ok_or(WriteError::NoIdentity)?;
+        let key = Signed::key(signer.id(), name);
+        let signed = Signed::sign(signer, &key, sequence, &value);
+        self.set(cx, key, &signed)
+    }
+
+    fn write(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        change: impl FnOnce(&Cx<'_>) -> Result<Change, WriteError>,
+    ) -> Result<RequestId, WriteError> {
+        self.enter(cx, |node, cx| node.client.write(cx, &mut node.calls, key, Some(change(cx)?)))
+    }
+}
+
+/// Membership.
+impl Chord {
+    /// Joins the ring, and stores data from then on. See [`Joined`](crate::ChordEvent::Joined).
+    ///
+    /// # Errors
+    /// Other nodes cannot dial this one.
+    pub fn join(&mut self, cx: &mut Context<'_, Self>) -> Result<(), NotReachable> {
+        cx.mesh().local().advertised().ok_or(NotReachable)?;
+        self.node.lifecycle.join();
+        Ok(())
+    }
+
+    /// Lets the node create a ring if none of its peers has one, whatever
+    /// [`creates`](crate::ChordConfig::creates) is: for a node that has discovered that it is the first.
+    pub fn allow_creation(&mut self) {
+        self.node.lifecycle.may_create = true;
+    }
+
+    /// Hands over all records, and is a client from then on. Ends with [`Left`](crate::ChordEvent::Left).
+    pub fn unjoin(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
+        self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member))
+    }
+}
+
+/// The records of this node, and their [`Storage`](crate::Storage).
+impl Chord {
+    /// This node's copy of a key in a table, which may be outdated or a tombstone.
+    #[must_use]
+    pub fn record(&self, table: Table, key: impl AsRef<[u8]>) -> Option<&Record> {
+        self.node.replica.store().get(Slot::of(table, key.as_ref()))
+    }
+
+    /// All records of this node, in the order of the ring.
+    pub fn records(&self) -> impl Iterator<Item = (Slot, &Record)> {
+        self.node.replica.store().iter(Range::WHOLE, None)
+    }
+
+    /// Loads what an earlier run has saved. Call it before the node starts. The node answers from
+    /// these records only after it has obtained a new lease.
+    ///
+    /// # Errors
+    /// An entry is corrupt. Nothing was restored then.
+    pub fn restore(
+        &mut self,
+        entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
+    ) -> Result<(), RestoreError> {
+        self.node.replica.restore(entries)
+    }
+
+    /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
+    pub fn keep_changes(&mut self) {
+        self.node.replica.take_changes(false);
+    }
+
+    /// As [`keep_changes`](Self::keep_changes), and acknowledges writes only after
+    /// [`on_saved`](Self::on_saved). [`Unsaved`](crate::ChordEvent::Unsaved) reports that some wait.
+    pub fn acknowledge_saved(&mut self) {
+        self.keep_changes();
+        self.node.replica.use_disk();
+    }
+
+    /// A number that rises with each change that has to be saved.
+    #[must_use]
+    pub fn change_count(&self) -> u64 {
+        self.node.replica.store().head()
+    }
+
+    /// The entries that have changed since the last call.
+    #[must_use]
+    pub fn take_changes(&mut self) -> StorageChanges {
+        self.node.replica.take_changes(false)
+    }
+
+    /// As [`take_changes`](Self::take_changes), with all other entries: for a storage that was lost.
+    #[must_use]
+    pub fn take_all(&mut self) -> StorageChanges {
+        self.node.replica.take_changes(true)
+    }
+
+    /// Whether acknowledgements wait for [`on_saved`](Self::on_saved).
+    #[must_use]
+    pub fn awaits_disk(&self) -> bool {
+        self.node.replica.awaits_disk()
+    }
+
+    /// The changes up to this [count](Self::change_count) are on the disk. `None`: the disk fails,
+    /// so this node does not count as a replica of the writes that wait.
+    pub fn on_saved(&mut self, cx: &mut Context<'_, Self>, count: Option<u64>) {
+        self.enter(cx, |node, cx| node.replica.on_saved(cx, count));
+    }
+}
+
+fn encode(cx: &Cx<'_>, value: &Value) -> Result<RawValue, WriteError> {
+    if value.is_nil() { Err(WriteError::Nil) } else { encode_any(cx, value) }
+}
+
+fn encode_any(cx: &Cx<'_>, value: &Value) -> Result<RawValue, WriteError> {
+    let (limits, limit) = (cx.limits(), cx.config.max_value);
+    match RawValue::new(value, &limits) {
+        Ok(raw) if raw.len() <= limit => Ok(raw),
+        other => Err(WriteError::Value { size: other.map_or(0, |raw| raw.len()), limit }),
+    }
+}

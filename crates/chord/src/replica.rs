@@ -1,0 +1,458 @@
+//! Storage: which node may answer for a range, and how its records reach the replicas.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | `server`, `owner`, `execute` | operations under a lease, and their replication |
+//! | `planner`, `claim`, `quorum` | how a node obtains a lease |
+//! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
+//! | `transfer`, `handoff`, `mirrors`, `tombstones` | records that move, or expire |
+//!
+//! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
+
+mod acceptor;
+mod claim;
+mod execute;
+mod handoff;
+mod message;
+mod mirrors;
+mod owner;
+mod persist;
+mod planner;
+mod promises;
+mod quorum;
+mod server;
+mod store;
+mod tombstones;
+mod transfer;
+
+use std::mem;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::{NodeId, Time};
+
+use self::acceptor::{Acceptor, Preparation};
+use self::claim::{Claim, Progress};
+use self::handoff::Handoff;
+use self::message::{Outbox, Report};
+pub(crate) use self::message::{REPLICA, ReplicaMessage};
+use self::owner::Owner;
+pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
+use self::planner::Planner;
+use self::promises::{Group, Promises};
+use self::server::Server;
+pub(crate) use self::store::Store;
+use self::transfer::Transfers;
+use crate::config::Partition;
+use crate::context::{Cx, Timer};
+use crate::event::ChordEvent;
+use crate::ring::{Peers, Reach};
+use crate::route::{Answer, Calls, Completed, Op, Route};
+use crate::space::{Lease, Range, Wire as _, ceiling};
+
+/// The records of this node, and its roles for them.
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    /// The range that the ring assigns to this node; `None` unless it is a member.
+    assigned: Option<Range>,
+    store: Store,
+    server: Server,
+    acceptor: Acceptor,
+    planner: Planner,
+    claim: Option<Box<Claim>>,
+    transfers: Transfers,
+    handoff: Handoff,
+    outbox: Outbox,
+    /// Whether something has happened on which a claim depends.
+    needs_review: bool,
+}
+
+impl Replica {
+    pub(crate) fn store(&self) -> &Store {
+        &self.store
+    }
+
+    pub(crate) fn lease(&self) -> Option<Lease> {
+        self.server.owner().map(|owner| owner.lease)
+    }
+
+    /// The replicas of this node's range, beginning with itself.
+    pub(crate) fn replicas(&self) -> Vec<NodeId> {
+        self.server.owner().iter().flat_map(|owner| owner.group.ids()).collect()
+    }
+
+    /// Whether this node has been part of a ring, perhaps before a restart.
+    pub(crate) fn has_history(&self) -> bool {
+        !self.acceptor.promises.is_empty()
+    }
+
+    /// Whether no range depends on this node.
+    pub(crate) fn is_dispensable(&self, now: Time) -> bool {
+        self.store.len() == 0
+            && self.kept().is_empty()
+            && !self.acceptor.expects_proposal(now)
+            && !self.server.mirrors.is_busy()
+    }
+
+    /// The peer that reaches the owner of a point in this node's range, if this node does not.
+    pub(crate) fn detour(&self, point: NodeId) -> Option<NodeId> {
+        self.planner.detour(point)
+    }
+
+    /// Takes the first lease of a new ring.
+    pub(crate) fn create(&mut self, cx: &mut Cx<'_>) {
+        let Some(contact) = cx.contact() else { return };
+        let (range, epoch) = (Range { from: cx.id, to: cx.id }, self.store.highest_epoch() + 1);
+        let group = Group { epoch, replicas: vec![(contact, cx.incarnation)] };
+        self.acceptor.grant(cx, range, epoch);
+        self.acceptor.promises.propose(range, &group);
+        self.begin_lease(cx, range, group, self.store.head());
+    }
+
+    /// Gives up the lease, although no other node has claimed it.
+    pub(crate) fn resign(&mut self) {
+        self.server.hand_over(Range::WHOLE);
+    }
+
+    /// Drops all records, because legacy peers have taken them over.
+    pub(crate) fn clear(&mut self) {
+        let slots: Vec<_> = self.store.iter(Range::WHOLE, None).map(|(slot, _)| slot).collect();
+        slots.into_iter().for_each(|slot| self.store.remove(slot));
+    }
+
+    /// Executes an operation that has reached this node. See [`poll_answer`](Self::poll_answer).
+    pub(crate) fn serve(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        calls: &mut Calls,
+        route: Route,
+        op: Op,
+    ) {
+        let other = self.planner.owner_of(op.point());
+        if let Err(route) = self.server.serve(cx, peers, calls, &mut self.store, route, op) {
+            self.server
+                .answers
+                .push_back((route, other.map_or(Answer::NotReady, |to| Answer::Moved { to })));
+        }
+        self.needs_review |=
+            self.claim.is_none() && self.server.owner().is_some_and(|it| it.is_outdated);
+    }
+
+    pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
+        self.server.answers.pop_front()
+    }
+
+    pub(crate) fn on_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        from: NodeId,
+        message: ReplicaMessage,
+    ) {
+        let Self { store, acceptor, transfers, server, outbox: out, .. } = self;
+        let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
+        match message {
+            ReplicaMessage::Probe { number, end } => {
+                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                out.push_back((from, ReplicaMessage::Report { number, report }));
+            }
+            ReplicaMessage::Claim { number, end, epoch } => {
+                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
+                    return out.push_back((from, ReplicaMessage::Report { number, report }));
+                }
+                server.hand_over(up_to(end));
+                self.claim.iter_mut().for_each(|claim| claim.postpone(false));
+                out.push_back((from, ReplicaMessage::Handover { number, report }));
+                self.claim.take_if(|claim| from != cx.id && claim.range.overlaps(up_to(end)));
+                self.needs_review = true;
+            }
+            ReplicaMessage::Report { number, report } => {
+                self.on_report(cx, from, number, report, false)
+            }
+            ReplicaMessage::Handover { number, report } => {
+                self.on_report(cx, from, number, report, true)
+            }
+            ReplicaMessage::Prepare { number, end, head, proposal } => {
+                acceptor.on_prepare(
+                    out,
+                    transfers,
+                    Preparation { number, range: up_to(end), head, proposal },
+                );
+                acceptor.prepare(cx, out, store, transfers, from);
+            }
+            ReplicaMessage::Prepared { number, is_done } => {
+                self.claim.iter_mut().for_each(|claim| claim.on_prepared(from, number, is_done));
+                self.needs_review = true;
+            }
+            ReplicaMessage::Commit { end, epoch } => {
+                acceptor.on_commit(cx, store, up_to(end), epoch);
+                transfers.on_commit(from);
+                self.handoff.begin();
+            }
+            ReplicaMessage::Replicate { number, end, epoch, batch } => {
+                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, &batch) else {
+                    return;
+                };
+                let reply = ReplicaMessage::Replicated { number, epoch, ack };
+                if batch.records.is_empty() {
+                    out.push_back((from, reply));
+                } else {
+                    acceptor.reply_when_saved(cx, out, store, from, reply);
+                }
+            }
+            ReplicaMessage::Replicated { number, epoch, ack } => {
+                self.needs_review |= server.on_ack(cx, from, number, epoch, ack)
+            }
+            ReplicaMessage::ListChanges { number, range, since } => {
+                out.push_back((from, transfer::list_changes(store, number, range, since)))
+            }
+            ReplicaMessage::FetchRecords { number, slots } => {
+                let is_owed = server.owner().is_some_and(|it| it.lease.range.contains(from));
+                if is_owed && self.assigned.is_some_and(|range| range.to == from) {
+                    self.claim.iter_mut().for_each(|claim| claim.postpone(!peers.has_strangers()));
+                }
+                out.push_back((from, transfer::fetch_records(store, number, &slots)))
+            }
+            ReplicaMessage::Changes { number, changes, until, is_last } => {
+                self.needs_review |=
+                    transfers.on_changes(store, (from, number), changes, until, is_last);
+                acceptor.prepare(cx, out, store, transfers, from);
+            }
+            ReplicaMessage::Records { number, records, count } => {
+                let Some(range) = transfers.requested_range((from, number)) else { return };
+                cx.counts.transferred += records.len() as u64;
+                let mut records =
+                    records.into_iter().filter(|(slot, _)| range.contains(slot.point()));
+                if records.all(|(slot, record)| server.absorb(cx, store, slot, record).is_ok()) {
+                    transfers.on_records((from, number), count);
+                    acceptor.prepare(cx, out, store, transfers, from);
+                    self.needs_review = true;
+                }
+            }
+            ReplicaMessage::Lost { range } => {
+                if is_member && cx.config.partition == Partition::Availability {
+                    server.mirrors.on_lost(cx, from, range);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed) {
+        if self.handoff.awaits(call.number) {
+            let kept = self.kept();
+            self.handoff.on_completed(cx, &mut self.store, &self.acceptor.promises, &kept, &call);
+        } else {
+            self.server.on_completed(cx, &mut self.store, call);
+        }
+    }
+
+    pub(crate) fn on_peers_changed(&mut self) {
+        self.needs_review = true;
+    }
+
+    pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.transfers.on_disconnected(peer);
+        self.acceptor.on_disconnected(peer);
+    }
+
+    /// Offers misplaced records to their owners now, instead of at the next heartbeat.
+    pub(crate) fn hand_off(&mut self) {
+        self.handoff.begin();
+    }
+
+    pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        for (replica, ticks) in self.server.on_tick(cx, &mut self.outbox, &self.store) {
+            peers.expect_reply(cx, replica);
+            if ticks >= LAGGING && peers.reach(replica) == Reach::Live {
+                self.planner.avoid(cx, replica);
+                self.needs_review = true;
+            }
+        }
+        self.needs_review |= self.claim.is_some() || self.planner.is_pausing();
+        self.claim.iter_mut().for_each(|claim| claim.on_tick());
+        self.planner.on_tick();
+        self.transfers.on_tick(&mut self.outbox, self.claim.is_some().then_some(cx.id));
+    }
+
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>) {
+        self.acceptor.on_heartbeat();
+        self.server.on_heartbeat(cx, &self.store);
+        self.handoff.begin();
+        self.needs_review = true;
+    }
+
+    /// Does what follows from the calls before, given the range that the ring assigns to this node.
+    pub(crate) fn flush(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        calls: &mut Calls,
+        assigned: Option<Range>,
+    ) {
+        self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
+        loop {
+            self.server.flush(cx, &mut self.outbox, &self.store, calls);
+            match self.outbox.pop_front() {
+                Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
+                Some((to, message)) => cx.send(to, REPLICA, &message),
+                None if mem::take(&mut self.needs_review) => self.review(cx, peers),
+                None => break,
+            }
+        }
+        if self.handoff.can_offer() && peers.members().next().is_some() {
+            self.handoff.offer(cx, calls, &self.store, &self.acceptor.promises, &self.kept());
+        }
+        if self.claim.is_some()
+            || self.planner.is_pausing()
+            || !self.transfers.is_empty()
+            || self.server.needs_ticks()
+        {
+            cx.wake(Timer::Replica, TICK);
+        }
+    }
+
+    pub(crate) fn restore(
+        &mut self,
+        entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
+    ) -> Result<(), RestoreError> {
+        persist::restore(&mut self.store, &mut self.acceptor.promises, entries)
+    }
+
+    pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
+        persist::take_changes(&mut self.store, &mut self.acceptor.promises, all)
+    }
+
+    pub(crate) fn use_disk(&mut self) {
+        self.acceptor.use_disk(self.store.head());
+    }
+
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.acceptor.awaits_disk()
+    }
+
+    pub(crate) fn on_saved(&mut self, cx: &mut Cx<'_>, count: Option<u64>) {
+        self.acceptor.on_saved(cx, &mut self.outbox, count);
+    }
+
+    fn on_report(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: NodeId,
+        number: u64,
+        report: Report,
+        is_handover: bool,
+    ) {
+        if report.promises.len() > Promises::MAX_SEGMENTS
+            || !report.promises.iter().all(|(_, it)| it.is_valid() && it.epoch <= ceiling(cx.now))
+        {
+            cx.counts.malformed += 1;
+        } else if self
+            .claim
+            .take_if(|claim| !claim.on_report(from, number, report, is_handover))
+            .is_some()
+        {
+            self.planner.on_failed();
+        }
+        self.needs_review = true;
+    }
+
+    /// Starts a claim if one is needed, and advances it.
+    fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        let claim = self.claim.take();
+        let Some(range) = self.assigned else {
+            // The transfers of abandoned claims would delay the handover.
+            self.transfers.on_commit(cx.id);
+            self.transfers.forget_finished();
+            // A ring that this node has only just met does not know its lease, and will not claim it.
+            // But a group that includes other nodes needs its vote, even if it is only proposed.
+            let is_shared = |group: &Group| group.contains(cx.id) && group.replicas.len() > 1;
+            let is_needed = self.acceptor.promises.at(cx.id).groups().any(is_shared);
+            if !is_needed && peers.has_strangers() && cx.config.replicas() > 1 {
+                self.resign();
+                self.acceptor.release(cx.id);
+            }
+            return self.planner = Planner::default();
+        };
+        let claim = claim.filter(|claim| claim.has_claimed() || !claim.range.exceeds(range));
+        let owner = self.server.owner();
+        let Some(mut claim) =
+            claim.or_else(|| self.planner.start(cx, peers, range, owner).map(Box::new))
+        else {
+            return;
+        };
+        match claim.advance(cx, &mut self.outbox, peers, &self.store, &mut self.transfers) {
+            Progress::Waiting => self.claim = Some(claim),
+            Progress::Probed => {
+                self.acceptor.learn(cx, &claim.reports());
+                if self.planner.decide(cx, peers, &mut claim, owner) {
+                    (self.claim, self.needs_review) = (Some(claim), true);
+                } else {
+                    peers.clear_strangers();
+                    self.planner.on_failed();
+                }
+            }
+            Progress::Failed(culprits) => {
+                culprits.into_iter().for_each(|id| self.planner.avoid(cx, id));
+                self.planner.on_failed();
+            }
+            Progress::Obtained => {
+                peers.clear_strangers();
+                self.on_obtained(cx, &claim);
+            }
+        }
+    }
+
+    fn on_obtained(&mut self, cx: &mut Cx<'_>, claim: &Claim) {
+        let reports = claim.reports();
+        let commit = ReplicaMessage::Commit { end: claim.range.to, epoch: claim.group.epoch };
+        self.outbox.extend(reports.0.iter().map(|(id, _)| (*id, commit.clone())));
+        let parts = reports.parts(claim.range);
+        let inherited = parts.iter().filter(|part| !reports.has_owners(part));
+        self.server.mirrors.on_lease(inherited.map(|part| part.range));
+        let lost = parts.iter().filter(|part| !reports.has_survivors(part)).map(|part| part.range);
+        if let Some(range) = lost.reduce(|first, last| Range { from: first.from, to: last.to })
+            && cx.config.partition == Partition::Availability
+        {
+            self.server.mirrors.on_lost(cx, cx.id, range);
+            let mut writer = cx.mesh.begin_broadcast(cx.mesh.network_time(cx.now).as_secs(), 2, 0);
+            writer.unsigned(REPLICA);
+            ReplicaMessage::Lost { range }.write(&mut writer);
+            let sent = cx
+                .mesh
+                .finish_broadcast(cx.now, writer, |_, kind| kind == rs2p_mesh::PeerKind::Rs2p);
+            cx.counts.dropped += u64::from(sent.is_err());
+        }
+        self.begin_lease(cx, claim.range, claim.group.clone(), claim.head);
+    }
+
+    /// `head`: the replicas have this node's changes up to here.
+    fn begin_lease(&mut self, cx: &mut Cx<'_>, range: Range, group: Group, head: u64) {
+        let lease = Lease { range, epoch: group.epoch, until: Time::default() };
+        tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
+        self.server.begin(Owner::new(lease, group), &self.store, head);
+        self.needs_review = true;
+        cx.counts.leases += 1;
+        cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
+    }
+
+    /// The ranges whose records belong on this node.
+    fn kept(&self) -> Vec<Range> {
+        let own = [
+            self.assigned,
+            self.lease().map(|it| it.range),
+            self.claim.as_ref().map(|it| it.range),
+        ];
+        own.into_iter()
+            .flatten()
+            .chain(self.acceptor.ranges())
+            .chain(self.transfers.ranges())
+            .collect()
+    }
+}
+
+/// Timeouts count ticks, so a clock that jumps or a pause of this node does not end them early.
+const TICK: Duration = Duration::from_millis(250);
+/// Ticks after which a replica is replaced that lacks a write, although it answers pings.
+const LAGGING: u32 = 24;

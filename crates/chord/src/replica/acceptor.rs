@@ -1,0 +1,254 @@
+//! This node as a replica: it grants claims, and stores what the owners of ranges send.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use rs2p_base::{NodeId, Time, VecMap};
+
+use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
+use super::promises::{Group, Promises};
+use super::quorum::Reports;
+use super::store::Store;
+use super::transfer::Transfers;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::event::ChordEvent;
+use crate::ring::Peers;
+use crate::space::{Range, ceiling};
+
+#[derive(Debug, Default)]
+pub(super) struct Acceptor {
+    pub(super) promises: Promises,
+    /// The ranges that this node replicates, by owner, and the heartbeats since their last message.
+    replicated: VecMap<NodeId, (Range, u32)>,
+    /// When this node has granted claims that are not yet committed, by claimant.
+    granted: VecMap<NodeId, Time>,
+    /// `Prepare` messages that wait for records, by claimant.
+    preparing: VecMap<NodeId, Preparation>,
+    /// The last change that is on the disk; `None` without a disk.
+    saved: Option<u64>,
+    /// Replies that wait until a change is on the disk.
+    unsaved: VecDeque<(u64, NodeId, ReplicaMessage)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Preparation {
+    pub(super) number: u64,
+    pub(super) range: Range,
+    pub(super) head: u64,
+    pub(super) proposal: Option<Group>,
+}
+
+impl Acceptor {
+    pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
+        self.replicated.values().map(|(range, _)| *range)
+    }
+
+    /// `is_member`: whether this node is in the ring.
+    pub(super) fn report(
+        &self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        store: &Store,
+        is_member: bool,
+        range: Range,
+    ) -> Report {
+        let peer = peers.member_after(range.from).filter(|id| range.contains(*id));
+        let free = peer.and_then(|id| range.before(id)).unwrap_or(range);
+        let is_within = is_member && cx.id != range.from && free.contains(cx.id);
+        // The claimant considers it dead, and may be right.
+        peer.into_iter().for_each(|id| peers.expect_reply(cx, id));
+        let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };
+        Report {
+            incarnation: cx.incarnation,
+            head: store.head_of(range),
+            occupant,
+            promises: self.promises.report(range),
+        }
+    }
+
+    pub(super) fn grant(&mut self, cx: &Cx<'_>, range: Range, epoch: u64) -> bool {
+        let is_granted = epoch <= ceiling(cx.now) && self.promises.grant(range, epoch);
+        self.promises.trim(cx.id);
+        if is_granted && range.from != cx.id {
+            self.granted.insert(range.from, cx.now);
+        }
+        is_granted
+    }
+
+    /// Whether a proposal that makes this node a replica may be in transit.
+    pub(super) fn expects_proposal(&self, now: Time) -> bool {
+        self.granted.values().any(|at| now.since(*at) < PROPOSAL_TIMEOUT)
+    }
+
+    /// Remembers the groups in other nodes' reports, for nodes that join after this one.
+    pub(super) fn learn(&mut self, cx: &Cx<'_>, reports: &Reports<'_>) {
+        let promises = reports.0.iter().flat_map(|(_, report)| &report.promises);
+        let mut groups: Vec<_> =
+            promises.filter_map(|(range, it)| Some((*range, it.committed.as_ref()?))).collect();
+        // It would pass for a promise that this node has kept.
+        groups.retain(|(_, group)| !group.contains(cx.id));
+        groups.sort_by_key(|(_, group)| Reverse(group.epoch));
+        for (range, group) in groups {
+            self.promises.learn(range, group);
+            self.promises.trim(cx.id);
+        }
+    }
+
+    pub(super) fn on_prepare(
+        &mut self,
+        out: &mut Outbox,
+        transfers: &mut Transfers,
+        preparation: Preparation,
+    ) {
+        let (claimant, number) = (preparation.range.from, preparation.number);
+        if self.preparing.insert(claimant, preparation).is_some()
+            && transfers.take_progress(claimant)
+        {
+            out.push_back((claimant, ReplicaMessage::Prepared { number, is_done: false }));
+        }
+    }
+
+    /// Fetches records from a claimant, and answers its `Prepare` once they are here.
+    pub(super) fn prepare(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        store: &mut Store,
+        transfers: &mut Transfers,
+        claimant: NodeId,
+    ) {
+        if !self
+            .preparing
+            .get(&claimant)
+            .is_some_and(|it| transfers.pull(cx, out, claimant, it.range, it.head))
+        {
+            return;
+        }
+        let Some(Preparation { number, range, proposal, .. }) = self.preparing.remove(&claimant)
+        else {
+            return;
+        };
+        let reply = ReplicaMessage::Prepared { number, is_done: true };
+        let Some(group) = proposal else { return out.push_back((claimant, reply)) };
+        if self.promises.propose(range, &group) {
+            self.promises.trim(cx.id);
+            if group.contains(cx.id) {
+                self.replicated.insert(claimant, (range, 0));
+            }
+            store.touch();
+            self.reply_when_saved(cx, out, store, claimant, reply);
+        }
+    }
+
+    pub(super) fn on_commit(&mut self, cx: &Cx<'_>, store: &mut Store, range: Range, epoch: u64) {
+        if !self.promises.commit(range, epoch) {
+            return;
+        }
+        self.promises.trim(cx.id);
+        store.touch();
+        self.granted.remove(&range.from);
+        let is_replica = self.promises.at(range.from).groups().any(|group| group.contains(cx.id));
+        self.replicated
+            .retain(|owner, _| !range.contains(*owner) || is_replica && *owner == range.from);
+    }
+
+    /// Stores a batch. `None` if this node cannot: the owner replaces it then.
+    pub(super) fn on_replicate(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        range: Range,
+        epoch: u64,
+        batch: &Batch,
+    ) -> Option<Ack> {
+        let Some(range) = self.promises.granted(range, epoch) else {
+            return Some(if self.promises.at(range.from).epoch > epoch {
+                Ack::Superseded
+            } else {
+                Ack::Unknown
+            });
+        };
+        self.on_commit(cx, store, range, epoch);
+        self.replicated.insert(range.from, (range, 0));
+        for (slot, record) in batch.records.iter().filter(|(slot, _)| range.contains(slot.point()))
+        {
+            store.merge(cx, *slot, record).ok()?;
+        }
+        for (slot, version) in batch.purged.iter().filter(|(slot, _)| range.contains(slot.point()))
+        {
+            if store.get(*slot).is_some_and(|held| held.is_tombstone() && held.version == *version)
+            {
+                store.remove(*slot);
+            }
+        }
+        Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
+    }
+
+    /// This node no longer replicates the range of an owner.
+    pub(super) fn release(&mut self, owner: NodeId) {
+        self.replicated.remove(&owner);
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: NodeId) {
+        self.preparing.remove(&peer);
+        self.granted.remove(&peer);
+    }
+
+    pub(super) fn on_heartbeat(&mut self) {
+        self.replicated.retain(|_, (_, age)| {
+            *age += 1;
+            *age <= MAX_MISSED_HEARTBEATS
+        });
+    }
+
+    /// From now on, replies wait for the disk, which has the changes up to `saved`.
+    pub(super) fn use_disk(&mut self, saved: u64) {
+        self.saved = Some(saved);
+    }
+
+    pub(super) fn awaits_disk(&self) -> bool {
+        !self.unsaved.is_empty()
+    }
+
+    pub(super) fn reply_when_saved(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+        to: NodeId,
+        reply: ReplicaMessage,
+    ) {
+        if self.saved.is_none_or(|saved| saved >= store.head()) {
+            out.push_back((to, reply));
+        } else if self.unsaved.len() < MAX_UNSAVED {
+            cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
+            self.unsaved.push_back((store.head(), to, reply));
+        } else {
+            cx.counts.dropped += 1;
+        }
+    }
+
+    /// The changes up to `count` are on the disk. `None`: it fails, and the replies say so.
+    pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
+        self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
+        while let Some((_, to, mut reply)) =
+            self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
+        {
+            if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
+            {
+                *is_saved = count.is_some();
+            } else if count.is_none() && cx.config.partition == Partition::Consistency {
+                // After a restart, this node would not know the group that it has accepted.
+                continue;
+            }
+            out.push_back((to, reply));
+        }
+        cx.events.extend(self.awaits_disk().then_some(ChordEvent::Unsaved));
+    }
+}
+
+const MAX_MISSED_HEARTBEATS: u32 = 3;
+const MAX_UNSAVED: usize = 16_384;
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,0 +1,345 @@
+//! One attempt to obtain a lease. Joins, takeovers and changes of replicas all take these steps:
+//!
+//! ```text
+//! Probe ─► Fetch ─► Send ─► Claim ─► Fetch ─► Send ─► lease
+//! └ the range is in service ┘ └ it is not: only the last changes move ┘
+//! ```
+//!
+//! `Claim` and the second `Send`, which carries the proposal, are the two phases of Paxos.
+
+use rand::Rng as _;
+use rs2p_base::{NodeId, VecMap};
+
+use super::message::{Outbox, ReplicaMessage, Report};
+use super::promises::Group;
+use super::quorum::Reports;
+use super::store::Store;
+use super::transfer::Transfers;
+use crate::context::Cx;
+use crate::ring::{Peers, Reach};
+use crate::space::{Contact, Range, ceiling};
+
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) range: Range,
+    /// The future replicas. The epoch is 0 until it is claimed.
+    pub(super) group: Group,
+    /// Whether it goes on without a quorum.
+    is_forced: bool,
+    step: Step,
+    /// Identifies the messages of this step.
+    number: u64,
+    /// Ticks since this step began or last made progress.
+    ticks: u32,
+    /// Ticks since this step began. A voter can feign progress.
+    age: u32,
+    /// Ticks until the lease of an owner that has not answered has expired, or a postponement ends.
+    expiry: u32,
+    /// The replicas fetch this node's records up to this change.
+    pub(super) head: u64,
+    voters: VecMap<NodeId, Voter>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// Collects reports.
+    Probe,
+    /// Collects handovers.
+    Claim,
+    /// Fetches the records of all voters.
+    Fetch,
+    /// The future replicas fetch the records of this node.
+    Send,
+}
+
+#[derive(Debug)]
+struct Voter {
+    contact: Contact,
+    report: Option<Report>,
+    /// In this step.
+    is_asked: bool,
+    is_done: bool,
+}
+
+/// Where an attempt stands.
+#[derive(Debug)]
+pub(super) enum Progress {
+    Waiting,
+    /// The reports are in. It goes on after [`Claim::proceed`].
+    Probed,
+    Obtained,
+    /// It has failed, because of these nodes or because another claim came in between.
+    Failed(Vec<NodeId>),
+}
+
+impl Claim {
+    pub(super) fn new(
+        cx: &mut Cx<'_>,
+        range: Range,
+        nodes: impl IntoIterator<Item = Contact>,
+    ) -> Self {
+        let group = Group { epoch: 0, replicas: Vec::new() };
+        let (number, voters) = (cx.rng.next_u64() >> 16, VecMap::new());
+        let mut claim = Self {
+            range,
+            group,
+            is_forced: false,
+            step: Step::Probe,
+            number,
+            ticks: 0,
+            age: 0,
+            expiry: 0,
+            head: 0,
+            voters,
+        };
+        claim.add_voters(nodes);
+        claim
+    }
+
+    /// Whether the range is out of service.
+    pub(super) fn has_claimed(&self) -> bool {
+        self.group.epoch > 0
+    }
+
+    pub(super) fn reports(&self) -> Reports<'_> {
+        Reports(
+            self.voters
+                .iter()
+                .filter_map(|(id, voter)| Some((*id, voter.report.as_ref()?)))
+                .collect(),
+        )
+    }
+
+    /// Goes on after the probe, with the replicas and these other voters.
+    pub(super) fn proceed(
+        &mut self,
+        range: Range,
+        replicas: &[NodeId],
+        voters: &[NodeId],
+        is_forced: bool,
+    ) {
+        self.voters.retain(|id, _| replicas.contains(id) || voters.contains(id));
+        let replicas = replicas.iter().filter_map(|id| self.voters.get(id));
+        self.group.replicas = replicas
+            .filter_map(|it| Some((it.contact.clone(), it.report.as_ref()?.incarnation)))
+            .collect();
+        (self.range, self.is_forced) = (range, is_forced);
+        self.begin(Step::Fetch);
+    }
+
+    /// Returns `false` if the report rejects the claim.
+    pub(super) fn on_report(
+        &mut self,
+        from: NodeId,
+        number: u64,
+        report: Report,
+        is_handover: bool,
+    ) -> bool {
+        let Some(voter) =
+            self.voters.get_mut(&from).filter(|it| number == self.number && !it.is_done)
+        else {
+            return true;
+        };
+        let is_same = voter.report.as_ref().is_none_or(|it| it.incarnation == report.incarnation);
+        (voter.report, voter.is_done) = (Some(report), true);
+        is_same && self.step == if is_handover { Step::Claim } else { Step::Probe }
+    }
+
+    pub(super) fn on_prepared(&mut self, from: NodeId, number: u64, is_done: bool) {
+        if let Some(voter) = self
+            .voters
+            .get_mut(&from)
+            .filter(|it| number == self.number && self.step == Step::Send && !it.is_done)
+        {
+            (voter.is_done, self.ticks) = (is_done, 0);
+        }
+    }
+
+    /// Claiming ends this node's whole lease. While a new successor fetches its part of that, the
+    /// claim waits, or no node would serve this part.
+    pub(super) fn postpone(&mut self, is_fetching: bool) {
+        if !self.has_claimed() {
+            self.expiry = if is_fetching { POSTPONEMENT } else { 0 };
+        }
+    }
+
+    pub(super) fn on_tick(&mut self) {
+        self.ticks += 1;
+        self.age += 1;
+        self.expiry = self.expiry.saturating_sub(1);
+        if self.ticks >= 2 {
+            self.voters.values_mut().for_each(|voter| voter.is_asked = false);
+        }
+    }
+
+    /// Sends what is due, and takes all steps that need no further reply.
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        peers: &mut Peers,
+        store: &Store,
+        transfers: &mut Transfers,
+    ) -> Progress {
+        loop {
+            let mut awaited = match self.step {
+                Step::Fetch => self.fetch(cx, out, transfers),
+                _ => self.ask(cx, out, peers),
+            };
+            if self.step == Step::Probe {
+                if self.ticks < PROBE_TIMEOUT
+                    && awaited.iter().any(|id| peers.reach(*id) != Reach::Dead)
+                {
+                    return Progress::Waiting;
+                }
+            } else if self.ticks >= STEP_TIMEOUT || self.age >= self.max_age() {
+                return Progress::Failed(awaited);
+            } else if !awaited.is_empty() {
+                awaited.iter().for_each(|id| peers.expect_reply(cx, *id));
+                awaited.retain(|id| *id != cx.id && peers.reach(*id) != Reach::Live);
+                return if awaited.is_empty() {
+                    Progress::Waiting
+                } else {
+                    Progress::Failed(Vec::new())
+                };
+            }
+            // A node that is leaving can stop at any moment, and a proposed group would need its vote.
+            let is_proposed = self.step == Step::Send && self.has_claimed();
+            if !is_proposed && self.group.ids().any(|id| id != cx.id && peers.is_gone(id)) {
+                return Progress::Failed(Vec::new());
+            }
+            if let Some(progress) = self.end_step(cx, store) {
+                return progress;
+            }
+        }
+    }
+
+    /// `None` if there is a next step.
+    fn end_step(&mut self, cx: &Cx<'_>, store: &Store) -> Option<Progress> {
+        let reports = self.reports();
+        match self.step {
+            Step::Probe => {
+                let groups = reports.parts(self.range).into_iter().flat_map(|part| part.groups);
+                let replicas: Vec<_> =
+                    groups.flat_map(|it| &it.replicas).map(|(it, _)| it.clone()).collect();
+                if !self.add_voters(replicas) {
+                    return Some(Progress::Probed);
+                }
+                self.ticks = 0;
+            }
+            Step::Fetch => {
+                self.head = store.head_of(self.range);
+                self.begin(Step::Send);
+            }
+            Step::Send if self.has_claimed() => {
+                return Some(if self.expiry == 0 { Progress::Obtained } else { Progress::Waiting });
+            }
+            Step::Send if self.expiry > 0 => {
+                self.ticks = 0;
+                return Some(Progress::Waiting);
+            }
+            Step::Send => {
+                // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
+                let guess =
+                    if self.is_forced { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
+                self.group.epoch = reports
+                    .highest_epoch()
+                    .max(store.highest_epoch())
+                    .max(guess)
+                    .min(ceiling(cx.now))
+                    + 1;
+                self.begin(Step::Claim);
+            }
+            Step::Claim => {
+                if !self.is_forced && reports.obtainable(self.range) != Some(self.range) {
+                    return Some(Progress::Failed(Vec::new()));
+                }
+                let is_handed_over =
+                    reports.parts(self.range).iter().all(|part| reports.has_owners(part));
+                self.expiry = if is_handed_over && !self.is_forced { 0 } else { LEASE_TICKS };
+                self.begin(Step::Fetch);
+            }
+        }
+        None
+    }
+
+    /// Sends the message of this step. Returns the voters that have not answered it.
+    fn ask(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, peers: &mut Peers) -> Vec<NodeId> {
+        let (number, end, epoch) = (self.number, self.range.to, self.group.epoch);
+        let mut awaited = Vec::new();
+        for voter in self.voters.values_mut().filter(|voter| !voter.is_done) {
+            let id = voter.contact.id;
+            let head = if self.group.contains(id) { self.head } else { 0 };
+            if self.step == Step::Send && head == 0 && epoch == 0 {
+                continue;
+            }
+            awaited.push(id);
+            if voter.is_asked || peers.want(cx, &voter.contact) != Reach::Live {
+                continue;
+            }
+            voter.is_asked = true;
+            peers.expect_reply(cx, id);
+            let message = match self.step {
+                Step::Probe => ReplicaMessage::Probe { number, end },
+                Step::Claim => ReplicaMessage::Claim { number, end, epoch },
+                _ => ReplicaMessage::Prepare {
+                    number,
+                    end,
+                    head,
+                    proposal: (epoch > 0).then(|| self.group.clone()),
+                },
+            };
+            out.push_back((id, message));
+        }
+        awaited
+    }
+
+    /// Fetches records. Returns the voters from which they are on their way.
+    fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, transfers: &mut Transfers) -> Vec<NodeId> {
+        if transfers.take_progress(cx.id) {
+            self.ticks = 0;
+        }
+        // One at a time at first, because they have the same records.
+        let at_once = if self.has_claimed() { MAX_VOTERS } else { 1 };
+        let unfinished = self
+            .reports()
+            .0
+            .into_iter()
+            .filter(|(id, it)| !transfers.pull(cx, out, *id, self.range, it.head));
+        unfinished.map(|(id, _)| id).take(at_once).collect()
+    }
+
+    fn max_age(&self) -> u32 {
+        if self.has_claimed() { LONGEST_CLAIMED_STEP } else { LONGEST_STEP }
+    }
+
+    fn begin(&mut self, step: Step) {
+        (self.step, self.ticks, self.age) = (step, 0, 0);
+        self.number += 1;
+        self.voters.values_mut().for_each(|voter| (voter.is_asked, voter.is_done) = (false, false));
+    }
+
+    /// Returns whether any is new.
+    fn add_voters(&mut self, nodes: impl IntoIterator<Item = Contact>) -> bool {
+        let before = self.voters.len();
+        for contact in nodes {
+            if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
+                self.voters.insert(
+                    contact.id,
+                    Voter { contact, report: None, is_asked: false, is_done: false },
+                );
+            }
+        }
+        self.voters.len() > before
+    }
+}
+
+const MAX_VOTERS: usize = 64;
+/// In ticks.
+const PROBE_TIMEOUT: u32 = 8;
+const POSTPONEMENT: u32 = 6;
+const STEP_TIMEOUT: u32 = 24;
+const LONGEST_CLAIMED_STEP: u32 = 120;
+const LONGEST_STEP: u32 = 2_400;
+/// The first tick can come at once. The others last a quarter longer than a lease, for clock drift.
+const LEASE_TICKS: u32 = 6;

@@ -1,0 +1,96 @@
+//! What operations do to records. Nothing here depends on leases or messages.
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+
+use super::store::Store;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::route::{Answer, Change};
+use crate::space::{Lookup, Range, Record, Signed, Version, WriteId, ZERO};
+
+pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
+    // No node could verify a record that came without its key.
+    held.filter(|record| record.key.is_some() || !key.is_some_and(Signed::is_key))
+        .and_then(|record| record.value.clone())
+        .map_or(Answer::Absent, |value| Answer::Value { value })
+}
+
+/// Executes a write on a record, unless an earlier attempt has done so.
+pub(super) fn write(
+    cx: &Cx<'_>,
+    epoch: u64,
+    is_versioned: bool,
+    record: &mut Record,
+    id: WriteId,
+    change: &Change,
+) -> Answer {
+    // These are decoded, which takes many times their size.
+    if let Change::Merge { delta: operand } | Change::Swap { expected: Some(operand), .. } = change
+        && operand.len() > cx.config.max_value
+    {
+        return Answer::Refused { reason: Refusal::TooLarge };
+    }
+    if record.key.as_deref().is_some_and(Signed::is_key) {
+        // Sequence numbers reject late attempts. A forged id would make new writes look executed.
+        record.writers = Default::default();
+    }
+    let is_applied = match record.writers.lookup(id) {
+        Lookup::Unknown => {
+            return Answer::Counter { rejected: id.after, counter: record.version.counter };
+        }
+        Lookup::Executed { is_applied } => is_applied,
+        Lookup::New => {
+            let is_applied = change.apply(&mut record.value, &cx.limits());
+            if is_versioned {
+                // A write whose condition fails is remembered too, or a late attempt could succeed. But
+                // it must not raise the value above one that the other side of a partition has written.
+                let is_current = is_applied
+                    || cx.config.partition == Partition::Consistency
+                    || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS;
+                let epoch = record.version.epoch.max(if is_current { epoch } else { 0 });
+                record.version = Version { epoch, counter: record.version.counter + 1 };
+                record.tie = id.writer >> 32;
+            } else {
+                // A legacy peer writes each table itself. The next version has to replace that.
+                record.tie = record.tie.saturating_add(1);
+            }
+            record.writers.insert(id, record.version.counter, is_applied);
+            is_applied
+        }
+    };
+    let value = match (change, is_applied) {
+        (Change::Merge { .. }, true) | (Change::Swap { .. }, false) => record.value.clone(),
+        _ => None,
+    };
+    Answer::Written { is_applied, version: record.version, replicas: 0, value }
+}
+
+/// Lists keys from a point up to the end of the owner's range, or of the ring.
+pub(super) fn list(store: &Store, from: NodeId, end: NodeId) -> Answer {
+    let mut next = Some(end).filter(|end| *end > from);
+    let (mut keys, mut bytes): (Vec<Bytes>, _) = (Vec::new(), 0);
+    for (scanned, (slot, record)) in
+        store.iter(Range { from, to: next.unwrap_or(ZERO) }, None).enumerate()
+    {
+        if (keys.len() >= MAX_KEYS || bytes >= MAX_BYTES || scanned >= MAX_SCANNED)
+            && slot.point() > from
+        {
+            next = Some(slot.point());
+            break;
+        }
+        if let Some(key) = record.key.as_ref().filter(|_| slot.is_home() && !record.is_tombstone())
+        {
+            bytes += key.len();
+            keys.push(key.clone());
+        }
+    }
+    Answer::Listed { keys, next }
+}
+
+/// A claim without a quorum takes the time as its epoch, and so skips more epochs than this.
+const FORCED_EPOCHS: u64 = 1_000;
+const MAX_KEYS: usize = 512;
+const MAX_BYTES: usize = 32 << 10;
+const MAX_SCANNED: usize = 8_192;

@@ -1,0 +1,99 @@
+//! Moves misplaced records to their owners: after a join, a partition, or when this node leaves.
+//!
+//! No message makes a node delete a value. It decides itself that a record is misplaced, and deletes
+//! it when the owner has confirmed that its replicas have this record or a later one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::promises::Promises;
+use super::store::Store;
+use crate::context::Cx;
+use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
+use crate::space::{Range, Slot, ZERO};
+
+#[derive(Debug, Default)]
+pub(super) struct Handoff {
+    /// The rest of the ring in this pass, and the last slot that was offered.
+    pass: Option<(Range, Option<Slot>)>,
+    /// Offers in progress, each with the epoch that this node had granted for its slot.
+    offers: BTreeMap<u64, u64>,
+    bytes: usize,
+}
+
+impl Handoff {
+    /// Begins a pass over all records, unless one is in progress.
+    pub(super) fn begin(&mut self) {
+        if self.offers.is_empty() {
+            self.pass.get_or_insert((Range::WHOLE, None));
+        }
+    }
+
+    pub(super) fn awaits(&self, call: u64) -> bool {
+        self.offers.contains_key(&call)
+    }
+
+    pub(super) fn can_offer(&self) -> bool {
+        self.pass.is_some() && self.offers.len() < MAX_OFFERS && self.bytes < MAX_BYTES
+    }
+
+    /// Offers records that are outside the `kept` ranges.
+    pub(super) fn offer(
+        &mut self,
+        cx: &Cx<'_>,
+        calls: &mut Calls,
+        store: &Store,
+        promises: &Promises,
+        kept: &[Range],
+    ) {
+        while self.can_offer()
+            && let Some((rest, after)) = self.pass.take()
+        {
+            let Some((slot, record)) = store.iter(rest, after).next() else { return };
+            if let Some(range) = kept.iter().find(|range| range.contains(slot.point())) {
+                self.pass =
+                    (range.to > slot.point()).then_some((Range { from: range.to, to: ZERO }, None));
+                continue;
+            }
+            let op = Op::Offer { slot, record: record.clone(), is_urgent: true };
+            self.offers.insert(
+                calls.start(cx, Caller::Replica, op, TIMEOUT),
+                promises.at(slot.point()).epoch,
+            );
+            self.bytes += record.size();
+            self.pass = Some((rest, Some(slot)));
+        }
+    }
+
+    pub(super) fn on_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        promises: &Promises,
+        kept: &[Range],
+        call: &Completed,
+    ) {
+        let (Some(epoch), Op::Offer { slot, record, .. }) =
+            (self.offers.remove(&call.number), &call.op)
+        else {
+            return;
+        };
+        self.bytes -= record.size();
+        let is_accepted =
+            matches!(call.result, Ok(Reply { answer: Answer::Accepted { is_replica: false }, .. }));
+        // A claim may have made this node a replica since.
+        let is_misplaced = promises.at(slot.point()).epoch == epoch
+            && !kept.iter().any(|it| it.contains(slot.point()));
+        if is_accepted
+            && is_misplaced
+            && store.get(*slot).is_some_and(|held| held.rank() == record.rank())
+        {
+            store.remove(*slot);
+            cx.counts.moved += 1;
+        }
+    }
+}
+
+const MAX_OFFERS: usize = 256;
+const MAX_BYTES: usize = 1 << 20;
+const TIMEOUT: Duration = Duration::from_secs(5);

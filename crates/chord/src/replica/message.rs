@@ -1,0 +1,148 @@
+//! The messages between an owner and the replicas of its range.
+
+use rs2p_base::NodeId;
+
+use super::promises::{Group, Promise};
+use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
+
+/// The sub-flag of a [`ReplicaMessage`].
+pub(crate) const REPLICA: u64 = 0x2f;
+
+/// Messages that are about to be sent. A node is a replica of its own range, and so also a receiver.
+pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
+
+/// Replies repeat the `number` of their request. A range that is given by its `end` begins at the id
+/// of its owner, so a node cannot claim a range elsewhere.
+#[derive(Clone, Debug)]
+pub(crate) enum ReplicaMessage {
+    /// Asks for a `Report`, and changes nothing.
+    Probe {
+        number: u64,
+        end: NodeId,
+    },
+    /// Answers a `Probe`, or rejects a `Claim`.
+    Report {
+        number: u64,
+        report: Report,
+    },
+    /// Asks the receiver to reject all lower epochs in the range.
+    Claim {
+        number: u64,
+        end: NodeId,
+        epoch: u64,
+    },
+    /// Grants a claim. If the sender had a lease for the range, that has ended.
+    Handover {
+        number: u64,
+        report: Report,
+    },
+    /// Asks the receiver to fetch the sender's records up to change `head`, and to save a proposal.
+    Prepare {
+        number: u64,
+        end: NodeId,
+        head: u64,
+        proposal: Option<Group>,
+    },
+    /// Answers a `Prepare`. Without `is_done`, records are still arriving.
+    Prepared {
+        number: u64,
+        is_done: bool,
+    },
+    /// The proposal of this epoch replaces all earlier groups.
+    Commit {
+        end: NodeId,
+        epoch: u64,
+    },
+    /// Renews the lease, and carries writes.
+    Replicate {
+        number: u64,
+        end: NodeId,
+        epoch: u64,
+        batch: Batch,
+    },
+    Replicated {
+        number: u64,
+        epoch: u64,
+        ack: Ack,
+    },
+    /// Asks which records in a range have changed after the receiver's change `since`.
+    ListChanges {
+        number: u64,
+        range: Range,
+        since: u64,
+    },
+    /// The changes up to `until`. With `is_last`, there are no later ones.
+    Changes {
+        number: u64,
+        changes: Vec<(Slot, Rank)>,
+        until: u64,
+        is_last: bool,
+    },
+    FetchRecords {
+        number: u64,
+        slots: Vec<Slot>,
+    },
+    /// The records in the first `count` slots.
+    Records {
+        number: u64,
+        records: Vec<(Slot, Record)>,
+        count: u64,
+    },
+    /// A broadcast: all replicas of a range have failed, so its records have to come from their mirrors.
+    Lost {
+        range: Range,
+    },
+}
+
+/// What a node knows about a range.
+#[derive(Clone, Debug)]
+pub(crate) struct Report {
+    pub(super) incarnation: u64,
+    /// The number of the last change in its store; 0 if it has no records in the range.
+    pub(super) head: u64,
+    /// The first live member within the range. The claim has to end there.
+    pub(super) occupant: Option<Contact>,
+    pub(super) promises: Vec<(Range, Promise)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Batch {
+    pub(super) records: Vec<(Slot, Record)>,
+    /// Tombstones that have expired.
+    pub(super) purged: Vec<(Slot, Version)>,
+}
+
+/// The reply of a replica to a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Ack {
+    /// It has stored the records up to `end`. Beyond that, it has granted a higher epoch.
+    Stored { end: NodeId, is_saved: bool, is_full: bool },
+    /// It has granted a higher epoch for the beginning of the range.
+    Superseded,
+    /// It has restarted, and has to join the group again.
+    Unknown,
+}
+
+wire_enum!(ReplicaMessage {
+    0 => Probe { number, end },
+    1 => Report { number, report },
+    2 => Claim { number, end, epoch },
+    3 => Handover { number, report },
+    4 => Prepare { number, end, head, proposal },
+    5 => Prepared { number, is_done },
+    6 => Commit { end, epoch },
+    7 => Replicate { number, end, epoch, batch },
+    8 => Replicated { number, epoch, ack },
+    9 => ListChanges { number, range, since },
+    10 => Changes { number, changes, until, is_last },
+    11 => FetchRecords { number, slots },
+    12 => Records { number, records, count },
+    13 => Lost { range },
+});
+wire_struct!(Report { incarnation, head, occupant, promises });
+wire_struct!(Batch { records, purged });
+wire_enum!(Ack {
+    0 => Stored { end, is_saved, is_full },
+    1 => Superseded {},
+    2 => Unknown {},
+});

@@ -1,0 +1,272 @@
+//! What this node has promised for each point of the ring.
+//!
+//! The protocol is defined per point, and messages apply it to all points of a range at once. Ranges
+//! can therefore split and merge without further rules.
+
+use rs2p_base::NodeId;
+
+use crate::config::ChordConfig;
+use crate::space::{Contact, Range, ZERO, distance, wire_struct};
+
+/// The replicas of a range during one epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Group {
+    pub(super) epoch: u64,
+    /// Each with its incarnation, the owner first.
+    pub(super) replicas: Vec<(Contact, u64)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Promise {
+    /// Lower epochs are rejected.
+    pub(super) epoch: u64,
+    /// The latest group that is known to have replaced all earlier ones.
+    pub(super) committed: Option<Group>,
+    /// Later groups, which may or may not have accepted writes.
+    pub(super) proposed: Vec<Group>,
+}
+
+/// Divides the ring into segments. Each lasts from its point to that of the next one.
+#[derive(Debug)]
+pub(super) struct Promises {
+    segments: Vec<(NodeId, Segment)>,
+    has_changed: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Segment {
+    promise: Promise,
+    /// The node to which this incarnation has granted the epoch.
+    granted_to: Option<NodeId>,
+}
+
+impl Group {
+    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.replicas.iter().map(|(contact, _)| contact.id)
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.ids().any(|replica| replica == id)
+    }
+
+    pub(super) fn majority(&self) -> usize {
+        self.replicas.len() / 2 + 1
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        (1..=ChordConfig::MAX_REPLICAS).contains(&self.replicas.len())
+    }
+}
+
+impl Promise {
+    const MAX_PROPOSED: usize = 16;
+
+    pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.committed.iter().chain(&self.proposed)
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.proposed.len() <= Self::MAX_PROPOSED
+            && self.groups().all(|group| group.is_valid() && group.epoch <= self.epoch)
+    }
+}
+
+impl Promises {
+    pub(super) const MAX_SEGMENTS: usize = 128;
+
+    /// Whether the node has never been part of a ring.
+    pub(super) fn is_empty(&self) -> bool {
+        self.segments.iter().all(|(_, segment)| segment.promise.epoch == 0)
+    }
+
+    /// Whether anything has changed since the last call.
+    pub(super) fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    pub(super) fn at(&self, point: NodeId) -> &Promise {
+        &self.segments[self.index_of(point)].1.promise
+    }
+
+    /// The segments that overlap a range, whole, and the one after them. Nodes that join at the same
+    /// time pass on to each other in this way which group has their records.
+    pub(super) fn report(&self, range: Range) -> Vec<(Range, Promise)> {
+        let segments = self.from(range.from).take(self.overlapping(range).count() + 1);
+        segments
+            .filter(|(_, it)| it.promise.epoch > 0)
+            .map(|(range, it)| (range, it.promise.clone()))
+            .collect()
+    }
+
+    /// Takes back a [`report`](Self::report) of an earlier incarnation.
+    pub(super) fn restore(&mut self, promises: Vec<(Range, Promise)>) {
+        for (range, promise) in promises {
+            self.update(range, |segment| segment.promise = promise.clone());
+        }
+    }
+
+    /// Remembers a committed group for the points of which nothing is known.
+    pub(super) fn learn(&mut self, range: Range, group: &Group) {
+        if self.overlapping(range).all(|(_, it)| it.promise.epoch > 0) {
+            return;
+        }
+        self.update(range, |Segment { promise, .. }| {
+            if promise.epoch == 0 {
+                (promise.epoch, promise.committed) = (group.epoch, Some(group.clone()));
+            }
+        });
+    }
+
+    /// Grants an epoch to the node at the beginning of a range, unless that would break a promise.
+    pub(super) fn grant(&mut self, range: Range, epoch: u64) -> bool {
+        let is_higher = self.overlapping(range).all(|(_, it)| it.promise.epoch < epoch);
+        if is_higher {
+            self.update(range, |it| (it.promise.epoch, it.granted_to) = (epoch, Some(range.from)));
+        }
+        self.granted(range, epoch) == Some(range)
+    }
+
+    /// The beginning of a range for which a grant still holds.
+    pub(super) fn granted(&self, range: Range, epoch: u64) -> Option<Range> {
+        let is_other =
+            |it: &Segment| it.promise.epoch != epoch || it.granted_to != Some(range.from);
+        match self.overlapping(range).find(|(_, segment)| is_other(segment)) {
+            Some((other, _)) if other.contains(range.from) => None,
+            Some((other, _)) => range.before(other.from),
+            None => Some(range),
+        }
+    }
+
+    /// Adds a proposal, if its epoch is still granted.
+    pub(super) fn propose(&mut self, range: Range, group: &Group) -> bool {
+        let is_granted = group.is_valid() && self.granted(range, group.epoch) == Some(range);
+        if is_granted {
+            self.update(range, |Segment { promise, .. }| {
+                promise.proposed.retain(|other| other.replicas != group.replicas);
+                if promise.proposed.len() < Promise::MAX_PROPOSED
+                    && promise.committed.as_ref() != Some(group)
+                {
+                    promise.proposed.push(group.clone());
+                }
+            });
+        }
+        is_granted
+            && self.overlapping(range).all(|(_, it)| it.promise.groups().any(|it| it == group))
+    }
+
+    /// Commits a proposal of the node at the beginning of a range. Returns whether that is new.
+    pub(super) fn commit(&mut self, range: Range, epoch: u64) -> bool {
+        let is_meant =
+            |group: &&Group| group.epoch == epoch && group.ids().next() == Some(range.from);
+        let Some(group) = self.at(range.from).proposed.iter().find(is_meant).cloned() else {
+            return false;
+        };
+        self.update(range, |Segment { promise, .. }| {
+            if promise.proposed.contains(&group) {
+                promise.proposed.retain(|other| other.epoch > epoch);
+                promise.committed = Some(group.clone());
+            }
+        });
+        true
+    }
+
+    /// Forgets segments if there are too many: the farthest, and first those that do not depend on
+    /// this node. A replica that has forgotten a group no longer counts in its quorum.
+    pub(super) fn trim(&mut self, me: NodeId) {
+        while self.segments.len() > Self::MAX_SEGMENTS {
+            let known = self.from(me).skip(1).filter(|(_, it)| it.promise.epoch > 0);
+            let dispensability = |(range, Segment { promise, .. }): &(Range, &Segment)| {
+                let is_of_others = promise
+                    .committed
+                    .as_ref()
+                    .is_some_and(|it| it.epoch == promise.epoch && !it.contains(me));
+                (is_of_others, distance(me, range.from).min(distance(range.to, me)))
+            };
+            let Some((range, _)) = known.max_by_key(dispensability) else { return };
+            self.update(range, |segment| *segment = Segment::default());
+        }
+    }
+
+    fn index_of(&self, point: NodeId) -> usize {
+        (self.segments.partition_point(|(start, _)| *start <= point) + self.segments.len() - 1)
+            % self.segments.len()
+    }
+
+    /// All segments, clockwise from the one that contains a point.
+    fn from(&self, point: NodeId) -> impl Iterator<Item = (Range, &Segment)> {
+        let (first, count) = (self.index_of(point), self.segments.len());
+        (first..first + count).map(move |index| {
+            let (from, segment) = &self.segments[index % count];
+            (Range { from: *from, to: self.segments[(index + 1) % count].0 }, segment)
+        })
+    }
+
+    fn overlapping(&self, range: Range) -> impl Iterator<Item = (Range, &Segment)> {
+        self.from(range.from).take_while(move |(segment, _)| segment.overlaps(range))
+    }
+
+    fn update(&mut self, range: Range, mut change: impl FnMut(&mut Segment)) {
+        self.has_changed = true;
+        for point in [range.from, range.to] {
+            if let Err(index) = self.segments.binary_search_by_key(&point, |(start, _)| *start) {
+                self.segments.insert(index, (point, self.segments[self.index_of(point)].1.clone()));
+            }
+        }
+        for (_, segment) in self.segments.iter_mut().filter(|(start, _)| range.contains(*start)) {
+            change(segment);
+        }
+        self.segments.dedup_by(|(_, later), (_, earlier)| later == earlier);
+        if matches!(&self.segments[..], [(_, first), .., (_, last)] if first == last) {
+            self.segments.remove(0);
+        }
+    }
+}
+
+impl Default for Promises {
+    fn default() -> Self {
+        Self { segments: vec![(ZERO, Segment::default())], has_changed: false }
+    }
+}
+
+wire_struct!(Group { epoch, replicas });
+wire_struct!(Promise { epoch, committed, proposed });
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn point(number: usize) -> NodeId {
+        NodeId::from_words([number as u64, 0, 0, 0, 0, 0])
+    }
+
+    proptest! {
+        #[test]
+        fn segments_behave_like_one_promise_per_point(
+            claims in prop::collection::vec((0..8usize, 0..8usize, 1..12u64), 0..30),
+        ) {
+            let (mut promises, mut model) = (Promises::default(), [(0, 0); 8]);
+            for (from, to, epoch) in claims {
+                let range = Range { from: point(from), to: point(to) };
+                let points = || (0..8).filter(|it| range.contains(point(*it)));
+                if points().all(|it| model[it].0 < epoch) {
+                    points().for_each(|it| model[it] = (epoch, from));
+                }
+                prop_assert_eq!(promises.grant(range, epoch), points().all(|it| model[it] == (epoch, from)));
+                prop_assert!((0..8).all(|it| promises.at(point(it)).epoch == model[it].0));
+            }
+        }
+    }
+
+    #[test]
+    fn the_farthest_segments_make_room() {
+        let mut promises = Promises::default();
+        for number in 0..1_000 {
+            assert!(promises.grant(Range { from: point(number), to: point(number + 1) }, 1));
+            promises.trim(point(0));
+            assert!(promises.segments.len() <= Promises::MAX_SEGMENTS);
+        }
+        assert_eq!([0, 100, 900].map(|it| promises.at(point(it)).epoch), [1, 1, 0]);
+    }
+}

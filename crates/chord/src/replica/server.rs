@@ -1,0 +1,259 @@
+//! Serves operations while this node has a lease.
+
+use rs2p_base::NodeId;
+
+use super::execute;
+use super::message::{Ack, Outbox};
+use super::mirrors::Mirrors;
+use super::owner::{Answers, Owner, Waiting};
+use super::store::Store;
+use super::tombstones::Tombstones;
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::ring::Peers;
+use crate::route::{Answer, Calls, Completed, Op, Route};
+use crate::space::{Permission, Range, Record, Signed, Slot};
+
+#[derive(Debug, Default)]
+pub(super) struct Server {
+    owner: Option<Owner>,
+    pub(super) mirrors: Mirrors,
+    tombstones: Tombstones,
+    pub(super) answers: Answers,
+}
+
+impl Server {
+    pub(super) fn owner(&self) -> Option<&Owner> {
+        self.owner.as_ref()
+    }
+
+    pub(super) fn needs_ticks(&self) -> bool {
+        self.owner().is_some_and(|owner| owner.has_sent_rounds() || self.mirrors.is_scanning())
+    }
+
+    /// Begins to serve. The replicas have the changes of the store up to `head`.
+    pub(super) fn begin(&mut self, mut owner: Owner, store: &Store, head: u64) {
+        let range = owner.lease.range;
+        for (_, slot) in store.changes_after(head).filter(|(_, slot)| range.contains(slot.point()))
+        {
+            store.get(slot).into_iter().for_each(|record| owner.replicate(slot, record.clone()));
+        }
+        owner.renew();
+        self.owner = Some(owner);
+    }
+
+    /// Ends the lease from the beginning of a range on.
+    pub(super) fn hand_over(&mut self, range: Range) {
+        let Some(owner) = &mut self.owner else { return };
+        let owned = owner.lease.range;
+        match owned.before(range.from).filter(|_| !range.contains(owned.from)) {
+            Some(rest) => owner.lease.range = rest,
+            None => {
+                owner.reject_waiting(&mut self.answers);
+                self.owner = None;
+            }
+        }
+    }
+
+    /// Executes an operation. Returns its route if this node cannot answer it now.
+    pub(super) fn serve(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        calls: &mut Calls,
+        store: &mut Store,
+        route: Route,
+        op: Op,
+    ) -> Result<(), Route> {
+        let Some(owner) = &self.owner else { return Err(route) };
+        let (point, lease) = (op.point(), owner.lease);
+        let permission = lease.may_answer(point, cx.now, cx.config.partition);
+        // A node that was alone first merges with the ring that it has just met.
+        let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
+        if permission == Permission::Denied || owner.is_busy() || is_merging {
+            return Err(route);
+        }
+        if let Op::Get { slot, key: Some(key) } | Op::Write { slot, key: Some(key), .. } = &op
+            && self.mirrors.is_recovering(cx, calls, *slot, key)
+        {
+            return Err(route);
+        }
+        cx.counts.served += 1;
+        let is_urgent = op.is_urgent() || route.is_retry;
+        let (slot, answer) = match op {
+            Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
+            Op::Get { slot, key } => (Some(slot), execute::get(store.get(slot), key.as_deref())),
+            Op::Fetch { slot } => (Some(slot), Answer::Record { record: store.get(slot).cloned() }),
+            Op::List { from } => (None, execute::list(store, from, lease.range.to)),
+            Op::Write { slot, key, id, change } => {
+                let mut record = store.get(slot).cloned().unwrap_or_default();
+                let is_versioned = slot.is_home() && key.is_some();
+                record.key = record.key.or(key);
+                let mut answer =
+                    execute::write(cx, lease.epoch, is_versioned, &mut record, id, &change);
+                if matches!(answer, Answer::Written { .. })
+                    && let Err(reason) = self.write(cx, store, slot, record)
+                {
+                    answer = Answer::Refused { reason };
+                }
+                (Some(slot), answer)
+            }
+            Op::Offer { slot, record, .. } => {
+                let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
+                let stored = self
+                    .check_room(cx, store, slot, &record)
+                    .and_then(|()| self.absorb(cx, store, slot, record));
+                let answer = stored.map_or_else(
+                    |reason| Answer::Refused { reason },
+                    |_| Answer::Accepted { is_replica },
+                );
+                (Some(slot), answer)
+            }
+        };
+        let Some(owner) = &mut self.owner else { return Err(route) };
+        owner.answer(
+            cx.now,
+            &mut self.answers,
+            permission,
+            slot,
+            Waiting { point, route, answer, is_urgent },
+        );
+        Ok(())
+    }
+
+    /// Stores a record if it wins. Within the lease, it is replicated before any answer shows it.
+    pub(super) fn absorb(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        slot: Slot,
+        record: Record,
+    ) -> Result<bool, Refusal> {
+        // Legacy peers write the mirrors themselves, and may have written them again by now.
+        let needs_mirrors = slot.is_home() && !record.is_legacy_write(store.get(slot));
+        let is_new = store.merge(cx, slot, &record)?;
+        if is_new
+            && let Some(owner) =
+                self.owner.as_mut().filter(|it| it.lease.range.contains(slot.point()))
+        {
+            if needs_mirrors {
+                // It comes from the other side of a partition, and later writes have to be above it.
+                owner.is_outdated |= record.version.epoch > owner.lease.epoch;
+                record.key.iter().for_each(|key| self.mirrors.on_written(slot, key));
+            }
+            owner.replicate(slot, record);
+        }
+        Ok(is_new)
+    }
+
+    fn write(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        slot: Slot,
+        record: Record,
+    ) -> Result<(), Refusal> {
+        let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
+        match (store.get(slot), &mut self.owner) {
+            // A repeated attempt finds out which replicas have the write by now.
+            (Some(held), Some(owner)) if *held == record => owner.replicate(slot, record),
+            (Some(held), _)
+                if sequence(held).is_some()
+                    && sequence(held) >= sequence(&record)
+                    && held.value != record.value =>
+            {
+                cx.counts.refused += 1;
+                return Err(Refusal::Invalid);
+            }
+            _ => {
+                self.check_room(cx, store, slot, &record)?;
+                self.absorb(cx, store, slot, record)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_room(
+        &self,
+        cx: &mut Cx<'_>,
+        store: &Store,
+        slot: Slot,
+        record: &Record,
+    ) -> Result<(), Refusal> {
+        if (store.is_full(cx) || self.owner().is_some_and(Owner::is_any_replica_full))
+            && store.grows_by(slot, record)
+        {
+            cx.counts.refused += 1;
+            return Err(Refusal::Full);
+        }
+        Ok(())
+    }
+
+    /// Returns whether this node may need a new lease.
+    pub(super) fn on_ack(
+        &mut self,
+        cx: &Cx<'_>,
+        from: NodeId,
+        number: u64,
+        epoch: u64,
+        ack: Ack,
+    ) -> bool {
+        let Some(owner) = self.owner.as_mut().filter(|it| it.lease.epoch == epoch) else {
+            return false;
+        };
+        let before = owner.lease.range;
+        if owner.on_ack(cx, &mut self.answers, from, number, ack) {
+            return owner.is_outdated || owner.lease.range != before;
+        }
+        self.hand_over(Range::WHOLE);
+        true
+    }
+
+    /// A request to a mirror has ended.
+    pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, store: &mut Store, call: Completed) {
+        let record = match (call.op, call.result.map(|reply| reply.answer)) {
+            (Op::Offer { slot, .. }, answer) => {
+                return self.mirrors.on_offered(call.number, slot, answer.is_ok());
+            }
+            (_, Ok(Answer::Record { record })) => Some(record),
+            _ => None,
+        };
+        let home = self.mirrors.on_fetched(call.number, record.as_ref().map(Option::is_some));
+        if let Some((home, record)) = home.zip(record.flatten()) {
+            cx.counts.transferred += u64::from(self.absorb(cx, store, home, record) == Ok(true));
+        }
+    }
+
+    /// See [`Owner::on_tick`].
+    pub(super) fn on_tick(
+        &mut self,
+        cx: &Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+    ) -> Vec<(NodeId, u32)> {
+        let Some(owner) = &mut self.owner else { return Vec::new() };
+        self.mirrors.on_tick(store, owner.lease.range);
+        owner.on_tick(cx, out, &mut self.answers)
+    }
+
+    pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, store: &Store) {
+        self.mirrors.on_heartbeat(cx.now);
+        let Some(owner) = self.owner.as_mut().filter(|owner| !owner.is_busy()) else { return };
+        let age = cx.config.tombstone_age.div_duration_f64(cx.config.stabilise()) as u64;
+        for (slot, version) in self.tombstones.on_heartbeat(store, owner.lease.range, age) {
+            owner.purge(slot, version);
+        }
+        owner.renew();
+    }
+
+    pub(super) fn flush(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+        calls: &mut Calls,
+    ) {
+        self.owner.iter_mut().for_each(|owner| owner.flush(cx, out));
+        self.mirrors.flush(cx, store, calls);
+    }
+}

@@ -1,0 +1,211 @@
+//! Fetches the records of a range from another node.
+//!
+//! The receiver asks for one page of the sender's changes, and then for the records that it lacks.
+//! The sender keeps no state. A transfer continues where it has stopped, so most records move while
+//! the range is in service, and only the last changes while it is not.
+
+use std::collections::BTreeMap;
+
+use rs2p_base::NodeId;
+
+use super::message::{Outbox, ReplicaMessage};
+use super::store::Store;
+use crate::context::Cx;
+use crate::space::{Range, Rank, Slot};
+
+/// By the sender, and the node that claims the range: the sender or this one.
+#[derive(Debug, Default)]
+pub(super) struct Transfers {
+    transfers: BTreeMap<(NodeId, NodeId), Transfer>,
+    count: u64,
+}
+
+#[derive(Debug)]
+struct Transfer {
+    range: Range,
+    /// The sender's changes are listed up to here.
+    cursor: u64,
+    /// Whether the sender had no later ones then.
+    is_last: bool,
+    missing: Vec<Slot>,
+    /// The number of the unanswered request, and its age in ticks.
+    request: Option<(u64, u32)>,
+    /// Ticks since it was last needed.
+    idle: u32,
+    has_progressed: bool,
+}
+
+impl Transfers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.transfers.is_empty()
+    }
+
+    /// Records in these ranges must stay: the transfers count on having them.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
+        self.transfers.values().map(|transfer| transfer.range)
+    }
+
+    /// Whether this node has what `from` had in a range at its change `head`. If not, fetches more.
+    pub(super) fn pull(
+        &mut self,
+        cx: &Cx<'_>,
+        out: &mut Outbox,
+        from: NodeId,
+        range: Range,
+        head: u64,
+    ) -> bool {
+        if head == 0 || from == cx.id {
+            return true;
+        }
+        let new = || Transfer {
+            range,
+            cursor: 0,
+            is_last: false,
+            missing: Vec::new(),
+            request: None,
+            idle: 0,
+            has_progressed: false,
+        };
+        let transfer = self.transfers.entry((from, range.from)).or_insert_with(new);
+        if range.exceeds(transfer.range) {
+            *transfer = new();
+        }
+        (transfer.range, transfer.idle) = (range, 0);
+        // A record that changes again moves to the end of the list, so only the end proves anything.
+        let is_done = transfer.is_last && transfer.cursor >= head && transfer.missing.is_empty();
+        if !is_done && transfer.request.is_none() {
+            self.count += 1;
+            let number = (cx.incarnation >> 16) + self.count;
+            transfer.request = Some((number, 0));
+            out.push_back((from, transfer.request(number)));
+        }
+        is_done
+    }
+
+    /// Whether a page has arrived for the range of a claimant since the last call.
+    pub(super) fn take_progress(&mut self, claimant: NodeId) -> bool {
+        let transfers = self.transfers.values_mut().filter(|it| it.range.from == claimant);
+        transfers.fold(false, |any, transfer| any | std::mem::take(&mut transfer.has_progressed))
+    }
+
+    /// Returns `false` if the page was not requested.
+    pub(super) fn on_changes(
+        &mut self,
+        store: &Store,
+        reply: (NodeId, u64),
+        changes: Vec<(Slot, Rank)>,
+        until: u64,
+        is_last: bool,
+    ) -> bool {
+        let Some(transfer) = self.awaiting(reply).filter(|it| until > it.cursor) else {
+            return false;
+        };
+        let is_missing = |(slot, rank): &(Slot, Rank)| {
+            transfer.range.contains(slot.point())
+                && store.get(*slot).is_none_or(|held| held.rank() < *rank)
+        };
+        transfer.missing = changes.into_iter().filter(is_missing).map(|(slot, _)| slot).collect();
+        (transfer.cursor, transfer.is_last) = (until, is_last);
+        (transfer.request, transfer.has_progressed) = (None, true);
+        true
+    }
+
+    /// The range for which a reply may contain records.
+    pub(super) fn requested_range(&mut self, reply: (NodeId, u64)) -> Option<Range> {
+        self.awaiting(reply).map(|transfer| transfer.range)
+    }
+
+    /// The first `count` of the requested records are stored.
+    pub(super) fn on_records(&mut self, reply: (NodeId, u64), count: u64) {
+        if let Some(transfer) =
+            self.awaiting(reply).filter(|it| (1..=it.missing.len() as u64).contains(&count))
+        {
+            transfer.missing.drain(..count as usize);
+            (transfer.request, transfer.has_progressed) = (None, true);
+        }
+    }
+
+    /// The peer may return as another incarnation, which numbers its changes anew.
+    pub(super) fn on_disconnected(&mut self, peer: NodeId) {
+        self.transfers.retain(|(from, _), _| *from != peer);
+    }
+
+    /// A claim has ended.
+    pub(super) fn on_commit(&mut self, claimant: NodeId) {
+        self.transfers.retain(|_, transfer| transfer.range.from != claimant);
+    }
+
+    pub(super) fn forget_finished(&mut self) {
+        self.transfers.retain(|_, transfer| transfer.request.is_some());
+    }
+
+    /// Repeats requests, and forgets idle transfers other than those of a `claimant`.
+    pub(super) fn on_tick(&mut self, out: &mut Outbox, claimant: Option<NodeId>) {
+        self.transfers.retain(|(from, _), transfer| {
+            if let Some((number, ticks)) = transfer.request {
+                transfer.request = Some((number, ticks + 1));
+                // A page of records can take long, and each repetition is answered in full.
+                let first = if transfer.missing.is_empty() { 2 } else { 4 };
+                if ticks >= first && ticks.is_power_of_two() {
+                    out.push_back((*from, transfer.request(number)));
+                }
+            }
+            transfer.idle += 1;
+            transfer.idle < MAX_IDLE || Some(transfer.range.from) == claimant
+        });
+    }
+
+    fn awaiting(&mut self, (from, number): (NodeId, u64)) -> Option<&mut Transfer> {
+        let mut transfers =
+            self.transfers.iter_mut().filter(|((sender, _), _)| *sender == from).map(|(_, it)| it);
+        transfers.find(|it| it.request.is_some_and(|(request, _)| request == number))
+    }
+}
+
+impl Transfer {
+    fn request(&self, number: u64) -> ReplicaMessage {
+        if self.missing.is_empty() {
+            ReplicaMessage::ListChanges { number, range: self.range, since: self.cursor }
+        } else {
+            ReplicaMessage::FetchRecords { number, slots: self.missing.clone() }
+        }
+    }
+}
+
+/// Answers `ListChanges`.
+pub(super) fn list_changes(store: &Store, number: u64, range: Range, since: u64) -> ReplicaMessage {
+    let mut changes = Vec::new();
+    for (scanned, (change, slot)) in store.changes_after(since).enumerate() {
+        if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
+            return ReplicaMessage::Changes { number, changes, until: change - 1, is_last: false };
+        }
+        if range.contains(slot.point()) {
+            changes.extend(store.get(slot).map(|record| (slot, record.rank())));
+        }
+    }
+    ReplicaMessage::Changes { number, changes, until: store.head(), is_last: true }
+}
+
+/// Answers `FetchRecords`.
+pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> ReplicaMessage {
+    let (mut records, mut bytes, mut count) = (Vec::new(), 0, 0);
+    for slot in slots.iter().take(MAX_LISTED) {
+        if let Some(record) = store.get(*slot) {
+            bytes += record.size();
+            if bytes > MAX_BYTES && !records.is_empty() {
+                break;
+            }
+            records.push((*slot, record.clone()));
+        }
+        count += 1;
+    }
+    ReplicaMessage::Records { number, records, count }
+}
+
+const MAX_LISTED: usize = 512;
+const MAX_SCANNED: usize = 8_192;
+/// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
+/// so it is nearly as large as the soft limit of a send queue.
+const MAX_BYTES: usize = 224 << 10;
+/// In ticks.
+const MAX_IDLE: u32 = 40;

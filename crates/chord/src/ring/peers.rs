@@ -1,0 +1,313 @@
+//! Links to other rs2p nodes, and the failure detector.
+//!
+//! A peer that owes a reply is pinged, and is *suspect* if it stays silent. The detector counts its
+//! own ticks instead of reading the clock, so a node that was paused suspects no peer for that.
+
+use std::mem;
+use std::time::Duration;
+
+use rand::seq::SliceRandom as _;
+use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
+
+use super::message::{RING, RingMessage};
+use crate::context::{Cx, Timer};
+use crate::space::{Contact, distance};
+
+/// The peers that run this protocol, and the nodes that are being dialled.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    peers: VecMap<NodeId, Peer>,
+    dials: VecMap<NodeId, Dial>,
+    /// When the last dial of a node failed.
+    unreachable: VecMap<NodeId, Time>,
+    /// When all peers were last checked because one had failed.
+    checked: Time,
+    has_changed: bool,
+}
+
+#[derive(Debug)]
+struct Peer {
+    address: Option<Endpoint>,
+    /// `None` until its greeting arrives.
+    is_member: Option<bool>,
+    /// Whether it may have been a member of another ring.
+    is_stranger: bool,
+    /// For how many ticks it has owed a reply.
+    owes: Option<u32>,
+    heard: Time,
+    /// When a module last needed the link.
+    needed: Option<Time>,
+    /// Whether this module opened the link, and so may close it.
+    is_dialled: bool,
+}
+
+#[derive(Debug)]
+struct Dial {
+    request: RequestId,
+    ticks: u32,
+}
+
+/// Whether messages reach a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    Live,
+    /// There is no link yet.
+    Pending,
+    /// It is suspect, or cannot be dialled.
+    Dead,
+}
+
+impl Peer {
+    fn is_suspect(&self) -> bool {
+        self.owes.is_some_and(|ticks| ticks >= SUSPECT_AFTER)
+    }
+
+    fn is_live_member(&self) -> bool {
+        self.is_member == Some(true) && !self.is_suspect()
+    }
+}
+
+impl Peers {
+    pub(crate) fn contains(&self, id: NodeId) -> bool {
+        self.peers.contains_key(&id)
+    }
+
+    pub(crate) fn reach(&self, id: NodeId) -> Reach {
+        match self.peers.get(&id) {
+            Some(peer) if peer.is_suspect() => Reach::Dead,
+            Some(_) => Reach::Live,
+            None if self.unreachable.contains_key(&id) => Reach::Dead,
+            None => Reach::Pending,
+        }
+    }
+
+    /// Whether a node has failed or has left the ring.
+    pub(crate) fn is_gone(&self, id: NodeId) -> bool {
+        self.reach(id) == Reach::Dead
+            || self.peers.get(&id).is_some_and(|peer| peer.is_member == Some(false))
+    }
+
+    /// The peers that are members of a ring and not suspect.
+    pub(crate) fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.is_live_member()).map(|(id, _)| *id)
+    }
+
+    /// The same, counterclockwise from a point.
+    pub(crate) fn members_before(&self, point: NodeId) -> impl Iterator<Item = NodeId> {
+        let lower = self.peers.iter().rev().skip_while(move |(id, _)| **id > point);
+        let higher = self.peers.iter().rev().take_while(move |(id, _)| **id > point);
+        lower.chain(higher).filter(|(_, peer)| peer.is_live_member()).map(|(id, _)| *id)
+    }
+
+    /// The first of them clockwise after a point.
+    pub(crate) fn member_after(&self, point: NodeId) -> Option<NodeId> {
+        self.members().filter(|id| *id != point).min_by_key(|id| distance(point, *id))
+    }
+
+    /// The members to which a broadcast is relayed: the next one, and some at random. In a large ring,
+    /// a member has dozens of links, and each would carry a copy.
+    pub(crate) fn gossip_targets(&self, cx: &mut Cx<'_>) -> Vec<NodeId> {
+        let mut targets: Vec<NodeId> = self.members().collect();
+        targets.shuffle(cx.rng);
+        targets.truncate(FANOUT);
+        targets.extend(self.member_after(cx.id));
+        targets
+    }
+
+    pub(crate) fn suspects(&self) -> usize {
+        self.peers.values().filter(|peer| peer.is_suspect()).count()
+    }
+
+    /// Whether a peer has appeared that may have accepted writes in another ring.
+    pub(crate) fn has_strangers(&self) -> bool {
+        self.peers.values().any(|peer| peer.is_stranger && !peer.is_suspect())
+    }
+
+    /// This node has obtained a lease in view of all current members.
+    pub(crate) fn clear_strangers(&mut self) {
+        for peer in self.peers.values_mut().filter(|peer| peer.is_live_member()) {
+            peer.is_stranger = false;
+        }
+    }
+
+    pub(crate) fn contact(&self, id: NodeId) -> Option<Contact> {
+        Some(Contact { id, address: self.peers.get(&id)?.address.clone()? })
+    }
+
+    /// Whether a node has appeared, failed, joined or left since the last call.
+    pub(crate) fn take_changed(&mut self) -> bool {
+        mem::take(&mut self.has_changed)
+    }
+
+    /// Dials a node, or keeps the link to it for another minute.
+    pub(crate) fn want(&mut self, cx: &mut Cx<'_>, contact: &Contact) -> Reach {
+        let id = contact.id;
+        if id == cx.id {
+            return Reach::Live;
+        }
+        if let Some(peer) = self.peers.get_mut(&id) {
+            if peer.needed.replace(cx.now).is_none() {
+                // The mesh would replace a link that it has chosen itself.
+                cx.mesh.connect_node(cx.now, id, contact.address.clone());
+            }
+        } else if cx.mesh.local().advertised() == Some(&contact.address) {
+            self.note_unreachable(cx.now, id);
+        } else if !self.dials.contains_key(&id)
+            && self.dials.len() < MAX_DIALS
+            && self.unreachable.get(&id).is_none_or(|at| cx.now.since(*at) >= REDIAL_AFTER)
+        {
+            let request = cx.mesh.connect_node(cx.now, id, contact.address.clone());
+            self.dials.insert(id, Dial { request, ticks: 0 });
+            cx.wake(Timer::Peers, TICK);
+        }
+        self.reach(id)
+    }
+
+    /// Keeps the link to a peer that relies on it.
+    pub(crate) fn keep(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        if let Some(contact) = self.contact(id) {
+            self.want(cx, &contact);
+        }
+    }
+
+    /// Closes links that this module has opened, and that are no longer used.
+    pub(crate) fn release_unused(&mut self, cx: &mut Cx<'_>) {
+        let now = cx.now;
+        self.unreachable.retain(|_, at| now.since(*at) < UNUSED_AFTER);
+        let is_unused = |peer: &Peer| {
+            let used = peer.heard.max(peer.needed.unwrap_or_default());
+            // A suspect may be beyond a partition, and its link finds the other ring later.
+            peer.is_dialled && !peer.is_suspect() && now.since(used) >= UNUSED_AFTER
+        };
+        for (id, _) in
+            self.peers.iter().filter(|(_, peer)| is_unused(peer)).skip(SPARE_LINKS).take(2)
+        {
+            cx.mesh.release(now, *id);
+        }
+    }
+
+    /// A peer becomes suspect unless it sends something soon.
+    pub(crate) fn expect_reply(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        if let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.owes.is_none()) {
+            peer.owes = Some(0);
+            cx.wake(Timer::Peers, TICK);
+        }
+    }
+
+    pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, address: Option<Endpoint>) {
+        let is_dialled = self.dials.remove(&id).is_some();
+        let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
+        let peer = Peer {
+            address,
+            is_member: None,
+            is_stranger: true,
+            owes: None,
+            heard,
+            needed,
+            is_dialled,
+        };
+        self.peers.insert(id, peer);
+        self.unreachable.remove(&id);
+        self.expect_reply(cx, id);
+    }
+
+    pub(crate) fn on_disconnected(&mut self, id: NodeId) {
+        self.has_changed |= self.peers.remove(&id).is_some();
+    }
+
+    /// A dial has ended. If it has succeeded, the node is a peer already.
+    pub(crate) fn on_dial_ended(&mut self, now: Time, request: RequestId) {
+        let Some((&id, _)) = self.dials.iter().find(|(_, dial)| dial.request == request) else {
+            return;
+        };
+        self.dials.remove(&id);
+        self.note_unreachable(now, id);
+    }
+
+    /// A message has arrived. Returns whether it is from one of these peers.
+    pub(crate) fn on_heard(&mut self, now: Time, id: NodeId) -> bool {
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        peer.heard = now;
+        // Until its role is known, it owes that.
+        if peer.is_member.is_some() {
+            self.has_changed |= peer.is_suspect();
+            peer.owes = None;
+        }
+        true
+    }
+
+    pub(crate) fn on_role(&mut self, id: NodeId, is_member: bool) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            self.has_changed |= peer.is_member.replace(is_member) != Some(is_member);
+            peer.is_stranger &= is_member;
+            peer.owes = None;
+        }
+    }
+
+    pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>) {
+        let owing = self.peers.iter().filter(|(_, peer)| peer.owes.is_some());
+        let mut has_new_suspect = false;
+        for id in owing.map(|(id, _)| *id).collect::<Vec<_>>() {
+            has_new_suspect |= self.check(cx, id);
+        }
+        self.has_changed |= has_new_suspect;
+        // Nodes often fail together. Requests would find the others one timeout after the other.
+        if has_new_suspect && cx.now.since(self.checked) >= REDIAL_AFTER {
+            self.checked = cx.now;
+            self.peers.values_mut().for_each(|peer| peer.owes = peer.owes.or(Some(0)));
+        }
+        self.dials.values_mut().for_each(|dial| dial.ticks += 1);
+        let slow = self.dials.iter().filter(|(_, dial)| dial.ticks == SLOW_DIAL);
+        for id in slow.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.note_unreachable(cx.now, id);
+        }
+        if !self.dials.is_empty() || self.peers.values().any(|peer| peer.owes.is_some()) {
+            cx.wake(Timer::Peers, TICK);
+        }
+    }
+
+    /// Counts a tick for a peer that owes a reply. Returns whether it has become suspect.
+    fn check(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        let ticks = peer.owes.unwrap_or(0).saturating_add(1);
+        if (PING_AFTER..SUSPECT_AFTER).contains(&ticks) || ticks.is_multiple_of(SUSPECT_AFTER) {
+            cx.send(id, RING, &RingMessage::Ping);
+        }
+        // On a slow link, the reply can be behind a large message that is still arriving.
+        let link = cx.mesh.link_to(id).and_then(|link| cx.mesh.link(link));
+        let is_sending =
+            link.is_some_and(|link| cx.now.since(link.last_heard()) < TICK * (SUSPECT_AFTER - 1));
+        if ticks == SUSPECT_AFTER && is_sending && cx.now.since(peer.heard) < LONGEST_MESSAGE {
+            return false;
+        }
+        peer.owes = Some(ticks);
+        if ticks == SUSPECT_AFTER {
+            peer.is_stranger = true;
+            cx.counts.suspected += 1;
+        }
+        ticks == SUSPECT_AFTER
+    }
+
+    fn note_unreachable(&mut self, now: Time, id: NodeId) {
+        if self.unreachable.len() >= MAX_UNREACHABLE
+            && !self.unreachable.contains_key(&id)
+            && let Some((&oldest, _)) = self.unreachable.iter().min_by_key(|(_, at)| **at)
+        {
+            self.unreachable.remove(&oldest);
+        }
+        self.has_changed |= self.unreachable.insert(id, now).is_none();
+    }
+}
+
+const TICK: Duration = Duration::from_millis(250);
+/// In ticks.
+const PING_AFTER: u32 = 2;
+const SUSPECT_AFTER: u32 = 6;
+const SLOW_DIAL: u32 = 8;
+const LONGEST_MESSAGE: Duration = Duration::from_secs(15);
+const REDIAL_AFTER: Duration = Duration::from_secs(5);
+const UNUSED_AFTER: Duration = Duration::from_secs(60);
+const SPARE_LINKS: usize = 4;
+const FANOUT: usize = 8;
+const MAX_DIALS: usize = 64;
+const MAX_UNREACHABLE: usize = 256;

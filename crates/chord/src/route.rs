@@ -1,0 +1,14 @@
+//! Requests: how they reach the owner of a point, and how its reply returns.
+
+mod calls;
+mod change;
+mod fingers;
+mod hop;
+mod locator;
+mod message;
+
+pub(crate) use calls::{Caller, Calls, Completed};
+pub(crate) use fingers::Fingers;
+pub(crate) use hop::{NextHop, forward, next_hop, send_reply};
+pub(crate) use locator::Locator;
+pub(crate) use message::{Answer, Change, Op, REPLY, REQUEST, Reply, Request, Route};

@@ -1,0 +1,43 @@
+//! What a write does to a value.
+
+use std::collections::BTreeMap;
+
+use rs2p_wire::{Limits, RawValue, Value, text_bytes, write_values};
+
+use super::message::Change;
+
+impl Change {
+    /// Changes a value. Returns `false`, and leaves it, if the condition of the change does not hold.
+    pub(crate) fn apply(&self, held: &mut Option<RawValue>, limits: &Limits) -> bool {
+        let canonical =
+            |value: &Option<RawValue>| value.as_ref().map(|it| RawValue::canonical(&it.element()));
+        let new = match self {
+            Self::Set { value } => Some(Some(value.clone())),
+            Self::Delete => held.is_some().then_some(None),
+            Self::Merge { delta } => merge(held.as_ref(), delta, limits).map(Some),
+            Self::Swap { expected, value } => {
+                (expected == held || canonical(expected) == canonical(held)).then(|| value.clone())
+            }
+        };
+        new.map(|new| *held = new).is_some()
+    }
+}
+
+fn merge(held: Option<&RawValue>, delta: &RawValue, limits: &Limits) -> Option<RawValue> {
+    let held = held.map_or(Value::Map(Vec::new()), RawValue::to_value);
+    let (Value::Map(mut entries), Value::Map(delta)) = (held, delta.to_value()) else {
+        return None;
+    };
+    // Text and bytes are the same key.
+    let name =
+        |key: &Value| write_values(&[text_bytes(key).map_or_else(|| key.clone(), Value::from)]);
+    let mut indices: BTreeMap<_, _> = entries.iter().map(|(key, _)| name(key)).zip(0..).collect();
+    for (key, value) in delta {
+        let index = *indices.entry(name(&key)).or_insert(entries.len());
+        match entries.get_mut(index) {
+            Some(entry) => entry.1 = value,
+            None => entries.push((key, value)),
+        }
+    }
+    RawValue::new(&Value::Map(entries), limits).ok()
+}

@@ -1,0 +1,221 @@
+//! Requests and replies.
+
+use bytes::Bytes;
+use rs2p_base::{Endpoint, NodeId};
+use rs2p_wire::RawValue;
+
+use crate::error::Refusal;
+use crate::ring::Neighbours;
+use crate::space::{Contact, Record, Slot, Version, WriteId, wire_enum, wire_struct};
+
+/// The sub-flag of a [`Request`].
+pub(crate) const REQUEST: u64 = 0x2c;
+/// The sub-flag of a [`Reply`].
+pub(crate) const REPLY: u64 = 0x2d;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    pub(crate) route: Route,
+    /// The node that has to answer, after [`Answer::Moved`]. Otherwise the ring decides.
+    pub(crate) to: Option<NodeId>,
+    pub(crate) op: Op,
+}
+
+/// The way back to the client. Nodes keep no state for requests that they forward.
+#[derive(Clone, Debug)]
+pub(crate) struct Route {
+    /// The client's number for the request.
+    pub(crate) number: u64,
+    /// Whether an attempt has timed out. Each node then checks that the next one is alive.
+    pub(crate) is_retry: bool,
+    /// The nodes that have handled the request, beginning with the client.
+    pub(crate) hops: Vec<NodeId>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Reply {
+    /// Ends with the node that answered.
+    pub(crate) route: Route,
+    /// Where that node can be dialled, if the client may want to.
+    pub(crate) address: Option<Endpoint>,
+    pub(crate) answer: Answer,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Op {
+    /// Finds the member before a point. Needs no lease.
+    Find {
+        point: NodeId,
+        wants_neighbours: bool,
+    },
+    Get {
+        slot: Slot,
+        key: Option<Bytes>,
+    },
+    Write {
+        slot: Slot,
+        key: Option<Bytes>,
+        id: WriteId,
+        change: Change,
+    },
+    /// Lists keys by their home slots, from a point on.
+    List {
+        from: NodeId,
+    },
+    /// Stores a record unless the slot has a higher one. The reply waits for the replicas. Unless
+    /// it `is_urgent`, they receive the record with the next write or heartbeat, which saves messages.
+    Offer {
+        slot: Slot,
+        record: Record,
+        is_urgent: bool,
+    },
+    /// Reads a whole record.
+    Fetch {
+        slot: Slot,
+    },
+    /// Asks the member before a point to link to a storing legacy peer. Needs no lease.
+    Adopt {
+        point: NodeId,
+        contact: Contact,
+    },
+    /// Succeeds when legacy peers read this version, or a later one, from the slot.
+    Flush {
+        slot: Slot,
+        version: Version,
+    },
+}
+
+/// What a write does.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    Set {
+        value: RawValue,
+    },
+    /// Applies if there is a value.
+    Delete,
+    /// Applies if the value is a map or absent.
+    Merge {
+        delta: RawValue,
+    },
+    /// Applies if the value is the expected one.
+    Swap {
+        expected: Option<RawValue>,
+        value: Option<RawValue>,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Answer {
+    Found {
+        neighbours: Neighbours,
+    },
+    Value {
+        value: RawValue,
+    },
+    Absent,
+    /// The node has no lease for the point. The client tries again.
+    NotReady,
+    /// Another node still has the lease.
+    Moved {
+        to: NodeId,
+    },
+    /// `value` is the current one, after a merge or a swap that did not apply.
+    Written {
+        is_applied: bool,
+        version: Version,
+        replicas: u64,
+        value: Option<RawValue>,
+    },
+    /// The write has to be sent with `counter` as its [`WriteId::after`], instead of `rejected`.
+    Counter {
+        rejected: Option<u64>,
+        counter: u64,
+    },
+    Refused {
+        reason: Refusal,
+    },
+    /// `next` is where to continue; `None` at the end of the ring.
+    Listed {
+        keys: Vec<Bytes>,
+        next: Option<NodeId>,
+    },
+    /// `is_replica`: the sender has to keep its copy.
+    Accepted {
+        is_replica: bool,
+    },
+    Record {
+        record: Option<Record>,
+    },
+}
+
+impl Op {
+    /// Otherwise its reply can take until the next heartbeat of the owner.
+    pub(crate) fn is_urgent(&self) -> bool {
+        !matches!(self, Self::Offer { is_urgent: false, .. })
+    }
+
+    /// The point whose owner executes it.
+    pub(crate) fn point(&self) -> NodeId {
+        match self {
+            Self::Find { point, .. } | Self::Adopt { point, .. } | Self::List { from: point } => {
+                *point
+            }
+            Self::Get { slot, .. }
+            | Self::Write { slot, .. }
+            | Self::Offer { slot, .. }
+            | Self::Flush { slot, .. }
+            | Self::Fetch { slot } => slot.point(),
+        }
+    }
+}
+
+impl Route {
+    const MAX_HOPS: usize = 48;
+
+    /// Adds this node to the route of a request from a peer. `None` if it is a loop or too long.
+    pub(crate) fn visit(&mut self, from: NodeId, me: NodeId) -> Option<()> {
+        let is_valid = self.hops.last() == Some(&from)
+            && self.hops.len() < Self::MAX_HOPS
+            && !self.hops.contains(&me);
+        is_valid.then(|| self.hops.push(me))
+    }
+}
+
+wire_struct!(Request { route, to, op });
+wire_struct!(Route { number, is_retry, hops });
+wire_struct!(Reply { route, address, answer });
+wire_enum!(Op {
+    0 => Find { point, wants_neighbours },
+    1 => Get { slot, key },
+    2 => Write { slot, key, id, change },
+    3 => List { from },
+    4 => Offer { slot, record, is_urgent },
+    5 => Fetch { slot },
+    6 => Adopt { point, contact },
+    7 => Flush { slot, version },
+});
+wire_enum!(Change {
+    0 => Set { value },
+    1 => Delete {},
+    2 => Merge { delta },
+    3 => Swap { expected, value },
+});
+wire_enum!(Answer {
+    0 => Found { neighbours },
+    1 => Value { value },
+    2 => Absent {},
+    3 => NotReady {},
+    4 => Moved { to },
+    5 => Written { is_applied, version, replicas, value },
+    6 => Counter { rejected, counter },
+    7 => Refused { reason },
+    8 => Listed { keys, next },
+    9 => Accepted { is_replica },
+    10 => Record { record },
+});
+wire_enum!(Refusal {
+    0 => Full {},
+    1 => TooLarge {},
+    2 => Invalid {},
+    3 => Unsaved {},
+});

@@ -1,0 +1,24 @@
+//! The identifier space and what is stored in it. Nothing here has state or sends messages.
+
+mod contact;
+mod lease;
+mod position;
+mod range;
+mod record;
+mod signed;
+mod slot;
+mod wire;
+mod writers;
+
+pub use contact::Contact;
+pub use lease::Lease;
+pub(crate) use lease::Permission;
+pub use position::{Position, Table, distance};
+pub use range::Range;
+pub(crate) use range::ZERO;
+pub(crate) use record::{Rank, ceiling};
+pub use record::{Record, Version};
+pub use signed::Signed;
+pub use slot::Slot;
+pub(crate) use wire::{UNLIMITED, Wire, wire_enum, wire_struct};
+pub(crate) use writers::{Lookup, WriteId};

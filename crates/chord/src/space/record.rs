@@ -1,0 +1,76 @@
+//! What a node stores in a slot.
+
+use bytes::Bytes;
+use rs2p_base::Time;
+use rs2p_wire::RawValue;
+
+use super::signed::Signed;
+use super::wire::wire_struct;
+use super::writers::Writers;
+
+/// The place of a write among all writes of its key. The higher version wins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Version {
+    /// The epoch of the lease under which the owner accepted the write.
+    pub epoch: u64,
+    /// Counts the writes of the key.
+    pub counter: u64,
+}
+
+/// The last write of a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    /// Orders the write.
+    pub version: Version,
+    /// The key. `None` if only legacy peers have written the slot: they send positions, not keys.
+    pub key: Option<Bytes>,
+    /// The value. `None` in a tombstone, which records a deletion.
+    pub value: Option<RawValue>,
+    /// Decides between equal versions, which separate rings and legacy peers can cause.
+    pub(crate) tie: u64,
+    pub(crate) writers: Writers,
+}
+
+impl Record {
+    /// Bytes of the key and the value.
+    pub(crate) fn size(&self) -> usize {
+        self.key.as_ref().map_or(0, Bytes::len) + self.value.as_ref().map_or(0, RawValue::len)
+    }
+
+    pub(crate) fn is_tombstone(&self) -> bool {
+        self.value.is_none()
+    }
+
+    /// Whether it follows another record by a write of a legacy peer, which keeps the version.
+    pub(crate) fn is_legacy_write(&self, before: Option<&Self>) -> bool {
+        self.version == Version::default()
+            || before.is_some_and(|it| {
+                (it.version, it.tie.saturating_add(1)) == (self.version, self.tie)
+            })
+    }
+
+    pub(crate) fn rank(&self) -> Rank {
+        let signed = self.key.as_ref().zip(self.value.as_ref());
+        let sequence = signed.and_then(|(key, value)| Signed::sequence(key, value));
+        Rank { sequence, version: self.version, tie: self.tie }
+    }
+}
+
+/// The total order of the records of a slot. Nodes keep the highest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    /// Of a signed record. It comes first, so that no node can bring back an older one.
+    sequence: Option<u64>,
+    version: Version,
+    tie: u64,
+}
+
+wire_struct!(Version { epoch, counter });
+wire_struct!(Record { version, key, value, tie, writers });
+wire_struct!(Rank { sequence, version, tie });
+
+/// The highest epoch or counter that a node accepts. Honest nodes stay far below it, whatever their
+/// clocks say. It rises with time, so a hostile node cannot use up the numbers.
+pub(crate) fn ceiling(now: Time) -> u64 {
+    now.as_millis().saturating_add(1 << 52)
+}

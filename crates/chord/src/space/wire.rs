@@ -1,0 +1,170 @@
+//! How the parts of messages are encoded (`docs/protocol/chord.md`).
+//!
+//! Each value is one MessagePack element. A struct is the array of its fields, and an enum is the
+//! array of a number and the fields of that variant. Readers ignore additional fields.
+
+use bytes::Bytes;
+use rs2p_base::{Endpoint, NodeId};
+use rs2p_wire::{Element, Limits, MessageWriter, RawValue};
+
+/// A part of a message.
+pub(crate) trait Wire: Sized {
+    /// Writes one element.
+    fn write(&self, writer: &mut MessageWriter);
+
+    /// `None` if the element is malformed.
+    fn read(element: Element<'_>) -> Option<Self>;
+}
+
+/// Implements [`Wire`] for a struct with these fields.
+macro_rules! wire_struct {
+    ($name:ident { $($field:ident),* }) => {
+        impl $crate::space::Wire for $name {
+            fn write(&self, writer: &mut rs2p_wire::MessageWriter) {
+                writer.array([$(stringify!($field)),*].len(), |writer| {
+                    $($crate::space::Wire::write(&self.$field, writer);)*
+                });
+            }
+
+            fn read(element: rs2p_wire::Element<'_>) -> Option<Self> {
+                let mut fields = element.as_array()?;
+                Some(Self { $($field: $crate::space::Wire::read(fields.next()?)?),* })
+            }
+        }
+    };
+}
+pub(crate) use wire_struct;
+
+/// Implements [`Wire`] for an enum with these numbers and variants.
+macro_rules! wire_enum {
+    ($name:ident { $($number:literal => $variant:ident { $($field:ident),* },)* }) => {
+        impl $crate::space::Wire for $name {
+            fn write(&self, writer: &mut rs2p_wire::MessageWriter) {
+                match self {
+                    $(Self::$variant { $($field),* } => {
+                        writer.array(["number", $(stringify!($field)),*].len(), |writer| {
+                            writer.unsigned($number);
+                            $($crate::space::Wire::write($field, writer);)*
+                        })
+                    })*
+                }
+            }
+
+            fn read(element: rs2p_wire::Element<'_>) -> Option<Self> {
+                let mut fields = element.as_array()?;
+                match fields.next()?.as_u64()? {
+                    $($number => Some(Self::$variant {
+                        $($field: $crate::space::Wire::read(fields.next()?)?),*
+                    }),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+pub(crate) use wire_enum;
+
+impl Wire for u64 {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.unsigned(*self);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        element.as_u64()
+    }
+}
+
+impl Wire for bool {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.boolean(*self);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        if let Element::Bool(boolean) = element { Some(boolean) } else { None }
+    }
+}
+
+impl Wire for Bytes {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.binary(self);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        element.text_bytes().map(Self::copy_from_slice)
+    }
+}
+
+/// A value travels as binary, so that the nesting of a message does not count against its own.
+impl Wire for RawValue {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.binary(self.as_bytes());
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        Self::from_bytes(Bytes::read(element)?, &UNLIMITED).ok()
+    }
+}
+
+impl Wire for NodeId {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.binary(&self.to_bytes());
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        Some(Self::from_bytes(element.text_bytes()?.try_into().ok()?))
+    }
+}
+
+impl Wire for Endpoint {
+    fn write(&self, writer: &mut MessageWriter) {
+        Self::write(self, writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        Self::from_element(&element)
+    }
+}
+
+impl<T: Wire> Wire for Option<T> {
+    fn write(&self, writer: &mut MessageWriter) {
+        match self {
+            Some(value) => value.write(writer),
+            None => writer.nil(),
+        }
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        if let Element::Nil = element { Some(None) } else { T::read(element).map(Some) }
+    }
+}
+
+impl<T: Wire> Wire for Vec<T> {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(self.len(), |writer| self.iter().for_each(|item| item.write(writer)));
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        element.as_array().filter(|items| items.len() <= MAX_ITEMS)?.map(T::read).collect()
+    }
+}
+
+impl<A: Wire, B: Wire> Wire for (A, B) {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(2, |writer| {
+            self.0.write(writer);
+            self.1.write(writer);
+        });
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let [first, second] = element.as_array_of()?;
+        Some((A::read(first)?, B::read(second)?))
+    }
+}
+
+/// The longest list in a message.
+const MAX_ITEMS: usize = 1_024;
+
+/// For bytes whose length has been checked elsewhere.
+pub(crate) const UNLIMITED: Limits =
+    Limits { frame: u32::MAX, decompressed: u32::MAX, depth: Limits::MAX_DEPTH, items: u32::MAX };

@@ -1,0 +1,134 @@
+//! Which writes a record already contains, so that a repeated request takes effect once.
+//!
+//! A client has one write per key in progress, and numbers its writes. It is therefore enough to
+//! remember the last number of each client (D. Ongaro, "Consensus: bridging theory and practice",
+//! 2014, section 6.3). This memory is part of the record, so it moves to a new owner with the value.
+//!
+//! A record remembers its first writers for ever. Others can be displaced, so they first obtain the
+//! counter of the record: their request is valid as long as all writers since then are remembered.
+
+use rs2p_wire::{Element, MessageWriter};
+
+use super::wire::{Wire, wire_struct};
+
+/// Identifies a write in all its attempts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct WriteId {
+    /// The incarnation of the client.
+    pub(crate) writer: u64,
+    pub(crate) number: u64,
+    /// A counter that the record had before the write, once the owner has asked for one.
+    pub(crate) after: Option<u64>,
+}
+
+/// The first writers of a record, followed by the latest, from the least recent on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Writers(Vec<LastWrite>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LastWrite {
+    writer: u64,
+    number: u64,
+    counter: u64,
+    is_applied: bool,
+}
+
+/// What a record remembers of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// The write has not been executed.
+    New,
+    /// It has been executed, and its condition held or not.
+    Executed { is_applied: bool },
+    /// It needs a more recent [`WriteId::after`].
+    Unknown,
+}
+
+impl Writers {
+    const PERMANENT: usize = 4;
+    const MAX: usize = Self::PERMANENT + 16;
+
+    pub(crate) fn lookup(&self, id: WriteId) -> Lookup {
+        let index = self.index_of(id.writer);
+        let is_remembered_since =
+            |after| self.0.len() < Self::MAX || self.0[Self::PERMANENT].counter <= after;
+        match (self.0.get(index), id.after) {
+            (Some(last), _) if id.number <= last.number => {
+                Lookup::Executed { is_applied: last.is_applied }
+            }
+            _ if index < Self::PERMANENT => Lookup::New,
+            (Some(_), Some(_)) => Lookup::New,
+            (None, Some(after)) if is_remembered_since(after) => Lookup::New,
+            _ => Lookup::Unknown,
+        }
+    }
+
+    /// Remembers a write that gave the record this counter.
+    pub(crate) fn insert(&mut self, id: WriteId, counter: u64, is_applied: bool) {
+        let last = LastWrite { writer: id.writer, number: id.number, counter, is_applied };
+        let index = self.index_of(id.writer);
+        if index < self.0.len().min(Self::PERMANENT) {
+            self.0[index] = last;
+            return;
+        }
+        if index < self.0.len() {
+            self.0.remove(index);
+        } else if index == Self::MAX {
+            self.0.remove(Self::PERMANENT);
+        }
+        self.0.reserve_exact(1);
+        self.0.push(last);
+    }
+
+    /// Whether they can belong to a record with this counter. Otherwise no `after` would be enough.
+    pub(crate) fn is_within(&self, counter: u64) -> bool {
+        self.0.iter().all(|last| last.counter <= counter)
+    }
+
+    fn index_of(&self, writer: u64) -> usize {
+        self.0.iter().position(|last| last.writer == writer).unwrap_or(self.0.len())
+    }
+}
+
+impl Wire for Writers {
+    fn write(&self, writer: &mut MessageWriter) {
+        self.0.write(writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut writers = Vec::read(element).filter(|writers| writers.len() <= Self::MAX)?;
+        writers.shrink_to_fit();
+        Some(Self(writers))
+    }
+}
+
+wire_struct!(WriteId { writer, number, after });
+wire_struct!(LastWrite { writer, number, counter, is_applied });
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_attempt_of_an_executed_write_is_ever_new_again(
+            clients in prop::collection::vec(0..40u64, 0..120),
+        ) {
+            let (mut writers, mut attempts) = (Writers::default(), Vec::new());
+            for (counter, writer) in (0..).zip(clients) {
+                let mut id = WriteId { writer, number: counter, after: None };
+                attempts.push(id);
+                if writers.lookup(id) == Lookup::Unknown {
+                    id.after = Some(counter);
+                    attempts.push(id);
+                }
+                prop_assert_eq!(writers.lookup(id), Lookup::New);
+                writers.insert(id, counter + 1, true);
+                prop_assert!(writers.0.len() <= Writers::MAX);
+                prop_assert!(attempts.iter().all(|id| writers.lookup(*id) != Lookup::New));
+            }
+        }
+    }
+}

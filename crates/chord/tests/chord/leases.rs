@@ -1,0 +1,158 @@
+//! One node as an owner, a replica and a client, message by message.
+
+use std::time::Duration;
+
+use rs2p_base::LinkId;
+use rs2p_chord::{ChordConfig, Lease, Partition, Table, Unavailable, WriteError};
+use rs2p_wire::Value;
+
+use crate::bench::{Bench, NIL, REPLICA, binary, contact, encoded, home, id, list, record, write};
+
+/// The owner of almost the whole ring, and its replicas.
+fn owner(partition: Partition) -> (Bench, [LinkId; 2]) {
+    Bench::in_ring(ChordConfig { partition, ..ChordConfig::default() }, [98, 99])
+}
+
+#[test]
+fn a_write_waits_for_all_replicas_then_for_a_majority_and_never_for_fewer() {
+    for (agreeing, at_once, later) in [(2, Some(3), None), (1, None, Some(2)), (0, None, None)] {
+        let (mut bench, replicas) = owner(Partition::Availability);
+        let client = bench.client(50);
+        assert_eq!(bench.ask(client, write("key", 1, 1, list![0, encoded(1)])), NIL);
+        replicas[..agreeing].iter().for_each(|peer| assert!(bench.agree(*peer)));
+        assert_eq!(bench.answer(client)[3].as_u64(), at_once);
+        bench.seconds(2);
+        assert_eq!(bench.answer(client)[3].as_u64(), later);
+    }
+}
+
+#[test]
+fn a_repeated_acknowledgement_or_that_of_another_node_does_not_count() {
+    let (mut bench, [replica, _]) = owner(Partition::Availability);
+    let (client, write) = (bench.client(50), bench.set("key", 1));
+    for message in bench.take(replica, REPLICA) {
+        for peer in [replica, replica, client] {
+            bench.send(peer, REPLICA, crate::bench::agreement(&message).unwrap());
+        }
+    }
+    assert_eq!(bench.write_of(write), None);
+    bench.seconds(1);
+    assert_eq!(bench.write_of(write), Some(Ok(None)));
+}
+
+#[test]
+fn a_read_waits_for_the_replicas_unless_the_lease_and_the_record_are_confirmed() {
+    for partition in [Partition::Availability, Partition::Consistency] {
+        let (mut bench, replicas) = owner(partition);
+        let is_read_at_once = |bench: &mut Bench| {
+            let read = bench.get("key");
+            let at_once = bench.read_of(read).is_some();
+            while replicas.iter().any(|peer| bench.agree(*peer)) {}
+            assert_eq!(bench.read_of(read), Some(Ok(Some(1.into()))));
+            at_once
+        };
+        bench.set("key", 1);
+        assert!(!is_read_at_once(&mut bench), "the write is not replicated");
+        assert_eq!(is_read_at_once(&mut bench), partition == Partition::Availability);
+        bench.run_for(Lease::DURATION);
+        assert!(!is_read_at_once(&mut bench), "the lease has expired");
+    }
+}
+
+#[test]
+fn a_late_acknowledgement_renews_the_lease_from_the_time_of_the_request() {
+    let (mut bench, replicas) = owner(Partition::Availability);
+    let sent = bench.now();
+    bench.set("key", 1);
+    bench.run_for(Duration::from_millis(200));
+    replicas.into_iter().for_each(|peer| assert!(bench.agree(peer)));
+    assert_eq!(bench.chord().lease().unwrap().until, sent + Lease::DURATION);
+}
+
+#[test]
+fn an_owner_hands_over_to_a_higher_epoch_and_then_stores_only_that_epoch() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (claimant, end) = (bench.client(101), binary(id(100)));
+    let exchange = |bench: &mut Bench, from, message| {
+        bench.send(from, REPLICA, message);
+        bench.take(from, REPLICA).remove(0)
+    };
+    assert_eq!(exchange(&mut bench, claimant, list![2, 1, end.clone(), 1])[0], 1.into());
+    assert_eq!(bench.ask(peer, list![1, home("key"), NIL]), list![2]);
+    bench.stores(claimant, true);
+    bench.clear();
+    assert_eq!(exchange(&mut bench, claimant, list![2, 2, end.clone(), 5])[0], 3.into());
+    assert_eq!(bench.chord().lease().unwrap().range.to, id(101));
+
+    let batch = list![list![list![home("key"), record("key", 5, 1, encoded(1))]], list![]];
+    let stored = list![0, end.clone(), true, false];
+    for (from, epoch, ack) in [
+        (claimant, 4, list![1]),
+        (claimant, 6, list![2]),
+        (peer, 5, list![2]),
+        (claimant, 5, stored),
+    ] {
+        assert_eq!(bench.chord().record(Table::HOME, "key"), None);
+        let replicate = list![7, 0, end.clone(), epoch, batch.clone()];
+        assert_eq!(exchange(&mut bench, from, replicate), list![8, 0, epoch, ack]);
+    }
+    assert!(bench.chord().record(Table::HOME, "key").is_some());
+}
+
+#[test]
+fn a_claim_cannot_include_a_live_member() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let lease = bench.chord().lease();
+    bench.send(peer, REPLICA, list![2, 1, binary(id(150)), 9]);
+    let reply = bench.take(peer, REPLICA).remove(0);
+    assert_eq!((&reply[0], &reply[2][2]), (&1.into(), &contact(100)));
+    assert_eq!(bench.chord().lease(), lease);
+}
+
+#[test]
+fn a_delayed_attempt_does_not_take_effect_again() {
+    let map = |value: u64| Value::Map(vec![("a".into(), value.into())]);
+    // The first swap fails at first, and would succeed later.
+    let swaps = [2, 0].map(|expected| list![3, encoded(map(expected)), encoded(1)]);
+    for change in
+        [list![0, encoded(1)], list![1], list![2, encoded(map(1))]].into_iter().chain(swaps)
+    {
+        let (mut bench, client) = Bench::with_client(ChordConfig::default());
+        bench.set("key", map(0));
+        let first = bench.ask(client, write("key", 1, 1, change.clone()));
+        bench.set("key", map(2));
+        let again = bench.ask(client, write("key", 1, 1, change.clone()));
+        assert_eq!((&again[0], &again[1]), (&5.into(), &first[1]), "{change}");
+        assert_eq!(bench.ask(client, list![1, home("key"), NIL]), list![1, encoded(map(2))]);
+    }
+}
+
+#[test]
+fn the_attempt_of_a_displaced_writer_is_rejected() {
+    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let attempt = |writer: u64| {
+        list![2, home("key"), "key", list![writer, 1, writer], list![0, encoded(writer)]]
+    };
+    for writer in 0..30 {
+        assert_eq!(bench.ask(client, attempt(writer))[1], true.into());
+    }
+    assert_eq!(bench.ask(client, attempt(5)), list![6, 5, 30]);
+    assert_eq!(bench.ask(client, list![1, home("key"), NIL]), list![1, encoded(29)]);
+}
+
+#[test]
+fn a_client_repeats_a_write_unchanged_and_reports_an_unknown_outcome() {
+    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let write = bench.set("key", 1);
+    let first = bench.requests(owner, 2).remove(0);
+    bench.reply(owner, &first, list![6, NIL, 7]);
+    let second = bench.requests(owner, 2).remove(0);
+    assert_eq!(second[2][3][2], 7.into());
+    bench.reply(owner, &second, list![3]);
+    bench.run_for(Duration::from_millis(1_100));
+    let repeated = bench.requests(owner, 2);
+    assert!(repeated.len() == 2 && repeated.iter().all(|it| it[2] == second[2]), "{repeated:?}");
+    bench.reply(owner, &second, list![6, 7, 40]);
+    let error = bench.write_of(write).unwrap().unwrap_err();
+    assert!(matches!(error, WriteError::NotAcknowledged { reason: Unavailable::Contended, .. }));
+}

@@ -1,0 +1,218 @@
+//! The limits of `docs/limits.md`, each reached.
+
+use std::time::Duration;
+
+use rs2p_chord::{
+    Chord, ChordConfig, Context, Membership, ReadError, Refusal, Table, Unavailable, WriteError,
+};
+use rs2p_wire::Value;
+
+use crate::bench::{
+    Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
+};
+use crate::network::{Net, SECOND};
+
+#[test]
+fn operations_of_the_user_are_limited() {
+    let config = ChordConfig { max_key: 8, max_value: 40, max_operations: 2, ..Default::default() };
+    let (mut bench, _) = Bench::in_ring(config, [101]);
+    let value = |size: usize| Value::from("x".repeat(size));
+    let mut set =
+        |key: &str, value: Value| bench.call(|chord, cx| chord.set(cx, key, &value)).map(|_| ());
+    assert!(matches!(set("123456789", 1.into()), Err(WriteError::Key(it)) if it.limit == 8));
+    let over = set("k", value(39));
+    assert_eq!(over, Err(WriteError::Value { size: 41, limit: 40 }));
+    assert_eq!(set("k", Value::Nil), Err(WriteError::Nil));
+    assert_eq!(set("12345678", value(38)), Ok(()));
+    assert_eq!(set("k", 1.into()), Ok(()));
+    let busy = set("k", 1.into());
+    assert!(matches!(busy, Err(WriteError::Busy(it)) if it.limit == 2), "{busy:?}");
+    let calls: [fn(&mut Chord, &mut Context<'_, Chord>) -> bool; 4] = [
+        |chord, cx| chord.get(cx, "k").is_err(),
+        |chord, cx| chord.list(cx, None).is_err(),
+        |chord, cx| chord.explain(cx, "k").is_err(),
+        |chord, cx| chord.apply_delta(cx, "k", vec![]).is_err(),
+    ];
+    assert!(calls.into_iter().all(|is_refused| bench.call(is_refused)));
+    // They end, and others may begin.
+    bench.seconds(11);
+    assert!(bench.call(|chord, cx| chord.get(cx, "k")).is_ok());
+    assert_eq!(bench.chord().status().operations, 1);
+}
+
+#[test]
+fn large_keys_and_values_of_peers_are_rejected() {
+    let config = ChordConfig { max_key: 8, max_value: 40, ..ChordConfig::default() };
+    let (mut bench, peer) = Bench::with_client(config);
+    let text = |size: usize| encoded("x".repeat(size - 2));
+    let entry = |name: u64| encoded(Value::Map(vec![(name.into(), "x".repeat(20).into())]));
+    assert_eq!(bench.ask(peer, write("12345678", 1, 1, list![0, text(40)]))[1], true.into());
+    assert_eq!(bench.ask(peer, write("map", 1, 1, list![2, entry(1)]))[1], true.into());
+    for op in [
+        write("123456789", 1, 2, list![0, text(40)]),
+        write("key", 1, 2, list![0, text(41)]),
+        write("key", 1, 2, list![2, text(41)]),
+        write("key", 1, 2, list![3, text(41), NIL]),
+        write("map", 1, 2, list![2, entry(2)]),
+        offer("key", record("key", 1, 1, text(41))),
+    ] {
+        assert_eq!(bench.ask(peer, op), list![7, list![1]]);
+    }
+    assert_eq!(bench.chord().status().records, 10);
+}
+
+#[test]
+fn a_large_value_in_a_reply_is_not_decoded() {
+    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let read = bench.get("key");
+    let request = bench.requests(owner, 1).remove(0);
+    bench.reply(owner, &request, list![1, encoded("x".repeat(1 << 20))]);
+    let error = bench.read_of(read).unwrap().err();
+    assert!(matches!(
+        error,
+        Some(ReadError::Unavailable { reason: Unavailable::InvalidReply, .. })
+    ));
+}
+
+#[test]
+fn a_full_replica_stops_new_keys_until_deletions_make_room() {
+    let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    for small in [
+        ChordConfig { max_records: 50, ..roomy.clone() },
+        ChordConfig { max_bytes: 300, ..roomy.clone() },
+    ] {
+        let mut net = Net::settled(2, 1, &roomy);
+        let writer = net.ring()[0];
+        net.join(&small);
+        net.run_for(10 * SECOND);
+        net.write_all(writer, 10, 0);
+        net.run_for(15 * SECOND);
+        for number in 0..10 {
+            assert_eq!(net.set(writer, &format!("new {number}"), 1), Err(Refusal::Full.into()));
+        }
+        net.write_all(writer, 10, 50);
+        net.read_all(&net.ring(), 10, 50);
+        net.change(writer, |chord, cx| chord.del(cx, "key 0")).unwrap();
+        net.run_for(60 * SECOND);
+        net.set(writer, "new", 1).unwrap();
+    }
+}
+
+#[test]
+fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
+    for value in [encoded(1), NIL] {
+        let mut bench = Bench::new(ChordConfig { max_records: 10, ..ChordConfig::default() });
+        let owner = bench.client(101);
+        bench.stores(owner, true);
+        bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
+        for key in (0..40).map(|number| format!("key {number}")) {
+            let records = list![list![home(&key), record(&key, 9, 1, value.clone())]];
+            bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, list![records, list![]]]);
+        }
+        assert_eq!((bench.chord().status().records, bench.counts().refused), (20, 20));
+    }
+}
+
+#[test]
+fn an_owner_is_not_ready_while_too_much_waits_for_its_replicas() {
+    let (mut bench, [replica]) = Bench::in_ring(ChordConfig::default(), [99]);
+    let client = bench.client(50);
+    let set = |number| write("key", 1, number, list![0, encoded("x".repeat(10_000))]);
+    let rejected = (1..1_000).find(|number| bench.ask(client, set(*number)) == list![3]).unwrap();
+    assert_eq!(bench.chord().record(Table::HOME, "key").unwrap().version.counter, rejected - 1);
+    while bench.agree(replica) {}
+    bench.ask(client, set(rejected));
+    while bench.agree(replica) {}
+    assert_eq!(bench.answer(client)[2][1], rejected.into());
+}
+
+#[test]
+fn replies_that_wait_for_the_disk_are_limited() {
+    let mut bench = Bench::new(ChordConfig::default());
+    bench.call(|chord, _| chord.acknowledge_saved());
+    let owner = bench.client(101);
+    bench.stores(owner, true);
+    bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
+    let batch = list![list![list![home("key"), record("key", 9, 1, NIL)]], list![]];
+    for number in 0..16_384 + 5 {
+        bench.send(owner, REPLICA, list![7, number, binary(id(100)), 9, batch.clone()]);
+    }
+    assert_eq!(bench.counts().dropped, 5);
+}
+
+#[test]
+fn replies_to_a_peer_that_does_not_read_are_dropped() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (other, value) = (bench.client(60), "x".repeat(100_000));
+    bench.set("key", value.clone());
+    let fetch = list![11, 1, vec![home("key"); 500]];
+    bench.send(peer, REPLICA, fetch.clone());
+    assert_eq!(bench.take(peer, REPLICA)[0][3], 2.into(), "three records exceed a page");
+    bench.pause(peer);
+    (0..200).for_each(|_| bench.send(peer, REPLICA, fetch.clone()));
+    assert!(bench.unread_bytes(peer) < 9 << 20 && bench.counts().dropped > 100);
+    assert!(!bench.is_closed(peer));
+    assert_eq!(bench.ask(other, list![1, home("key"), NIL]), list![1, encoded(value)]);
+}
+
+#[test]
+fn contacts_and_dials_that_a_peer_causes_are_limited() {
+    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [200]);
+    let invented = |high: u8, low: u8| {
+        list![[[high; 24], [low; 24]].concat(), list![format!("10.9.{high}.{low}"), 4_000]]
+    };
+    for high in 101..200 {
+        for low in 0..10 {
+            let successors: Vec<_> = (0..20).map(|it| invented(high, 20 * low + it)).collect();
+            bench.send(peer, RING, list![3, list![successors[0].clone(), successors]]);
+        }
+    }
+    assert!((1..=64).contains(&bench.dials().len()), "{} dials", bench.dials().len());
+    let size = format!("{:?}", bench.chord()).len();
+    assert!(size < 100_000, "{size} characters");
+}
+
+#[test]
+fn proposals_that_never_commit_are_limited() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    bench.stores(peer, true);
+    for epoch in 10..40 {
+        let group = list![epoch, list![list![contact(50), epoch]]];
+        bench.send(peer, REPLICA, list![2, 1, binary(id(100)), epoch]);
+        bench.send(peer, REPLICA, list![4, 2, binary(id(100)), 0, group]);
+    }
+    let replies = bench.take(peer, REPLICA);
+    assert_eq!(replies.iter().filter(|it| **it == list![5, 2, true]).count(), 16);
+}
+
+#[test]
+fn lost_ranges_are_limited_per_sender() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let before = bench.counts().dropped;
+    for end in 51..61 {
+        bench.broadcast(peer, &[REPLICA.into(), list![13, list![binary(id(50)), binary(id(end))]]]);
+    }
+    assert_eq!(bench.counts().dropped - before, 6);
+}
+
+#[test]
+fn extreme_options_neither_spin_nor_overflow() {
+    for (span, count) in [(Duration::ZERO, 0), (Duration::MAX, usize::MAX)] {
+        let mut bench = Bench::new(ChordConfig {
+            timeout: span,
+            stabilise: span,
+            tombstone_age: span,
+            replicas: count,
+            successors: count,
+            max_records: count,
+            ..ChordConfig::default()
+        });
+        bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
+        let peer = bench.client(101);
+        bench.send(peer, RING, list![4]);
+        bench.set("key", 1);
+        bench.get("key");
+        bench.seconds(100);
+        assert_eq!(bench.chord().membership(), Membership::Joined);
+    }
+}

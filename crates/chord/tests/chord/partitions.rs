@@ -1,0 +1,114 @@
+//! Ranges that lose the majority of their replicas, and what happens when it returns.
+
+use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
+use rs2p_simnet::Crash;
+
+use crate::network::{Net, SECOND, both_modes};
+
+fn consistency() -> ChordConfig {
+    ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
+}
+
+#[test]
+fn with_availability_both_sides_write_and_the_higher_version_wins() {
+    for (seed, (members, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (8, 4)]) {
+        let mut net = Net::settled(members, seed, &ChordConfig::default());
+        let ring = net.ring();
+        let (one, other) = (ring[0], ring[cut_off]);
+        net.write_all(one, 30, 0);
+        let cut = net.sim.partition(&ring[..cut_off]);
+        net.run_for(30 * SECOND);
+        // Both sides write ten keys, one side ten more, and ten stay as they are.
+        let (first, second) = (net.write_all(one, 20, 100), net.write_all(other, 10, 200));
+        net.read_all(&[one], 20, 100);
+        net.read_all(&[other], 10, 200);
+        assert!(net.chord(ring[cut_off - 1]).status().counts.forced > 0);
+        net.sim.heal(cut);
+        net.wait_for_ring();
+        net.run_for(30 * SECOND);
+        for number in 0..30 {
+            let writes = [(first.get(number), 100), (second.get(number), 200)];
+            let winner =
+                writes.into_iter().filter_map(|(ack, base)| Some((ack?.version, base))).max();
+            let (key, value) = (format!("key {number}"), number + winner.map_or(0, |it| it.1));
+            for node in [one, other] {
+                assert_eq!(net.get(node, &key), Ok(Some(value.into())), "seed {seed}");
+            }
+            assert_eq!(net.holders(Table::HOME, &key).len(), members.min(3), "seed {seed}");
+        }
+        net.write_all(other, 30, 300);
+        net.read_all(&ring, 30, 300);
+    }
+}
+
+#[test]
+fn with_consistency_only_the_side_with_most_replicas_serves_a_key() {
+    for (seed, (members, cut_off)) in
+        (0..).zip([(3, 1), (3, 2), (5, 1), (5, 2), (8, 1), (8, 4)].repeat(3))
+    {
+        let mut net = Net::settled(members, seed, &consistency());
+        let ring = net.ring_from("key 0");
+        net.write_all(ring[0], 1, 0);
+        let cut = net.sim.partition(&ring[..cut_off]);
+        let (majority, minority) =
+            if cut_off == 1 { (ring[1], ring[0]) } else { (ring[0], ring[cut_off]) };
+        for base in [100, 200] {
+            assert!(matches!(net.get(minority, "key 0"), Err(ReadError::Unavailable { .. })));
+            let write = net.set(minority, "key 0", 7);
+            assert!(matches!(write, Err(WriteError::NotAcknowledged { .. })), "seed {seed}");
+            net.write_all(majority, 1, base);
+            net.read_all(&[majority], 1, base);
+            net.run_for(30 * SECOND);
+        }
+        net.sim.heal(cut);
+        // A dial that began during the partition hangs for 10 s, and the next one follows after 5 s.
+        net.run_for(15 * SECOND);
+        net.wait_for_ring();
+        let begin = net.sim.elapsed();
+        net.read_all(&ring, 1, 200);
+        net.write_all(minority, 30, 300);
+        assert!(net.sim.elapsed() - begin < 5 * SECOND, "seed {seed}");
+        net.read_all(&ring, 30, 300);
+        assert!(net.sim.all(|chord| chord.status().counts.forced == 0));
+    }
+}
+
+#[test]
+fn with_consistency_a_restarted_replica_does_not_complete_a_majority() {
+    let mut net = Net::settled(3, 1, &consistency());
+    let ring = net.ring_from("key");
+    net.set(ring[0], "key", "old").unwrap();
+    let old = [ring[0], ring[1]].map(|node| (node, net.snapshot(node)));
+    net.set(ring[0], "key", "new").unwrap();
+    net.sim.pause(ring[2]);
+    for (node, disk) in &old {
+        net.sim.crash(*node, Crash::Process);
+        net.restart(*node, &consistency(), disk);
+    }
+    net.run_for(40 * SECOND);
+    assert!(matches!(net.get(ring[0], "key"), Err(ReadError::Unavailable { .. })));
+    net.sim.resume(ring[2]);
+    net.wait_for_ring();
+    assert_eq!(net.get(ring[0], "key"), Ok(Some("new".into())));
+}
+
+#[test]
+fn a_key_that_was_deleted_while_its_owner_was_cut_off_stays_out_of_listings() {
+    for config in both_modes() {
+        let mut net = Net::settled(5, 3, &config);
+        let ring = net.ring_from("key 0");
+        net.write_all(ring[2], 2, 0);
+        let cut = net.sim.partition(&ring[..1]);
+        net.run_for(90 * SECOND);
+        net.change(ring[2], |chord, cx| chord.del(cx, "key 0")).unwrap();
+        net.sim.heal(cut);
+        net.wait_for_ring();
+        net.run_for(30 * SECOND);
+        for node in &ring {
+            assert_eq!(net.keys(*node), ["key 1"]);
+            assert_eq!(net.get(*node, "key 0"), Ok(None));
+        }
+        net.set(ring[0], "key 0", 1).unwrap();
+        assert_eq!(net.keys(ring[3]), ["key 0", "key 1"]);
+    }
+}

@@ -1,0 +1,108 @@
+//! A hostile peer cannot forge, roll back, delete or freeze a signed record.
+
+use rs2p_base::{Identity, LinkId};
+use rs2p_chord::{ChordConfig, Signed, Table};
+use rs2p_wire::{Value, write_values};
+
+use crate::bench::{Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write};
+
+const AUTHOR: u8 = 1;
+
+fn key(name: &str) -> String {
+    let author = Identity::from_secret([AUTHOR; Identity::SECRET]).id();
+    String::from_utf8(Signed::key(author, name).to_vec()).unwrap()
+}
+
+/// Signs as `docs/protocol/chord.md` describes it.
+fn sign(signer: u8, key: &str, sequence: u64, value: &str) -> Value {
+    let (value, length) = (write_values(&[value.into()]), key.len() as u64);
+    let bytes = [&sequence.to_be_bytes(), &length.to_be_bytes(), key.as_bytes(), &value].concat();
+    let signature =
+        Identity::from_secret([signer; Identity::SECRET]).sign("rs2p-chord record", &bytes);
+    list![sequence, value, signature.to_bytes().to_vec()]
+}
+
+/// A node that stores sequence number 5.
+fn with_record() -> (Bench, LinkId, String) {
+    let ((mut bench, peer), key) = (Bench::with_client(ChordConfig::default()), key("name"));
+    bench.set(&key, sign(AUTHOR, &key, 5, "five"));
+    (bench, peer, key)
+}
+
+fn stored(bench: &Bench, key: &str) -> Value {
+    let value = bench.chord().record(Table::HOME, key).unwrap().value.as_ref().unwrap();
+    Signed::verify(key.as_bytes(), &value.to_value()).unwrap().value
+}
+
+fn bad_values(key: &str) -> [Value; 6] {
+    let old = sign(AUTHOR, key, 4, "four");
+    [
+        "unsigned".into(),
+        sign(AUTHOR + 1, key, 6, "of another author"),
+        sign(AUTHOR, &self::key("other"), 6, "of another key"),
+        list![6, old[1].clone(), old[2].clone()],
+        list![5, encoded("changed"), sign(AUTHOR, key, 5, "five")[2].clone()],
+        old,
+    ]
+    .map(encoded)
+}
+
+/// Each bad value and a tombstone in a high version, with the key and without it.
+fn bad_records(key: &str) -> impl Iterator<Item = Value> {
+    bad_values(key).into_iter().chain([NIL]).flat_map(|value| {
+        [record(key, 9, 9, value.clone()), list![list![9, 9], NIL, value, 0, list![]]]
+    })
+}
+
+#[test]
+fn an_owner_rejects_writes_without_a_later_signed_value() {
+    let (mut bench, peer, key) = with_record();
+    let same_sequence = encoded(sign(AUTHOR, &key, 5, "again"));
+    let sets = bad_values(&key).into_iter().chain([same_sequence]).map(|value| list![0, value]);
+    for change in sets.chain([list![1]]) {
+        for named in [Value::from(key.as_bytes()), NIL] {
+            let op = list![2, home(&key), named, list![1, 1, NIL], change.clone()];
+            assert_eq!(bench.ask(peer, op), list![7, list![2]], "{change}");
+        }
+    }
+    assert_eq!(stored(&bench, &key), "five".into());
+}
+
+#[test]
+fn offers_and_batches_replace_it_only_with_a_later_signed_value() {
+    let (mut bench, peer, key) = with_record();
+    for record in bad_records(&key) {
+        assert_ne!(bench.ask(peer, offer(&key, record)), NIL);
+        assert_eq!(stored(&bench, &key), "five".into());
+    }
+    let owner = bench.client(101);
+    bench.stores(owner, true);
+    bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
+    let mut replicate = |record: Value| {
+        let batch = list![list![list![home(&key), record]], list![list![home(&key), list![1, 1]]]];
+        bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, batch]);
+        stored(&bench, &key)
+    };
+    bad_records(&key).for_each(|record| assert_eq!(replicate(record), "five".into()));
+    assert_eq!(replicate(record(&key, 0, 0, encoded(sign(AUTHOR, &key, 6, "six")))), "six".into());
+}
+
+#[test]
+fn a_record_without_a_key_does_not_occupy_the_slot() {
+    let ((mut bench, peer), key) = (Bench::with_client(ChordConfig::default()), key("name"));
+    let keyless = list![list![9, 9], NIL, encoded("forged"), 0, list![]];
+    assert_eq!(bench.ask(peer, offer(&key, keyless)), list![9, false]);
+    let read = bench.get(&key);
+    assert_eq!(bench.read_of(read), Some(Ok(None)));
+    bench.set(&key, sign(AUTHOR, &key, 0, "first"));
+    assert_eq!(stored(&bench, &key), "first".into());
+}
+
+#[test]
+fn a_forged_write_id_does_not_suppress_writes_of_the_author() {
+    let (mut bench, peer, key) = with_record();
+    let set = |sequence, value| list![0, encoded(sign(AUTHOR, &key, sequence, value))];
+    assert_eq!(bench.ask(peer, write(&key, 7, u64::MAX, set(5, "five")))[1], true.into());
+    bench.ask(peer, write(&key, 7, 1, set(6, "six")));
+    assert_eq!(stored(&bench, &key), "six".into());
+}

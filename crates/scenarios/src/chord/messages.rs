@@ -1,0 +1,77 @@
+//! The messages between rs2p nodes as plain values (`docs/protocol/chord.md`), to change and name them.
+
+use rs2p_wire::{Limits, Message, SubFlag, Value};
+
+/// Whether a message can be one of these.
+pub(super) fn is_chord(message: &Message) -> bool {
+    matches!(message.sub_flag(), Some(SubFlag::Other(REQUEST..=REPLICA)))
+}
+
+/// The fields of an operation, an answer or another message, if it has this sub-flag and name.
+pub(super) fn fields<'a>(
+    payload: &'a mut [Value],
+    flag: u64,
+    name: &str,
+) -> Option<&'a mut [Value]> {
+    let (found, kind, fields) = split(payload)?;
+    (found == flag && kind == name).then_some(fields)
+}
+
+/// The predecessor and the successors in a view, or in the answer to a lookup.
+pub(super) fn neighbours(payload: &mut [Value]) -> Option<(&mut Value, &mut Vec<Value>)> {
+    let (_, "View" | "Found", [Value::Array(neighbours), ..]) = split(payload)? else {
+        return None;
+    };
+    let [predecessor, Value::Array(successors), ..] = &mut neighbours[..] else { return None };
+    Some((predecessor, successors))
+}
+
+/// The name of a message, or of the operation or answer in it.
+pub(super) fn name(message: &Message) -> Option<&'static str> {
+    let mut payload = is_chord(message).then(|| message.payload(&Limits::default()))?.ok()?;
+    split(&mut payload).map(|(_, name, _)| name)
+}
+
+/// Encodes an operation, an answer or another message.
+pub(super) fn variant(flag: u64, name: &str, fields: Vec<Value>) -> Option<Value> {
+    let number = names(flag).position(|other| other == name)? as u64;
+    Some(Value::Array([number.into()].into_iter().chain(fields).collect()))
+}
+
+fn split(payload: &mut [Value]) -> Option<(u64, &'static str, &mut [Value])> {
+    let [flag, Value::Array(body), ..] = payload else { return None };
+    let flag = flag.as_u64()?;
+    let variant = if matches!(flag, REQUEST | REPLY) {
+        let Value::Array(variant) = body.get_mut(2)? else { return None };
+        variant
+    } else {
+        body
+    };
+    let (number, fields) = variant.split_first_mut()?;
+    Some((flag, names(flag).nth(number.as_u64()?.try_into().ok()?)?, fields))
+}
+
+/// In the order of their numbers.
+fn names(flag: u64) -> impl Iterator<Item = &'static str> {
+    let names = match flag {
+        REQUEST => "Find Get Write List Offer Fetch",
+        REPLY => "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record",
+        RING => "Ping Pong GetView View Notify Changed",
+        REPLICA => {
+            "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated ListChanges \
+             Changes FetchRecords Records Lost"
+        }
+        _ => "",
+    };
+    names.split_whitespace()
+}
+
+pub(super) const REQUEST: u64 = 0x2c;
+pub(super) const REPLY: u64 = 0x2d;
+pub(super) const RING: u64 = 0x2e;
+const REPLICA: u64 = 0x2f;
+
+/// The numbers of the changes in a write.
+pub(super) const SET: u64 = 0;
+pub(super) const DELETE: u64 = 1;
+pub(super) const SWAP: u64 = 3;

@@ -1,0 +1,78 @@
+//! The modules of the Chord crate depend on each other in one direction.
+
+use super::Finding;
+
+const ROOT: &str = "crates/chord/src/";
+
+/// A module may use those in later rows, but not the others in its own row.
+const LAYERS: &[&[&str]] = &[
+    &["net"],
+    &["node"],
+    &["client", "replica", "legacy"],
+    &["route"],
+    &["ring"],
+    // Types that the layers above share.
+    &["context"],
+    &["event", "status"],
+    &["space"],
+    &["config", "error"],
+];
+
+pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
+    let path = file.strip_prefix(ROOT).and_then(|path| path.strip_suffix(".rs"));
+    let Some(path) = path.filter(|path| *path != "lib" && !path.ends_with("tests")) else {
+        return Vec::new();
+    };
+    let module = first_name(path);
+    let Some(own) = layer(module) else {
+        let what = format!("add the module `{module}` to xtask/src/tidy/modules.rs");
+        return vec![Finding::new(file, 1, what)];
+    };
+    let relative_root = "super::".repeat(path.split('/').count());
+    let mut findings = Vec::new();
+    for (line, number) in text.lines().take_while(|line| *line != "mod tests {").zip(1..) {
+        let code = line.split("//").next().unwrap_or_default().replace(&relative_root, "crate::");
+        for used in code.split("crate::").skip(1).map(first_name) {
+            let what = match layer(used) {
+                Some(other) if other > own || used == module => continue,
+                Some(_) => format!("`{module}` must not use `{used}`: see docs/architecture.md"),
+                None => "name the module of each item: `crate::module::Item`".to_owned(),
+            };
+            findings.push(Finding::new(file, number, what));
+        }
+    }
+    findings
+}
+
+fn layer(module: &str) -> Option<usize> {
+    LAYERS.iter().position(|row| row.contains(&module))
+}
+
+fn first_name(path: &str) -> &str {
+    path.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(file: &str, text: &str) -> Vec<usize> {
+        check(&format!("{ROOT}{file}"), text).iter().map(|finding| finding.line).collect()
+    }
+
+    #[test]
+    fn a_module_uses_only_itself_and_lower_layers() {
+        let text = "use crate::node::A;\nuse crate::client::B;\nuse crate::replica::C;\n\
+                    use crate::ring::D;\n/// [`crate::Chord`]";
+        assert_eq!(lines("replica/store.rs", text), [1, 2]);
+        assert_eq!(lines("space.rs", text), [1, 2, 3, 4]);
+        assert_eq!(lines("unknown.rs", ""), [1]);
+    }
+
+    #[test]
+    fn re_exports_groups_and_relative_paths_do_not_hide_a_dependency() {
+        let text = "use crate::Chord;\nuse crate::{net, space};\nuse super::super::node::A;\n\
+                    use super::peers::B;";
+        assert_eq!(lines("ring/member.rs", text), [1, 2, 3]);
+    }
+}
