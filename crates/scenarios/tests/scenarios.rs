@@ -342,7 +342,7 @@ fn kad_sybils_holds() {
 
 #[test]
 fn kad_drip_holds() {
-    assert_holds("kad/drip", 16, 1..3);
+    assert_holds("kad/drip", 24, 1..3);
 }
 
 #[test]
