@@ -185,19 +185,13 @@ where
     ) -> usize {
         /// Inputs and outputs together, a few hundred microseconds.
         const MAX_WORK: usize = 512;
-        const INPUTS_PER_DRAIN: usize = 8;
         let Some(mut state) = self.lock() else { return 0 };
         let now = self.clock.now();
         let mut work = 0;
         while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
-            if inputs.len() == 0 {
-                return 0;
-            }
-            for input in inputs.take(INPUTS_PER_DRAIN) {
-                state.machine.handle_input(now, input);
-                work += 1;
-            }
-            work += self.drain(&mut state, now);
+            let Some(input) = inputs.next() else { return 0 };
+            state.machine.handle_input(now, input);
+            work += 1 + self.drain(&mut state, now);
         }
         if state.links.contains_key(&link) { inputs.len() } else { 0 }
     }

@@ -291,7 +291,7 @@ impl<T, F, W: Fn(&T) -> usize> Mapped<T, F, W> {
         if queue.closed {
             return Offered::Gone;
         }
-        // A paced stream overshoots by what a few inputs bring, since the node stops reading then.
+        // A paced stream overshoots by what one input brings, since the node stops reading then.
         let waits = queue.config.backpressure && !queue.given_up;
         let mut waker = None;
         if let Some((weight, event)) = event {
