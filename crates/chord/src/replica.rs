@@ -205,6 +205,8 @@ impl Replica {
             ReplicaMessage::Replicated { number, epoch, ack } => {
                 self.needs_review |= server.on_ack(cx, from, number, epoch, ack)
             }
+            // The request is repeated, and may be a repetition itself.
+            ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since } => {
                 out.push_back((from, transfer::list_changes(store, number, range, since)))
             }

@@ -145,8 +145,9 @@ impl Transfers {
             if let Some((number, ticks)) = transfer.request {
                 transfer.request = Some((number, ticks + 1));
                 // A page of records can take long, and each repetition is answered in full.
-                let first = if transfer.missing.is_empty() { 2 } else { 4 };
-                if ticks >= first && ticks.is_power_of_two() {
+                // But the range may be out of service until the last few records arrive.
+                let is_urgent = transfer.missing.len() <= FEW && transfer.idle < MAX_IDLE;
+                if is_urgent && ticks >= 2 || ticks >= 4 && ticks.is_power_of_two() {
                     out.push_back((*from, transfer.request(number)));
                 }
             }
@@ -202,6 +203,7 @@ pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> Repli
     ReplicaMessage::Records { number, records, count }
 }
 
+const FEW: usize = 16;
 const MAX_LISTED: usize = 512;
 const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
