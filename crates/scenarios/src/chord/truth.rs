@@ -173,6 +173,8 @@ impl Truth {
         let highest = known.max_by_key(|write| write.epoch).unwrap_or(latest);
         let replacement = |id: &WriteId| match self.writes[*id as usize] {
             write if write.ended < latest.begun => Some(latest),
+            // The reply to a repeated attempt can have the epoch of a write that came in between.
+            write if write.begun < highest.known && highest.begun < write.known => None,
             write => (write.epoch.is_some() && write.epoch < highest.epoch).then_some(highest),
         };
         let stands = |id: &WriteId| replacement(id).is_none();
