@@ -100,10 +100,14 @@ impl Lifecycle {
         if !self.wants_to_join || member.ring().is_some() {
             return;
         }
-        if replica.has_history() && is_alone() {
+        // A former member first tries to reach its ring, and to join it like any other node.
+        let has_no_ring =
+            !peers.is_empty() || !cx.mesh.expects_peers() || cx.config.creates == Some(true);
+        if replica.has_history() && has_no_ring && is_alone() {
             // All members may have restarted. Their rings merge, and leases come from the saved groups.
             member.create(cx);
-        } else if (self.may_create || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it))
+        } else if !replica.has_history()
+            && (self.may_create || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it))
             && is_alone()
         {
             member.create(cx);

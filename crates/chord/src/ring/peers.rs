@@ -68,6 +68,10 @@ impl Peer {
 }
 
 impl Peers {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.peers.is_empty()
+    }
+
     pub(crate) fn contains(&self, id: NodeId) -> bool {
         self.peers.contains_key(&id)
     }
