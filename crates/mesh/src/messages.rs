@@ -108,7 +108,7 @@ impl Mesh {
     /// comes from its author by way of somebody else has hardly ever been overtaken, and is how a
     /// node notices [another one with its id](Self::on_own_broadcast).
     pub(crate) fn is_legacy_author(&self, id: NodeId, peer: &Peer, message: &Message) -> bool {
-        peer.is_named(id, message.sender()) && !self.links.get(peer.link).is_some_and(Link::is_rs2p)
+        !self.links.get(peer.link).is_some_and(Link::is_rs2p) && peer.is_named(id, message.sender())
     }
 
     /// A broadcast of this node's own, under an id that was not there before.

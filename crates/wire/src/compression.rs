@@ -150,7 +150,7 @@ impl Compression {
             #[cfg(feature = "snappy")]
             Self::Snappy => {
                 out.resize(before + snap::raw::max_compress_len(data.len()), 0);
-                let length = snap::raw::Encoder::new().compress(data, &mut out[before..]);
+                let length = SNAPPY.with_borrow_mut(|it| it.compress(data, &mut out[before..]));
                 out.truncate(before + *length.as_ref().unwrap_or(&0));
                 length.is_ok()
             }
@@ -250,11 +250,31 @@ impl Compression {
     }
 }
 
+#[cfg(feature = "snappy")]
+thread_local! {
+    /// A new encoder would clear a table of 32 KiB for each frame.
+    static SNAPPY: std::cell::RefCell<snap::raw::Encoder> = snap::raw::Encoder::new().into();
+}
+
 /// The length that a snappy block claims for its content, if it is possible.
 #[cfg(feature = "snappy")]
 fn snappy_len(data: &[u8]) -> Option<usize> {
     // Each byte of a block stands for 64 at most.
     snap::raw::decompress_len(data).ok().filter(|length| length / 64 <= data.len())
+}
+
+/// The bytes with which a snappy block begins, if it stores them uncompressed (snappy's
+/// `format_description.txt`, sections 1 and 2.1). Encoders write at most 64 KiB at a time.
+#[inline]
+pub(crate) fn snappy_literal(data: &[u8]) -> Option<&[u8]> {
+    let preamble = data.iter().take(5).position(|byte| *byte < 0x80)? + 1;
+    let (last, rest) = match &data[preamble..] {
+        [tag, rest @ ..] if tag % 4 == 0 && *tag < 0xf0 => (u16::from(tag / 4), rest),
+        [0xf0, last, rest @ ..] => (u16::from(*last), rest),
+        [0xf4, low, high, rest @ ..] => (u16::from_le_bytes([*low, *high]), rest),
+        _ => return None,
+    };
+    rest.get(..=usize::from(last))
 }
 
 impl fmt::Display for Compression {
@@ -282,6 +302,20 @@ mod tests {
         // Whatever a peer announces, it cannot make this node work for minutes.
         let slow = [Compression::Bz2, Compression::Lzma];
         assert_eq!(Compression::choose(&slow, &[0x10, 0x12]), None);
+    }
+
+    #[cfg(feature = "snappy")]
+    #[test]
+    fn a_snappy_block_begins_with_what_does_not_compress() {
+        for digests in [1, 4, 40, 3_000_u32] {
+            let noise = (0..digests).flat_map(|it| crate::digest::digest(&it.to_be_bytes()));
+            let data: Vec<u8> = noise.chain([0; 600]).collect();
+            let mut block = Vec::new();
+            Compression::Snappy.compress(&data, &mut block);
+            let literal = snappy_literal(&block).unwrap();
+            assert!(literal.len() >= 32 && data.starts_with(literal), "{digests}");
+            assert_eq!(snappy_literal(&block[..20]), None);
+        }
     }
 
     #[test]

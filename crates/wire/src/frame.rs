@@ -2,7 +2,7 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
-use crate::compression::Compression;
+use crate::compression::{Compression, snappy_literal};
 use crate::digest::{DIGEST, digest};
 use crate::error::FrameError;
 use crate::id::MessageId;
@@ -148,6 +148,17 @@ impl RawFrame {
         let mut digest = [0; DIGEST];
         digest.copy_from_slice(&self.bytes[LENGTH..FRAME_HEAD]);
         digest.into()
+    }
+
+    /// The id that its body has if the frame is compressed with snappy, and honest.
+    ///
+    /// A digest does not compress, so such a frame has it unchanged near its start. A copy can thus be
+    /// dropped without decompressing it. `None`: the frame does not begin like that.
+    #[must_use]
+    #[inline]
+    pub fn claimed_snappy_id(&self) -> Option<MessageId> {
+        let digest: &[u8; DIGEST] = snappy_literal(&self.bytes[LENGTH..])?.first_chunk()?;
+        Some((*digest).into())
     }
 
     /// Bytes on the wire, length header included.

@@ -200,7 +200,10 @@ where
     pub(super) fn drop_duplicates(&self, frames: &mut Vec<RawFrame>) -> usize {
         let before = frames.len();
         if let Some(state) = self.lock() {
-            frames.retain(|frame| !state.machine.is_duplicate(&frame.claimed_id()));
+            let is_known = |id| state.machine.is_duplicate(&id);
+            frames.retain(|frame| {
+                !is_known(frame.claimed_id()) && !frame.claimed_snappy_id().is_some_and(is_known)
+            });
         }
         before - frames.len()
     }

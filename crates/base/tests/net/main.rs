@@ -342,9 +342,10 @@ async fn a_frame_whose_message_is_known_is_dropped_unread() {
     let mut forged = known.frame().plain().to_vec();
     *forged.last_mut().unwrap() ^= 1;
     peer.write_all(&forged).await.unwrap();
+    peer.write_all(&known.frame().compressed(rs2p_wire::Compression::Snappy)).await.unwrap();
     peer.write_all(new.frame().plain()).await.unwrap();
     assert_eq!(a.text().await, "new");
-    assert_eq!(a.node.traffic().duplicates, 1);
+    assert_eq!(a.node.traffic().duplicates, 2);
 }
 
 #[tokio::test]

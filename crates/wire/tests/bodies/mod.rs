@@ -25,7 +25,11 @@ pub(crate) fn frame(stream: &[u8]) {
         let Ok(Some(raw)) = RawFrame::split_from(&mut buffer, &LIMITS) else { break };
         assert_eq!(buffer.len() + raw.wire_len(), before);
         let (claimed, length) = (raw.claimed_id(), raw.wire_len());
+        let claimed_by_snappy = raw.claimed_snappy_id();
         let Ok(frame) = raw.verify(Compression::AVAILABLE, &LIMITS) else { break };
+        if frame.compression() == Some(Compression::Snappy) {
+            assert!(claimed_by_snappy.is_none_or(|id| id == frame.id()));
+        }
         assert_eq!(frame.id().as_bytes()[..], Sha256::digest(frame.body())[..]);
         if frame.compression().is_none() {
             assert_eq!((frame.id(), frame.plain().len()), (claimed, length));
