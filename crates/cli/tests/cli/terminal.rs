@@ -179,6 +179,8 @@ fn commands_and_paths_of_a_node_that_shares_are_completed() {
     terminal.press("unsh\t");
     terminal.wait("unshare ");
     terminal.press("\x03");
+    // The old line can be drawn once more, with its prompt.
+    terminal.wait("\n");
     terminal.wait("> ");
     terminal.press("share holi\t");
     terminal.wait("share holiday/");
