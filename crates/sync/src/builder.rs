@@ -11,8 +11,8 @@ use thiserror::Error;
 
 use crate::config::SyncConfig;
 use crate::disk;
-use crate::persist::RestoreError;
 use crate::replica::Replica;
+use crate::replica::persist::RestoreError;
 use crate::socket::SyncSocket;
 
 /// Options of a node that is about to be started.

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
-use rs2p_mesh::{Context, PeerInfo};
+use rs2p_mesh::PeerInfo;
 
-use crate::compare::TIMEOUT;
+use crate::context::{Cx, Timer};
 use crate::event::SyncEvent;
-use crate::replica::{Replica, Timer};
+use crate::store::Store;
 
 /// What this node still waits for.
 #[derive(Debug, Default)]
@@ -21,9 +21,6 @@ pub(crate) struct CatchUp {
     pub(crate) once: bool,
     /// Whether nothing is missing. A node without seeds begins like that.
     pub(crate) is_complete: bool,
-    /// Whether nothing has been missing at some time. From then on, peers only get their
-    /// [share](crate::shares) of the dictionary.
-    pub(crate) was_complete: bool,
     /// Whether the application was told.
     is_told: bool,
 }
@@ -39,6 +36,8 @@ struct Pending {
     is_outgoing: bool,
 }
 
+/// A fetch ends if the peer is silent for this long.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// A legacy peer that has sent nothing for so long has sent everything.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long a legacy peer may take to begin.
@@ -51,59 +50,40 @@ impl CatchUp {
             pending.last = now;
         }
     }
-}
-
-impl Replica {
-    /// Whether this node holds everything that its peers held when they connected: see
-    /// `SyncSocket::caught_up`.
-    #[must_use]
-    pub fn is_caught_up(&self) -> bool {
-        self.catch_up.is_complete
-    }
 
     /// Whether this node has just joined, and does not know yet what others hold: it has not caught up with any of
     /// its peers, and has dialled one itself.
     #[cfg(feature = "net")]
-    pub(crate) fn is_joining(&self) -> bool {
-        let CatchUp { pending, was_complete, .. } = &self.catch_up;
+    pub(crate) fn is_joining(&self, store: &Store) -> bool {
+        let pending = &self.pending;
         let has_dialled = pending.values().any(|pending| pending.is_outgoing);
-        !was_complete || (has_dialled && pending.len() >= self.sources.len())
+        !store.was_complete || (has_dialled && pending.len() >= store.sources.len())
     }
 
-    pub(crate) fn begin_catching_up(
-        &mut self,
-        cx: &mut Context<'_, Self>,
-        peer: &PeerInfo,
-        is_legacy: bool,
-    ) {
+    pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo, is_legacy: bool) {
         let now = cx.now();
         let is_outgoing = peer.outgoing;
         let pending = Pending { connected: now, last: now, is_legacy, is_outgoing };
-        self.catch_up.pending.insert(peer.id, pending);
+        self.pending.insert(peer.id, pending);
         cx.set_timer(Timer::CatchUp(peer.id), timeout(is_legacy));
     }
 
-    pub(crate) fn end_catching_up(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
-        if self.catch_up.pending.remove(&peer).is_some() {
+    pub(crate) fn stop_waiting(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if self.pending.remove(&peer).is_some() {
             cx.cancel_timer(Timer::CatchUp(peer));
         }
     }
 
     /// This node holds everything that the peer held when it connected.
-    pub(crate) fn on_all_received(
-        &mut self,
-        cx: &mut Context<'_, Self>,
-        peer: NodeId,
-        is_caught_up: bool,
-    ) {
-        self.catch_up.once |= is_caught_up;
-        self.end_catching_up(cx, peer);
+    pub(crate) fn on_all_received(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_caught_up: bool) {
+        self.once |= is_caught_up;
+        self.stop_waiting(cx, peer);
     }
 
     /// A peer may have been silent for a while.
-    pub(crate) fn on_silence(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+    pub(crate) fn on_silence(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let now = cx.now();
-        let Some(pending) = self.catch_up.pending.get(&peer) else { return };
+        let Some(pending) = self.pending.get(&peer) else { return };
         let link = cx.mesh().link_to(peer);
         let heard = link.and_then(|link| Some(cx.mesh().link(link)?.last_heard()));
         // Legacy peers answer a handshake with a list of peers, and send what they hold after it.
@@ -120,24 +100,22 @@ impl Replica {
     }
 
     /// Tells the application when there is nothing left to wait for.
-    pub(crate) fn report_caught_up(&mut self, cx: &mut Context<'_, Self>) {
-        let catch_up = &mut self.catch_up;
-        catch_up.is_complete =
-            catch_up.pending.is_empty() && (catch_up.once || !cx.mesh().expects_peers());
-        if catch_up.is_complete && !catch_up.is_told {
+    pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        self.is_complete = self.pending.is_empty() && (self.once || !cx.mesh().expects_peers());
+        if self.is_complete && !self.is_told {
             let peers = cx.mesh().peer_count();
             if peers > 0 {
                 tracing::info!(
                     peers,
-                    keys = self.table.len(),
+                    keys = store.table.len(),
                     "received everything that peers hold"
                 );
             }
-            catch_up.once |= peers > 0;
-            catch_up.was_complete = true;
+            self.once |= peers > 0;
+            store.was_complete = true;
             cx.emit(SyncEvent::CaughtUp);
         }
-        catch_up.is_told = catch_up.is_complete;
+        self.is_told = self.is_complete;
     }
 }
 

@@ -13,23 +13,18 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rs2p_base::Time;
-use rs2p_mesh::Context;
 
+use crate::context::{Cx, clock};
 use crate::record::Record;
-use crate::replica::{Replica, clock};
 use crate::stamp::RELEASED;
-use crate::write::Repetition;
+use crate::store::{Repetition, Store};
 
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
 const CLOCK_IS_SET: Duration = Duration::from_secs(600);
 
-/// Whether there are records from the future.
+/// What the repair remembers of the clock.
 #[derive(Debug, Default)]
 pub(crate) struct ClockRepair {
-    /// The latest time of any record, in seconds.
-    latest: u64,
-    /// The latest time of a record of this node.
-    latest_own: u64,
     /// Until when the node waits before it repairs records of others.
     waits_until: Option<Time>,
     /// By how many milliseconds the mesh last corrected the clock.
@@ -37,64 +32,56 @@ pub(crate) struct ClockRepair {
 }
 
 impl ClockRepair {
-    pub(crate) fn note(&mut self, time: u64, is_own: bool) {
-        self.latest = self.latest.max(time);
-        if is_own {
-            self.latest_own = self.latest_own.max(time);
-        }
-    }
-}
-
-impl Replica {
-    /// Plans to write records from the future again. In constant time if there are none.
-    pub(crate) fn repair_clocks(&mut self, cx: &mut Context<'_, Self>) {
+    /// Whether the mesh has corrected the clock since the last call.
+    pub(crate) fn is_corrected(&mut self, cx: &Cx<'_>) -> bool {
         let correction = cx.network_time().as_millis().wrapping_sub(cx.now().as_millis());
-        if std::mem::replace(&mut self.clock_repair.correction, correction) != correction {
-            // Until now, this node has dropped writes of others as too old or too new.
-            self.compare_with_all(cx);
-        }
+        std::mem::replace(&mut self.correction, correction) != correction
+    }
+
+    /// Plans to write records from the future again. In constant time if there are none.
+    pub(crate) fn plan(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let clock = clock(cx);
-        let latest = self.latest(clock);
-        if self.clock_repair.latest <= latest {
-            self.clock_repair.waits_until = None;
+        let latest = store.latest(clock);
+        if store.dates.latest <= latest {
+            self.waits_until = None;
             return;
         }
-        let me = self.me(cx);
-        if self.clock_repair.latest_own > latest {
-            self.clock_repair.latest_own = clock;
-            self.write_again(latest, |record| record.stamp.owner == me);
+        let me = store.me(cx);
+        if store.dates.latest_own > latest {
+            store.dates.latest_own = clock;
+            write_again(store, latest, |record| record.stamp.owner == me);
         }
-        if self.is_clock_right(cx) {
-            self.clock_repair.latest = clock;
-            self.write_again(latest, |record| record.stamp.owner != me);
-        }
-    }
-
-    fn write_again(&mut self, latest: u64, is_meant: impl Fn(&Record) -> bool) {
-        let is_ahead = |record: &Record| record.stamp.time > latest && is_meant(record);
-        for key in self.table.keys_where(is_ahead) {
-            let Some(record) = self.table.get(&key) else { continue };
-            let is_own = self.id == record.stamp.owner.node_id();
-            let lease = record.stamp.lease;
-            let lease = if is_own && lease != RELEASED { lease } else { lease.min(1) };
-            let (value, ttl) = (record.value.clone(), record.stamp.ttl);
-            let over = record.stamp.clone();
-            self.repetitions.push(Repetition { key, value, lease, ttl, over });
+        if self.is_clock_right(cx, store) {
+            store.dates.latest = clock;
+            write_again(store, latest, |record| record.stamp.owner != me);
         }
     }
 
-    fn is_clock_right(&mut self, cx: &mut Context<'_, Self>) -> bool {
+    fn is_clock_right(&mut self, cx: &mut Cx<'_>, store: &Store) -> bool {
         let now = cx.now();
-        let Some(until) = self.clock_repair.waits_until else {
+        let Some(until) = self.waits_until else {
             // Not all nodes at the same time: what one has written again, the others need not.
-            let wait = CLOCK_IS_SET.mul_f64(self.rng.random_range(1.0..2.0));
-            self.clock_repair.waits_until = Some(now + wait);
+            let wait = CLOCK_IS_SET.mul_f64(cx.rng().random_range(1.0..2.0));
+            self.waits_until = Some(now + wait);
             return false;
         };
         let mesh = cx.mesh();
         let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
-        let most = self.config.max_ahead.as_secs();
+        let most = store.config.max_ahead.as_secs();
         let mut clocks = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
         (mesh.peer_count() == 0 || clocks.any(|ahead| ahead.abs_diff(off) <= most)) && now >= until
+    }
+}
+
+fn write_again(store: &mut Store, latest: u64, is_meant: impl Fn(&Record) -> bool) {
+    let is_ahead = |record: &Record| record.stamp.time > latest && is_meant(record);
+    for key in store.table.keys_where(is_ahead) {
+        let Some(record) = store.table.get(&key) else { continue };
+        let is_own = store.id == record.stamp.owner.node_id();
+        let lease = record.stamp.lease;
+        let lease = if is_own && lease != RELEASED { lease } else { lease.min(1) };
+        let (value, ttl) = (record.value.clone(), record.stamp.ttl);
+        let over = record.stamp.clone();
+        store.repetitions.push(Repetition { key, value, lease, ttl, over });
     }
 }

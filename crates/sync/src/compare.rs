@@ -7,19 +7,32 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
 use rand::RngExt as _;
-use rs2p_base::{Link, LinkId, NodeId, Time};
-use rs2p_mesh::{Context, PeerInfo, Received};
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_base::{LinkId, NodeId, Time, VecMap};
+use rs2p_mesh::{PeerInfo, Received};
 
+use crate::catch_up::{CatchUp, TIMEOUT};
+use crate::context::{Cx, Timer, clock, has_bulk_room, limits};
+use crate::key::Key;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::messages::{self, Comparison, MAX_KNOWN, MAX_PARTS, Question, State};
 use crate::record::Record;
-use crate::replica::{Replica, Timer, clock, limits};
+use crate::store::Store;
+
+/// The comparisons with all rs2p peers.
+#[derive(Debug)]
+pub(crate) struct Comparisons {
+    exchanges: VecMap<NodeId, Exchange>,
+    /// How many questions were asked.
+    questions: u64,
+    pub(crate) catch_up: CatchUp,
+    rng: Xoshiro256PlusPlus,
+}
 
 /// The comparison with a peer.
 #[derive(Debug)]
-pub(crate) struct Exchange {
+struct Exchange {
     link: LinkId,
     /// The root hash of the peer, when it last sent it.
     theirs: Option<Hash>,
@@ -41,7 +54,7 @@ enum Answer {
     /// The hashes below these parts.
     Hashes(Vec<Part>),
     /// The records of a part, without those with these hashes, which are in order, and those up to a key.
-    Records { part: Part, known: Vec<Hash>, after: Option<(u64, Bytes)> },
+    Records { part: Part, known: Vec<Hash>, after: Option<(u64, Key)> },
     /// Nothing more: the question with this number is answered.
     Done(u64),
 }
@@ -74,8 +87,6 @@ const MAX_ANSWERS: usize = 1_024;
 const MAX_DESCRIBED: usize = 1 << 18;
 /// Parts that wait to be asked about. What is beyond is found by the next comparison.
 const MAX_WAITING: usize = 1 << 16;
-/// A fetch ends if the peer is silent for this long.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// While one peer sends records, a node does not fetch from others until that peer has paused for this long.
 const QUIET: Duration = Duration::from_millis(200);
 /// But no peer keeps the others waiting for longer than this.
@@ -96,19 +107,33 @@ impl Exchange {
         }
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
+    fn is_busy(&self) -> bool {
         self.fetch.is_some() || !self.answers.is_empty()
     }
 }
 
-impl Replica {
-    pub(crate) fn begin_exchange(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        self.exchanges.insert(peer.id, Exchange::new(peer.link));
-        self.send_state(cx, peer.id, 0, false);
-        self.plan_comparison(cx);
+impl Comparisons {
+    pub(crate) fn new(rng: Xoshiro256PlusPlus) -> Self {
+        Self { exchanges: VecMap::new(), questions: 0, catch_up: CatchUp::default(), rng }
     }
 
-    pub(crate) fn end_exchange(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+    /// Whether replicas are compared with this peer.
+    pub(crate) fn includes(&self, peer: NodeId) -> bool {
+        self.exchanges.contains_key(&peer)
+    }
+
+    /// With how many peers a comparison is under way.
+    pub(crate) fn busy(&self) -> usize {
+        self.exchanges.values().filter(|exchange| exchange.is_busy()).count()
+    }
+
+    pub(crate) fn begin_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: &PeerInfo) {
+        self.exchanges.insert(peer.id, Exchange::new(peer.link));
+        self.send_state(cx, store, peer.id, 0, false);
+        self.plan_comparison(cx, store);
+    }
+
+    pub(crate) fn end_exchange(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         self.exchanges.remove(&peer);
         cx.cancel_timer(Timer::Fetch(peer));
         if self.exchanges.is_empty() {
@@ -117,40 +142,40 @@ impl Replica {
         }
     }
 
-    fn plan_comparison(&mut self, cx: &mut Context<'_, Self>) {
+    fn plan_comparison(&mut self, cx: &mut Cx<'_>, store: &Store) {
         if cx.timer(Timer::Compare).is_none() {
             // Nodes that started together do not compare at the same time.
-            let wait = self.config.compare.mul_f64(self.rng.random_range(0.75..1.25));
+            let wait = store.config.compare.mul_f64(self.rng.random_range(0.75..1.25));
             cx.set_timer(Timer::Compare, wait.max(PAUSE));
         }
     }
 
     /// Once a minute: compares the replica with that of a random peer.
-    pub(crate) fn compare_with_random_peer(&mut self, cx: &mut Context<'_, Self>) {
+    pub(crate) fn compare_with_random_peer(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let peers: Vec<NodeId> = self.exchanges.keys().copied().collect();
         if !peers.is_empty() {
             let peer = peers[self.rng.random_range(0..peers.len())];
-            self.send_state(cx, peer, 0, true);
-            self.plan_comparison(cx);
+            self.send_state(cx, store, peer, 0, true);
+            self.plan_comparison(cx, store);
         }
     }
 
     /// Tells peers of records that came from others, and that they may lack.
-    pub(crate) fn spread(&mut self, cx: &mut Context<'_, Self>) {
-        let root = self.table.tree.hash(Part::ALL);
+    pub(crate) fn spread(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        let root = store.table.tree.hash(Part::ALL);
         let others = self.exchanges.iter().filter(|(_, it)| it.theirs != Some(root));
         let others: Vec<NodeId> = others.map(|(peer, _)| *peer).collect();
-        others.into_iter().for_each(|peer| self.send_state(cx, peer, 0, false));
+        others.into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, false));
     }
 
     /// Compares the replica with those of all peers.
-    pub(crate) fn compare_with_all(&mut self, cx: &mut Context<'_, Self>) {
+    pub(crate) fn compare_with_all(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let peers: Vec<NodeId> = self.exchanges.keys().copied().collect();
-        peers.into_iter().for_each(|peer| self.send_state(cx, peer, 0, true));
+        peers.into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, true));
     }
 
     /// Soon, so that what comes together is told together.
-    pub(crate) fn plan_spreading(&mut self, cx: &mut Context<'_, Self>) {
+    pub(crate) fn plan_spreading(&mut self, cx: &mut Cx<'_>) {
         if !self.exchanges.is_empty() && cx.timer(Timer::Spread).is_none() {
             cx.set_timer(Timer::Spread, QUIET);
         }
@@ -158,12 +183,13 @@ impl Replica {
 
     fn send_state(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
         peer: NodeId,
         answers: u64,
         asks_back: bool,
     ) {
-        let root = self.table.tree.hash(Part::ALL);
+        let root = store.table.tree.hash(Part::ALL);
         let state = State { answers, root, is_caught_up: self.catch_up.once, asks_back };
         if let Some(exchange) = self.exchanges.get(&peer) {
             messages::send_state(cx, exchange.link, &state);
@@ -172,22 +198,23 @@ impl Replica {
 
     pub(crate) fn on_comparison(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
         received: &Received,
         flag: u64,
     ) {
         let peer = received.neighbour();
         match Comparison::read(received, &limits(cx), flag) {
-            Some(Comparison::State(state)) => self.on_state(cx, peer, &state),
+            Some(Comparison::State(state)) => self.on_state(cx, store, peer, &state),
             Some(Comparison::Ask { number, questions }) => {
-                self.on_questions(cx, peer, number, questions);
+                self.on_questions(cx, store, peer, number, questions);
             }
-            Some(Comparison::Hashes(parts)) => self.on_hashes(cx, peer, &parts),
-            None => self.counts.malformed += 1,
+            Some(Comparison::Hashes(parts)) => self.on_hashes(cx, store, peer, &parts),
+            None => store.counts.malformed += 1,
         }
     }
 
-    fn on_state(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, state: &State) {
+    fn on_state(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId, state: &State) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         exchange.theirs = Some(state.root);
         exchange.is_caught_up = state.is_caught_up;
@@ -196,27 +223,27 @@ impl Replica {
             let Some(fetch) = exchange.fetch.as_mut().filter(is_last) else { return };
             fetch.heard = cx.now();
             if fetch.parts.is_empty() {
-                self.end_fetch(cx, peer);
+                self.end_fetch(cx, store, peer);
             } else {
-                self.ask(cx, peer);
+                self.ask(cx, store, peer);
             }
             return;
         }
         if state.asks_back {
-            self.send_state(cx, peer, 0, false);
+            self.send_state(cx, store, peer, 0, false);
         }
-        self.fetch_if_different(cx, peer);
+        self.fetch_if_different(cx, store, peer);
     }
 
     /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
-    pub(crate) fn fetch_if_different(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
-        let (now, root) = (cx.now(), self.table.tree.hash(Part::ALL));
+    fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
         let Some(exchange) = self.exchanges.get(&peer) else { return };
         if exchange.fetch.is_some() || exchange.theirs.is_none() {
             return;
         }
         if exchange.theirs == Some(root) {
-            self.on_same(cx, peer);
+            self.on_same(cx, store, peer);
             return;
         }
         let is_sending = |it: &Exchange| {
@@ -230,7 +257,7 @@ impl Replica {
             cx.set_timer(Timer::Fetch(peer), wait);
             return;
         }
-        self.counts.different += 1;
+        store.counts.different += 1;
         tracing::debug!(%peer, "the replicas differ");
         let fetch = Fetch {
             question: 0,
@@ -243,11 +270,11 @@ impl Replica {
         if let Some(exchange) = self.exchanges.get_mut(&peer) {
             exchange.fetch = Some(fetch);
         }
-        self.ask(cx, peer);
+        self.ask(cx, store, peer);
     }
 
     /// Asks about the next parts that differ.
-    fn ask(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+    fn ask(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let Some(fetch) = &mut exchange.fetch else { return };
         let (mut questions, mut hashes) = (Vec::new(), 0);
@@ -255,7 +282,7 @@ impl Replica {
             && hashes + SMALL <= MAX_KNOWN
             && let Some(part) = fetch.parts.pop()
         {
-            let question = question(&self.table.tree, part);
+            let question = question(&store.table.tree, part);
             hashes += question.known.as_ref().map_or(0, Vec::len);
             questions.push(question);
         }
@@ -268,11 +295,12 @@ impl Replica {
     /// Fetches what a peer knows of some keys, by their positions.
     pub(crate) fn fetch_keys(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &Store,
         peer: NodeId,
         positions: impl IntoIterator<Item = u64>,
     ) {
-        let tree = &self.table.tree;
+        let tree = &store.table.tree;
         let questions = positions.into_iter().map(|position| question(tree, Part::at(position)));
         let questions: Vec<Question> = questions.take(MAX_PARTS).collect();
         if questions.is_empty() {
@@ -291,7 +319,8 @@ impl Replica {
 
     fn on_hashes(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
         peer: NodeId,
         parts: &[(Part, [Hash; FAN_OUT])],
     ) {
@@ -305,20 +334,16 @@ impl Replica {
             }
             for (part, hash) in part.split().zip(hashes) {
                 let is_full = fetch.parts.len() >= MAX_WAITING;
-                if *hash != Hash::default() && !is_full && self.table.tree.hash(part) != *hash {
+                if *hash != Hash::default() && !is_full && store.table.tree.hash(part) != *hash {
                     fetch.parts.push(part);
                 }
             }
         }
     }
 
-    pub(crate) fn on_records(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
-        let (now, peer) = (cx.now(), received.neighbour());
-        let Some(taken) = self.take_records(cx, received) else {
-            self.counts.malformed += 1;
-            return;
-        };
-        self.counts.repaired += taken;
+    /// A peer has sent records, of which so many were new.
+    pub(crate) fn on_records(&mut self, cx: &mut Cx<'_>, peer: NodeId, taken: u64) {
+        let now = cx.now();
         if taken > 0 {
             self.catch_up.on_progress(now, peer);
         }
@@ -332,43 +357,43 @@ impl Replica {
     }
 
     /// Everything that the peer had is here, as far as it was accepted.
-    fn end_fetch(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
-        let (now, root) = (cx.now(), self.table.tree.hash(Part::ALL));
+    fn end_fetch(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         let Some(fetch) = exchange.fetch.take() else { return };
         cx.cancel_timer(Timer::Fetch(peer));
         let is_caught_up = exchange.is_caught_up;
         if exchange.theirs == Some(root) {
-            self.on_same(cx, peer);
+            self.on_same(cx, store, peer);
         } else {
             // The peer lacks something, or refuses it, or one of the two has written meanwhile.
             if fetch.taken == 0 {
                 exchange.not_before = now + exchange.pause;
-                exchange.pause = (2 * exchange.pause).min(self.config.compare).max(PAUSE);
+                exchange.pause = (2 * exchange.pause).min(store.config.compare).max(PAUSE);
             }
             cx.set_timer(Timer::Fetch(peer), exchange.pause);
-            self.on_all_received(cx, peer, is_caught_up);
+            self.catch_up.on_all_received(cx, peer, is_caught_up);
         }
-        self.send_state(cx, peer, 0, false);
+        self.send_state(cx, store, peer, 0, false);
         // It is the turn of the others.
         let others = self.exchanges.iter().filter(|(_, it)| it.fetch.is_none());
         let others: Vec<NodeId> = others.map(|(peer, _)| *peer).filter(|it| *it != peer).collect();
-        others.into_iter().for_each(|peer| self.fetch_if_different(cx, peer));
+        others.into_iter().for_each(|peer| self.fetch_if_different(cx, store, peer));
     }
 
-    fn on_same(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+    fn on_same(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         (exchange.pause, exchange.not_before) = (PAUSE, Time::from_secs(0));
         let is_caught_up = exchange.is_caught_up;
-        self.counts.same += 1;
-        self.synced = self.synced.max(clock(cx));
+        store.counts.same += 1;
+        store.synced = store.synced.max(clock(cx));
         tracing::debug!(%peer, "the replicas are equal");
         cx.cancel_timer(Timer::Fetch(peer));
-        self.on_all_received(cx, peer, is_caught_up);
+        self.catch_up.on_all_received(cx, peer, is_caught_up);
     }
 
     /// It is time to fetch from a peer, or it has been silent.
-    pub(crate) fn on_fetch_due(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+    pub(crate) fn on_fetch_due(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let now = cx.now();
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
         if let Some(fetch) = &exchange.fetch {
@@ -379,14 +404,15 @@ impl Replica {
             }
             exchange.fetch = None;
             exchange.not_before = now + exchange.pause;
-            exchange.pause = (2 * exchange.pause).min(self.config.compare).max(PAUSE);
+            exchange.pause = (2 * exchange.pause).min(store.config.compare).max(PAUSE);
         }
-        self.fetch_if_different(cx, peer);
+        self.fetch_if_different(cx, store, peer);
     }
 
     fn on_questions(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
         peer: NodeId,
         number: u64,
         questions: Vec<Question>,
@@ -398,7 +424,7 @@ impl Replica {
         });
         let is_full = hashes.sum::<usize>() > MAX_KNOWN;
         if is_full || exchange.answers.len() + questions.len() >= MAX_ANSWERS {
-            self.counts.malformed += 1;
+            store.counts.malformed += 1;
             return;
         }
         let mut split = Vec::new();
@@ -415,11 +441,11 @@ impl Replica {
             exchange.answers.push_back(Answer::Hashes(split));
         }
         exchange.answers.push_back(Answer::Done(number));
-        self.answer_more(cx);
+        self.answer_more(cx, store);
     }
 
     /// Sends peers more of what they asked for, as far as there is room on their links.
-    pub(crate) fn answer_more(&mut self, cx: &mut Context<'_, Self>) {
+    pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let mut replaced = Vec::new();
         let mut asking = Vec::new();
         for (peer, exchange) in self.exchanges.iter() {
@@ -437,7 +463,7 @@ impl Replica {
                     break;
                 };
                 let is_done = answers.is_empty();
-                self.answer_some(cx, peer, &mut answers);
+                self.answer_some(cx, store, peer, &mut answers);
                 if let Some(exchange) = self.exchanges.get_mut(&peer) {
                     exchange.answers = answers;
                 }
@@ -450,7 +476,7 @@ impl Replica {
         for peer in replaced {
             if let Some(link) = cx.mesh().link_to(peer) {
                 self.exchanges.insert(peer, Exchange::new(link));
-                self.send_state(cx, peer, 0, true);
+                self.send_state(cx, store, peer, 0, true);
             }
         }
     }
@@ -458,7 +484,8 @@ impl Replica {
     /// Sends one message.
     fn answer_some(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
         peer: NodeId,
         answers: &mut VecDeque<Answer>,
     ) {
@@ -468,13 +495,13 @@ impl Replica {
             Some(Answer::Done(number)) => {
                 let number = *number;
                 answers.pop_front();
-                self.send_state(cx, peer, number, false);
+                self.send_state(cx, store, peer, number, false);
             }
             Some(Answer::Hashes(parts)) => {
                 let mut hashes = |part: &Part| {
                     let mut below = [Hash::default(); FAN_OUT];
                     for (hash, part) in below.iter_mut().zip(part.split()) {
-                        *hash = self.table.tree.hash(part);
+                        *hash = store.table.tree.hash(part);
                     }
                     (*part, below)
                 };
@@ -483,40 +510,43 @@ impl Replica {
                 messages::send_hashes(cx, link, &hashes);
             }
             Some(Answer::Records { .. }) => {
-                let records = self.next_records(answers);
+                let records = next_records(store, answers);
                 messages::send_records(cx, link, &records);
             }
         }
     }
+}
 
-    /// A message's worth of the records that come next. Several questions can share a message.
-    fn next_records(&self, answers: &mut VecDeque<Answer>) -> Vec<(&Bytes, &Record)> {
-        let (mut records, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
-        while let Some(Answer::Records { part, known, after }) = answers.front_mut() {
-            let items = self.table.tree.next_run(*part, after.as_ref());
-            if items.is_empty() {
-                answers.pop_front();
-                continue;
-            }
-            let mut last = None;
-            for item in items {
-                if bytes >= MAX_RECORDS || looked_at >= MAX_LOOKED_AT {
-                    break;
-                }
-                looked_at += 1;
-                if known.binary_search(&item.hash).is_err()
-                    && let Some(record) = self.table.get(&item.key)
-                {
-                    bytes += record.size(&item.key);
-                    records.push((&item.key, record));
-                }
-                last = Some(item);
-            }
-            let Some(last) = last else { break };
-            *after = Some((last.position, last.key.clone()));
+/// A message's worth of the records that come next. Several questions can share a message.
+fn next_records<'a>(
+    store: &'a Store,
+    answers: &mut VecDeque<Answer>,
+) -> Vec<(&'a [u8], &'a Record)> {
+    let (mut records, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
+    while let Some(Answer::Records { part, known, after }) = answers.front_mut() {
+        let items = store.table.tree.next_run(*part, after.as_ref());
+        if items.is_empty() {
+            answers.pop_front();
+            continue;
         }
-        records
+        let mut last = None;
+        for item in items {
+            if bytes >= MAX_RECORDS || looked_at >= MAX_LOOKED_AT {
+                break;
+            }
+            looked_at += 1;
+            if known.binary_search(&item.hash).is_err()
+                && let Some(record) = store.table.get(&item.key)
+            {
+                bytes += record.size(&item.key);
+                records.push((&item.key[..], record));
+            }
+            last = Some(item);
+        }
+        let Some(last) = last else { break };
+        *after = Some((last.position, last.key.clone()));
     }
+    records
 }
 
 /// What to ask about a part that differs.
@@ -532,10 +562,4 @@ fn question(tree: &crate::merkle::Tree, part: Part) -> Question {
         items.take(SMALL).collect()
     });
     Question { part, known }
-}
-
-/// Whether a link has room for what can wait. Half of its queue stays free for writes.
-pub(crate) fn has_bulk_room(cx: &mut Context<'_, Replica>, link: LinkId) -> bool {
-    let limit = cx.mesh().local().config().soft_send_limit / 4;
-    cx.mesh().link(link).is_some_and(|link: &Link| link.queued() <= limit)
 }

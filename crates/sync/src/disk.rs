@@ -4,9 +4,9 @@ use rs2p_mesh::{AnyEvent, Handle, KnownPeer, MeshEvent, NodeEvent, Stopped, Stre
 use rs2p_store::{Alarm, Persistent, Unsaved};
 
 use crate::event::SyncEvent;
-use crate::persist::Changes;
-use crate::record::position;
+use crate::key::position;
 use crate::replica::Replica;
+use crate::replica::persist::Changes;
 
 /// The dictionary of a running node.
 pub(crate) struct Running(pub(crate) Handle<Replica>);

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
+use crate::key::Key;
 
 /// Keys whose records are to be written down. There are never more than the table has, or has had
 /// since they were last taken.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     is_kept: bool,
-    keys: BTreeSet<Bytes>,
+    keys: BTreeSet<Key>,
     /// How many changes have been noted so far.
     noted: u64,
 }
@@ -19,7 +19,7 @@ impl Journal {
         self.is_kept = true;
     }
 
-    pub(crate) fn note(&mut self, key: &Bytes) {
+    pub(crate) fn note(&mut self, key: &Key) {
         if self.is_kept {
             self.keys.insert(key.clone());
             self.noted += 1;
@@ -30,7 +30,7 @@ impl Journal {
         self.noted
     }
 
-    pub(crate) fn take(&mut self) -> BTreeSet<Bytes> {
+    pub(crate) fn take(&mut self) -> BTreeSet<Key> {
         std::mem::take(&mut self.keys)
     }
 }

@@ -54,21 +54,22 @@ mod catch_up;
 mod clock_repair;
 mod compare;
 mod config;
+mod context;
+mod delta;
 #[cfg(feature = "net")]
 mod disk;
 mod error;
 mod event;
-mod expiry;
 mod journal;
+mod key;
 mod leases;
 mod legacy;
 #[cfg(feature = "net")]
 mod lock;
 mod merkle;
 mod messages;
+mod options;
 mod owner;
-mod persist;
-mod read;
 mod record;
 mod remote;
 mod replica;
@@ -77,6 +78,7 @@ mod shares;
 mod socket;
 mod stamp;
 mod status;
+mod store;
 mod table;
 #[cfg(all(feature = "net", feature = "serde"))]
 mod typed;
@@ -91,8 +93,9 @@ pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
 #[cfg(feature = "net")]
 pub use lock::{LockError, LockGuard};
+pub use options::WriteOptions;
 pub use owner::Owner;
-pub use persist::{Changes, RecordError, RestoreError};
+pub use replica::persist::{Changes, RecordError, RestoreError};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "net")]
 pub use socket::{Saved, SyncError, SyncSocket};
@@ -101,7 +104,6 @@ pub use status::{SyncCounts, SyncStatus};
 pub use typed::TypedError;
 #[cfg(feature = "net")]
 pub use watch::{Change, Watch};
-pub use write::WriteOptions;
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{

@@ -12,10 +12,9 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::config::SyncConfig;
-use crate::error::WriteError;
-use crate::replica::{Replica, clock};
+use crate::replica::Replica;
+use crate::replica::locks::Taken;
 use crate::socket::{SyncError, SyncSocket};
-use crate::write::WriteOptions;
 
 /// How long two nodes may take to hear of each other's write.
 const SETTLING: Duration = Duration::from_millis(500);
@@ -31,57 +30,6 @@ pub struct LockGuard {
     is_created: bool,
     is_held: watch::Receiver<bool>,
     renewals: AbortHandle,
-}
-
-/// A lease that was just taken.
-struct Taken {
-    token: u64,
-    is_created: bool,
-}
-
-impl Replica {
-    /// Takes the lease of a key, if no other node and no other guard of this node has it.
-    fn take_lock(
-        &mut self,
-        cx: &mut Context<'_, Self>,
-        key: &Bytes,
-        lease: Duration,
-    ) -> Result<Option<Taken>, WriteError> {
-        let (me, clock) = (self.me(cx), clock(cx));
-        let held = self.table.get(key).filter(|held| !held.is_free(clock));
-        if self.locks.contains(key) || held.is_some_and(|held| held.stamp.owner != me) {
-            return Ok(None);
-        }
-        if held.is_some() {
-            // So that the token grows.
-            self.release(cx, key)?;
-        }
-        let is_created = self.table.live(key).is_none();
-        if is_created {
-            let options = WriteOptions::new().lease(lease).expire_after(lease);
-            self.set_with(cx, key, true, &options)?;
-        } else {
-            self.renew(cx, key, lease)?;
-        }
-        self.locks.insert(key.clone());
-        let token = self.table.get(key).map_or(0, |held| held.stamp.term);
-        Ok(Some(Taken { token, is_created }))
-    }
-
-    /// Whether this node still has the lease under which a token was issued.
-    fn has_lock(&mut self, cx: &mut Context<'_, Self>, key: &[u8], token: u64) -> bool {
-        let (me, clock) = (self.me(cx), clock(cx));
-        let held = self.table.get(key).filter(|held| !held.is_free(clock));
-        held.is_some_and(|held| held.stamp.owner == me && held.stamp.term >= token)
-    }
-
-    fn end_lock(&mut self, cx: &mut Context<'_, Self>, key: &Bytes, lock: &Taken) {
-        self.locks.remove(key);
-        if self.has_lock(cx, key, lock.token) {
-            // If the send queues of peers are full, the lease ends by itself.
-            let _ = if lock.is_created { self.del(cx, key) } else { self.release(cx, key) };
-        }
-    }
 }
 
 impl SyncSocket {
@@ -115,7 +63,7 @@ impl SyncSocket {
         key: impl AsRef<[u8]>,
         lease: Duration,
     ) -> Result<LockGuard, LockError> {
-        if !self.sync.read(|sync| sync.config.leasing)? {
+        if !self.sync.read(Replica::has_leases)? {
             return Err(LockError::NoLeases);
         }
         let key = Bytes::copy_from_slice(key.as_ref());
@@ -211,13 +159,7 @@ impl LockGuard {
     /// overridden it, or this node has stopped. Cancel safe.
     pub async fn lost(&self) {
         let mut is_held = self.is_held.clone();
-        let watches_key = self.socket.wait_for(|sync| {
-            let held = sync.table.get(&self.key);
-            let is_lost = held.is_none_or(|held| {
-                held.live().is_none() || held.is_released() || held.stamp.owner.node_id() != sync.id
-            });
-            is_lost.then_some(())
-        });
+        let watches_key = self.socket.wait_for(|sync| (!sync.owns(&self.key)).then_some(()));
         tokio::select! {
             _ = is_held.wait_for(|is_held| !is_held) => {}
             _ = watches_key => {}

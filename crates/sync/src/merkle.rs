@@ -6,8 +6,9 @@
 
 use std::cmp::Ordering;
 
-use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
+
+use crate::key::Key;
 
 /// The first 128 bits of a SHA-256. Zeros stand for a part without records.
 pub(crate) type Hash = [u8; 16];
@@ -97,7 +98,7 @@ impl Default for Records {
 #[derive(Clone, Debug)]
 pub(crate) struct Item {
     pub(crate) position: u64,
-    pub(crate) key: Bytes,
+    pub(crate) key: Key,
     /// The digest of the record.
     pub(crate) hash: Hash,
 }
@@ -143,7 +144,7 @@ impl Tree {
     }
 
     /// The first record of a part that comes after a position and key.
-    pub(crate) fn next(&self, part: Part, after: Option<&(u64, Bytes)>) -> Option<&Item> {
+    pub(crate) fn next(&self, part: Part, after: Option<&(u64, Key)>) -> Option<&Item> {
         let item = match after {
             Some((position, key)) => self.root.after(*position, key, 0),
             None => self.root.from(part.start, 0),
@@ -152,7 +153,7 @@ impl Tree {
     }
 
     /// As [`next`](Self::next), with the records that follow in the same leaf.
-    pub(crate) fn next_run(&self, part: Part, after: Option<&(u64, Bytes)>) -> &[Item] {
+    pub(crate) fn next_run(&self, part: Part, after: Option<&(u64, Key)>) -> &[Item] {
         let Some(first) = self.next(part, after) else { return &[] };
         let items = within(self.root.leaf(first.position, 0), part);
         &items[items.partition_point(|it| it.cmp_to(first.position, &first.key).is_lt())..]
@@ -342,7 +343,7 @@ mod tests {
         tree
     }
 
-    fn all(tree: &Tree, part: Part) -> Vec<(u64, Bytes)> {
+    fn all(tree: &Tree, part: Part) -> Vec<(u64, Key)> {
         let mut items = Vec::new();
         while let Some(item) = tree.next(part, items.last()) {
             items.push((item.position, item.key.clone()));

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use rs2p_base::{LinkId, Signature};
-use rs2p_mesh::{Context, Received};
+use rs2p_mesh::Received;
 use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
+use crate::context::Cx;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::Record;
-use crate::replica::Replica;
 use crate::shares::Source;
 use crate::stamp::Stamp;
 
@@ -30,6 +29,8 @@ pub(crate) const RECORDS: u64 = 0x2b;
 const RECORD: usize = 10;
 /// Packets of a new lease.
 const LEASE: usize = 9;
+/// Leases in one message.
+pub(crate) const MAX_LEASES: usize = 1_024;
 /// Parts in one message.
 pub(crate) const MAX_PARTS: usize = 256;
 /// Hashes of known records in one message.
@@ -114,7 +115,7 @@ pub(crate) fn write_store(writer: &mut MessageWriter, key: &[u8], record: &Recor
 /// The message by which the owner announces a record. Its signature proves the record, also when the record
 /// resulted from another message.
 pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Option<Message> {
-    let Stamp { owner, time, .. } = &*record.stamp;
+    let Stamp { owner, time, .. } = &record.stamp;
     let name = std::str::from_utf8(owner.text()).ok()?;
     let (kind, encoding, room) = (MainFlag::Broadcast, owner.encoding(), record.size(key) + 64);
     let mut writer = MessageWriter::with_room(room, kind, encoding, name, *time, 3);
@@ -123,7 +124,7 @@ pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Opt
 }
 
 /// How many packets some records take, and about how many bytes.
-pub(crate) fn size_of_records(records: &[(&Bytes, &Record)]) -> (usize, usize) {
+pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
         record.size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES)
     });
@@ -131,7 +132,7 @@ pub(crate) fn size_of_records(records: &[(&Bytes, &Record)]) -> (usize, usize) {
 }
 
 /// Writes records: the owners, then the packets of each record.
-pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&Bytes, &Record)]) {
+pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Record)]) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
         let owner = &record.stamp.owner;
@@ -336,7 +337,7 @@ fn read_hashes(received: &Received, limits: &Limits) -> Option<Vec<(Part, [Hash;
 
 /// Sends a message to a peer.
 fn whisper(
-    cx: &mut Context<'_, Replica>,
+    cx: &mut Cx<'_>,
     link: LinkId,
     (packets, bytes): (usize, usize),
     write: impl FnOnce(&mut MessageWriter),
@@ -348,7 +349,7 @@ fn whisper(
     let _ = cx.mesh().finish_whisper(now, link, writer);
 }
 
-pub(crate) fn send_state(cx: &mut Context<'_, Replica>, link: LinkId, state: &State) {
+pub(crate) fn send_state(cx: &mut Cx<'_>, link: LinkId, state: &State) {
     whisper(cx, link, (5, 40), |writer| {
         writer.unsigned(STATE);
         writer.unsigned(state.answers);
@@ -358,12 +359,7 @@ pub(crate) fn send_state(cx: &mut Context<'_, Replica>, link: LinkId, state: &St
     });
 }
 
-pub(crate) fn send_questions(
-    cx: &mut Context<'_, Replica>,
-    link: LinkId,
-    number: u64,
-    questions: &[Question],
-) {
+pub(crate) fn send_questions(cx: &mut Cx<'_>, link: LinkId, number: u64, questions: &[Question]) {
     let known = questions.iter().filter_map(|it| it.known.as_ref()).map(Vec::len);
     let bytes = 16 * questions.len() + size_of::<Hash>() * known.sum::<usize>();
     whisper(cx, link, (2 + 3 * questions.len(), bytes), |writer| {
@@ -380,11 +376,7 @@ pub(crate) fn send_questions(
     });
 }
 
-pub(crate) fn send_hashes(
-    cx: &mut Context<'_, Replica>,
-    link: LinkId,
-    parts: &[(Part, [Hash; FAN_OUT])],
-) {
+pub(crate) fn send_hashes(cx: &mut Cx<'_>, link: LinkId, parts: &[(Part, [Hash; FAN_OUT])]) {
     let mut bytes = Vec::with_capacity(PART * parts.len());
     for (part, hashes) in parts {
         bytes.extend(part.start.to_be_bytes());
@@ -397,11 +389,7 @@ pub(crate) fn send_hashes(
     });
 }
 
-pub(crate) fn send_records(
-    cx: &mut Context<'_, Replica>,
-    link: LinkId,
-    records: &[(&Bytes, &Record)],
-) {
+pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, records: &[(&[u8], &Record)]) {
     if !records.is_empty() {
         whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));
     }

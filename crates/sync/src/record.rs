@@ -15,8 +15,7 @@ use crate::stamp::{RELEASED, Stamp};
 pub(crate) struct Record {
     /// In its canonical form, which all nodes agree on; `None` for a deletion.
     pub(crate) value: Option<RawValue>,
-    /// Boxed, so that what readers look for lies close together.
-    pub(crate) stamp: Box<Stamp>,
+    pub(crate) stamp: Stamp,
     /// By the owner, in networks that sign.
     pub(crate) signature: Option<Box<Signature>>,
     /// Who brought it.
@@ -30,14 +29,7 @@ pub(crate) struct Record {
 
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self {
-            value,
-            stamp: Box::new(stamp),
-            signature: None,
-            source,
-            chosen: 0,
-            is_expired: false,
-        }
+        Self { value, stamp, signature: None, source, chosen: 0, is_expired: false }
     }
 
     /// The value, unless it is deleted or has expired.
@@ -57,10 +49,8 @@ impl Record {
 
     /// Greater means that it wins. Equal records are the same on all nodes.
     pub(crate) fn cmp(&self, other: &Self) -> Ordering {
-        let bytes = |record: &Self| record.value.clone().map(|value| value.as_bytes().to_vec());
-        self.stamp.cmp(&other.stamp).then_with(|| {
-            if self.value == other.value { Ordering::Equal } else { bytes(self).cmp(&bytes(other)) }
-        })
+        let [own, theirs] = [self, other].map(|it| it.value.as_ref().map(RawValue::as_bytes));
+        self.stamp.cmp(&other.stamp).then_with(|| own.cmp(&theirs))
     }
 
     /// Bytes of a record of this key: key and value.
@@ -70,7 +60,7 @@ impl Record {
 
     /// The digest by which nodes compare records. It covers everything but the signature.
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
-        let Stamp { term, start, owner, time, seq, lease, ttl } = &*self.stamp;
+        let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
         let lengths = [key.len() as u64, owner.text().len() as u64];
         let mut head = [[0; 8]; 8];
@@ -88,12 +78,6 @@ impl Record {
 /// The digest of a value, which a delta or a new lease names instead of the value.
 pub(crate) fn content(value: &RawValue) -> u64 {
     let digest: Hash = first(&Sha256::digest(value.as_bytes()));
-    (u128::from_be_bytes(digest) >> 64) as u64
-}
-
-/// The position of a key among all keys: the first 64 bits of its SHA-256.
-pub(crate) fn position(key: &[u8]) -> u64 {
-    let digest: Hash = first(&Sha256::digest(key));
     (u128::from_be_bytes(digest) >> 64) as u64
 }
 

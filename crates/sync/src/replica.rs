@@ -1,26 +1,30 @@
-//! The replicated dictionary as a protocol on a mesh.
+//! The replicated dictionary as a protocol on a mesh: passes messages, timers and the calls of users to the
+//! modules that handle them.
+
+#[cfg(feature = "net")]
+pub(crate) mod locks;
+pub(crate) mod persist;
+mod read;
+mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, LinkId, NetworkId, NodeId, Time, VecMap};
+use rs2p_base::{Capability, LinkId, NetworkId, NodeId, Time};
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
-use rs2p_wire::{Limits, MainFlag, SubFlag};
+use rs2p_wire::{MainFlag, SubFlag};
 
-use crate::catch_up::CatchUp;
 use crate::clock_repair::ClockRepair;
-use crate::compare::Exchange;
+use crate::compare::Comparisons;
 use crate::config::SyncConfig;
+use crate::context::Timer;
 use crate::event::SyncEvent;
-use crate::journal::Journal;
 use crate::legacy::Legacy;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
-use crate::owner::{Owner, Owners};
-use crate::record::Record;
+use crate::remote::Remote;
 use crate::shares::Source;
-use crate::stamp::highest_term;
-use crate::status::{SyncCounts, SyncStatus};
-use crate::table::Table;
-use crate::write::{AROUND_VALUE, Repetition};
+use crate::status::SyncStatus;
+use crate::store::{AROUND_VALUE, Store};
+use crate::write::Writer;
 
 /// A replica of a shared dictionary: every node holds every key, and a write is sent to all nodes.
 ///
@@ -28,53 +32,17 @@ use crate::write::{AROUND_VALUE, Repetition};
 /// a [`SyncNode`] in the simulator.
 #[derive(Debug)]
 pub struct Replica {
-    /// The id of the node, once there is one.
-    pub(crate) id: Option<NodeId>,
-    pub(crate) config: SyncConfig,
-    /// Whether owners sign their records.
-    pub(crate) signs: bool,
-    pub(crate) table: Table,
-    pub(crate) owners: Owners,
-    /// The hosts of all peers.
-    pub(crate) sources: VecMap<NodeId, Source>,
-    /// Comparisons with rs2p peers.
-    pub(crate) exchanges: VecMap<NodeId, Exchange>,
-    /// How many questions were asked in comparisons.
-    pub(crate) questions: u64,
-    pub(crate) legacy: Legacy,
-    pub(crate) catch_up: CatchUp,
-    pub(crate) clock_repair: ClockRepair,
-    /// Own writes that have to be made again.
-    pub(crate) repetitions: Vec<Repetition>,
+    store: Store,
+    comparisons: Comparisons,
+    legacy: Legacy,
+    clock_repair: ClockRepair,
     /// Keys whose lease a guard of this node holds.
     #[cfg(feature = "net")]
-    pub(crate) locks: std::collections::BTreeSet<bytes::Bytes>,
-    /// When the replica was last equal to that of a peer, in seconds of the network's time.
-    pub(crate) synced: u64,
-    /// The highest term of a deletion that was forgotten.
-    pub(crate) forgotten: u64,
-    pub(crate) journal: Journal,
-    pub(crate) counts: SyncCounts,
-    pub(crate) rng: Xoshiro256PlusPlus,
+    locks: std::collections::BTreeSet<bytes::Bytes>,
 }
 
 /// A node that runs a replicated dictionary and nothing else.
 pub type SyncNode = MeshNode<Replica>;
-
-/// What a replica waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Timer {
-    /// Compare with a random peer.
-    Compare,
-    /// Tell peers of records that came from others.
-    Spread,
-    /// Fetch from this peer, or give up doing so.
-    Fetch(NodeId),
-    /// This peer may have been silent for a while.
-    CatchUp(NodeId),
-    /// A value expires.
-    Expire,
-}
 
 impl Replica {
     /// What the nodes of a replicated dictionary announce to peers: they describe their writes in more detail
@@ -91,69 +59,44 @@ impl Replica {
     #[must_use]
     pub fn new(config: SyncConfig) -> Self {
         Self {
-            id: None,
-            config,
-            signs: false,
-            table: Table::new(0),
-            owners: Owners::default(),
-            sources: VecMap::new(),
-            exchanges: VecMap::new(),
-            questions: 0,
+            store: Store::new(config),
+            comparisons: Comparisons::new(Xoshiro256PlusPlus::seed_from_u64(0)),
             legacy: Legacy::default(),
-            catch_up: CatchUp::default(),
             clock_repair: ClockRepair::default(),
-            repetitions: Vec::new(),
             #[cfg(feature = "net")]
             locks: std::collections::BTreeSet::new(),
-            synced: 0,
-            forgotten: 0,
-            journal: Journal::default(),
-            counts: SyncCounts::default(),
-            rng: Xoshiro256PlusPlus::seed_from_u64(0),
         }
+    }
+
+    /// Whether this node holds everything that its peers held when they connected: see
+    /// `SyncSocket::caught_up`.
+    #[must_use]
+    pub fn is_caught_up(&self) -> bool {
+        self.comparisons.catch_up.is_complete
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) fn is_joining(&self) -> bool {
+        self.comparisons.catch_up.is_joining(&self.store)
+    }
+
+    pub(crate) fn writer(&mut self) -> Writer<'_> {
+        Writer { store: &mut self.store, legacy: &mut self.legacy }
     }
 
     /// The state of the replica, for monitoring.
     #[must_use]
     pub fn status(&self) -> SyncStatus {
         SyncStatus {
-            keys: self.table.len(),
-            tombstones: self.table.dead(),
-            bytes: self.table.live_bytes(),
+            keys: self.store.table.len(),
+            tombstones: self.store.table.dead(),
+            bytes: self.store.table.live_bytes(),
             handing_over: self.legacy.hand_overs.len(),
-            exchanging: self.exchanges.values().filter(|exchange| exchange.is_busy()).count(),
-            same_as_peer: (self.synced > 0).then(|| Time::from_secs(self.synced)),
-            counts: self.counts,
+            exchanging: self.comparisons.busy(),
+            same_as_peer: (self.store.synced > 0).then(|| Time::from_secs(self.store.synced)),
+            counts: self.store.counts,
         }
     }
-
-    /// This node, as the owner of what it writes.
-    pub(crate) fn me(&mut self, cx: &mut Context<'_, Self>) -> Owner {
-        let (id, encoding) = (cx.id(), cx.mesh().broadcast_encoding());
-        let owner = self.owners.intern(cx.mesh().local().id_text().as_bytes(), encoding);
-        owner.unwrap_or_else(|| Owner::new(id, encoding))
-    }
-
-    /// Whether a record was written while clocks were wrong, or by an author that lies about the time: it is dated
-    /// in the future, or has the highest term that nodes accept.
-    pub(crate) fn is_ahead(&self, record: &Record, clock: u64) -> bool {
-        let latest = self.latest(clock);
-        record.stamp.time > latest || record.stamp.term >= highest_term(latest, self.config.leasing)
-    }
-
-    /// The latest second at which a write of another node may be dated.
-    pub(crate) fn latest(&self, clock: u64) -> u64 {
-        clock.saturating_add(self.config.max_ahead.as_secs())
-    }
-}
-
-/// The time of the network, in seconds.
-pub(crate) fn clock(cx: &Context<'_, Replica>) -> u64 {
-    cx.network_time().as_secs()
-}
-
-pub(crate) fn limits(cx: &mut Context<'_, Replica>) -> Limits {
-    cx.mesh().local().config().limits
 }
 
 /// Whether a peer is an rs2p node that compares its replica.
@@ -168,13 +111,14 @@ impl Protocol for Replica {
     type Timer = Timer;
 
     fn configure(&mut self, init: &mut MeshInit) {
-        self.rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
-        self.table.set_seed(self.rng.next_u64());
-        init.seed = self.rng.next_u64();
-        self.id = Some(init.id);
-        let (config, mesh) = (&self.config, &mut init.config);
-        self.signs = mesh.signer.is_some();
-        self.catch_up.is_complete = mesh.seeds.is_empty();
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
+        self.store.table.set_seed(rng.next_u64());
+        init.seed = rng.next_u64();
+        self.comparisons = Comparisons::new(rng);
+        self.store.id = Some(init.id);
+        let (config, mesh) = (&self.store.config, &mut init.config);
+        self.store.signs = mesh.signer.is_some();
+        self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
         mesh.capabilities.push(Self::CAPABILITY);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
@@ -197,62 +141,68 @@ impl Protocol for Replica {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
-        let compares = self.exchanges.contains_key(&received.neighbour());
+        let Self { store, legacy, comparisons, .. } = self;
+        let compares = comparisons.includes(received.neighbour());
+        let mut remote = Remote { store, legacy, comparisons };
         match received.sub_flag() {
-            Some(SubFlag::Store) => self.on_store(cx, received),
-            Some(SubFlag::Delta) => self.on_delta(cx, received),
-            Some(SubFlag::Other(LEASES)) if is_broadcast => self.on_leases(cx, received),
-            Some(SubFlag::Other(RECORDS)) if is_broadcast => self.on_update(cx, received),
-            Some(SubFlag::Other(RECORDS)) if compares => self.on_records(cx, received),
+            Some(SubFlag::Store) => remote.on_store(cx, received),
+            Some(SubFlag::Delta) => remote.on_delta(cx, received),
+            Some(SubFlag::Other(LEASES)) if is_broadcast => remote.on_leases(cx, received),
+            Some(SubFlag::Other(RECORDS)) if is_broadcast => remote.on_update(cx, received),
+            Some(SubFlag::Other(RECORDS)) if compares => remote.on_records(cx, received),
             // A comparison is between two: a broadcast would make every node answer.
             Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
-                self.on_comparison(cx, received, flag);
+                self.comparisons.on_comparison(cx, &mut self.store, received, flag);
             }
-            _ => self.counts.malformed += 1,
+            _ => self.store.counts.malformed += 1,
         }
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
         let host = cx.mesh().link(peer.link).map(|link| link.remote().host());
-        self.sources.insert(peer.id, Source::host(&host.unwrap_or_default()));
+        self.store.sources.insert(peer.id, Source::host(&host.unwrap_or_default()));
         let compares = compares(cx, peer.link);
-        self.begin_catching_up(cx, peer, !compares);
+        self.comparisons.catch_up.on_connected(cx, peer, !compares);
         if compares {
-            self.begin_exchange(cx, peer);
+            self.comparisons.begin_exchange(cx, &mut self.store, peer);
         } else {
             self.legacy.on_connected(peer);
         }
     }
 
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
-        self.sources.remove(&peer);
+        self.store.sources.remove(&peer);
         self.legacy.on_disconnected(peer);
-        self.end_exchange(cx, peer);
-        self.end_catching_up(cx, peer);
+        self.comparisons.end_exchange(cx, peer);
+        self.comparisons.catch_up.stop_waiting(cx, peer);
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match timer {
-            Timer::Compare => self.compare_with_random_peer(cx),
-            Timer::Spread => self.spread(cx),
-            Timer::Fetch(peer) => self.on_fetch_due(cx, peer),
-            Timer::CatchUp(peer) => self.on_silence(cx, peer),
-            Timer::Expire => self.expire(cx),
+            Timer::Compare => self.comparisons.compare_with_random_peer(cx, &mut self.store),
+            Timer::Spread => self.comparisons.spread(cx, &mut self.store),
+            Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
+            Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
+            Timer::Expire => self.store.expire(cx),
         }
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         // Values can have expired while the node was offline.
-        if self.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
-            self.expire(cx);
+        if self.store.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
+            self.store.expire(cx);
         }
-        self.repair_clocks(cx);
-        self.repeat_writes(cx);
+        if self.clock_repair.is_corrected(cx) {
+            // Until now, this node has dropped writes of others as too old or too new.
+            self.comparisons.compare_with_all(cx, &mut self.store);
+        }
+        self.clock_repair.plan(cx, &mut self.store);
+        self.writer().repeat_writes(cx);
         if self.legacy.has_peers() && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p) {
-            self.hand_over_more(cx);
-            self.repeat_more(cx);
+            self.legacy.hand_over_more(cx, &self.store);
+            self.legacy.repeat_more(cx, &self.store);
         }
-        self.answer_more(cx);
-        self.report_caught_up(cx);
+        self.comparisons.answer_more(cx, &mut self.store);
+        self.comparisons.catch_up.report(cx, &mut self.store);
     }
 }

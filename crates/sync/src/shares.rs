@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::position;
+use crate::key::position;
 
 /// Who brought a record: a digest of the host at the other end of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

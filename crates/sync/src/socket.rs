@@ -18,9 +18,10 @@ use tokio::time::timeout;
 use crate::builder::SyncBuilder;
 use crate::error::WriteError;
 use crate::event::{Entry, SyncEvent};
+use crate::options::WriteOptions;
 use crate::replica::Replica;
 use crate::status::SyncStatus;
-use crate::write::{Edit, WriteOptions};
+use crate::write::Edit;
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
 /// the last one is dropped.
@@ -255,7 +256,8 @@ impl SyncSocket {
         options: WriteOptions,
     ) -> Result<(), SyncError> {
         let (key, value) = (key.as_ref(), value.into());
-        self.write(|sync, cx| sync.write_value(cx, key, &value, &self.options(options))).await
+        self.write(|sync, cx| sync.writer().write_value(cx, key, &value, &self.options(options)))
+            .await
     }
 
     /// As [`set`](Self::set), with a lease of this duration: see [`WriteOptions::lease`].
@@ -298,7 +300,7 @@ impl SyncSocket {
     ) -> Result<Saved, SyncError> {
         let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
         let set = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
-            sync.write_value(cx, key, &value, &options)
+            sync.writer().write_value(cx, key, &value, &options)
         };
         let ((), count) = self.make(set).await?;
         Ok(Saved { follower: self.follower.clone(), count })
@@ -315,7 +317,7 @@ impl SyncSocket {
         let items = items.into_iter();
         let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
         let (items, options) = (items.collect(), self.options(WriteOptions::new()));
-        self.write(|sync, cx| sync.update_with(cx, &items, &options)).await
+        self.write(|sync, cx| sync.writer().update_with(cx, &items, &options)).await
     }
 
     /// Restarts the lease of a key for this long, and the time until its value expires. A large value is not sent
@@ -359,7 +361,7 @@ impl SyncSocket {
         let (key, delta) = (key.as_ref(), Vec::from_iter(delta));
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
-            sync.write(cx, key, &Edit::Merge(&delta), &options)?;
+            sync.writer().write(cx, key, &Edit::Merge(&delta), &options)?;
             Ok(sync.get(key).unwrap_or(Value::Nil))
         })
         .await
@@ -375,7 +377,7 @@ impl SyncSocket {
         self.write(|sync, cx| {
             let value = sync.get(key);
             if value.is_some() {
-                sync.write(cx, key, &Edit::Delete, &options)?;
+                sync.writer().write(cx, key, &Edit::Delete, &options)?;
             }
             Ok(value)
         })

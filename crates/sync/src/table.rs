@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use foldhash::SharedSeed;
 use foldhash::fast::SeedableRandomState;
+use indexmap::IndexMap;
 use rs2p_wire::RawValue;
 
+use crate::key::{Key, position};
 use crate::merkle::{Item, Part, Tree};
-use crate::record::{Record, position};
+use crate::record::Record;
 use crate::shares::Shares;
 
-#[expect(
-    clippy::disallowed_types,
-    reason = "reads take constant time; its order never leaves: what leaves is sorted, or ordered by the tree"
-)]
-type Records = std::collections::HashMap<Bytes, Record, SeedableRandomState>;
+/// Records lie side by side, and stay where they are when the index grows.
+type Records = IndexMap<Key, Record, SeedableRandomState>;
 
 /// What is known of all keys.
 #[derive(Debug)]
@@ -27,7 +25,7 @@ pub(crate) struct Table {
     /// Keys whose value has expired, by the second of the last write.
     expired: Graves,
     /// Keys with a value that will expire, by that second.
-    expiring: BTreeSet<(u64, Bytes)>,
+    expiring: BTreeSet<(u64, Key)>,
     live_bytes: usize,
     pub(crate) shares: Shares,
 }
@@ -35,7 +33,7 @@ pub(crate) struct Table {
 /// Records that have no value any more, from the oldest on.
 #[derive(Debug, Default)]
 pub(crate) struct Graves {
-    records: BTreeSet<(u64, Bytes)>,
+    records: BTreeSet<(u64, Key)>,
     bytes: usize,
 }
 
@@ -49,17 +47,17 @@ impl Graves {
     }
 
     /// The second of its last write, and its key.
-    pub(crate) fn oldest(&self) -> Option<&(u64, Bytes)> {
+    pub(crate) fn oldest(&self) -> Option<&(u64, Key)> {
         self.records.first()
     }
 
-    fn insert(&mut self, key: &Bytes, record: &Record) {
+    fn insert(&mut self, key: &Key, record: &Record) {
         if self.records.insert((record.stamp.time, key.clone())) {
             self.bytes += record.size(key);
         }
     }
 
-    fn remove(&mut self, key: &Bytes, record: &Record) {
+    fn remove(&mut self, key: &Key, record: &Record) {
         if self.records.remove(&(record.stamp.time, key.clone())) {
             self.bytes -= record.size(key);
         }
@@ -83,7 +81,7 @@ impl Table {
     /// As for [`new`](Self::new).
     pub(crate) fn set_seed(&mut self, seed: u64) {
         let mut records = Records::with_hasher(hasher(seed));
-        records.extend(self.records.drain());
+        records.extend(self.records.drain(..));
         self.records = records;
     }
 
@@ -120,23 +118,23 @@ impl Table {
     }
 
     /// All keys that have a value, in order.
-    pub(crate) fn keys(&self) -> Vec<&Bytes> {
+    pub(crate) fn keys(&self) -> Vec<&Key> {
         let live = self.records.iter().filter(|(_, record)| record.live().is_some());
-        let mut keys: Vec<&Bytes> = live.map(|(key, _)| key).collect();
+        let mut keys: Vec<&Key> = live.map(|(key, _)| key).collect();
         keys.sort_unstable();
         keys
     }
 
     /// The keys of all records that meet a condition, in order.
-    pub(crate) fn keys_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Bytes> {
+    pub(crate) fn keys_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
         let records = self.records.iter().filter(|(_, record)| meets(record));
-        let mut keys: Vec<Bytes> = records.map(|(key, _)| key.clone()).collect();
+        let mut keys: Vec<Key> = records.map(|(key, _)| key.clone()).collect();
         keys.sort_unstable();
         keys
     }
 
     /// The first key, by position, whose record meets a condition.
-    pub(crate) fn first_where(&self, meets: impl Fn(&Record) -> bool) -> Option<Bytes> {
+    pub(crate) fn first_where(&self, meets: impl Fn(&Record) -> bool) -> Option<Key> {
         let mut last = None;
         while let Some(item) = self.tree.next(Part::ALL, last.as_ref()) {
             if self.records.get(&item.key).is_some_and(&meets) {
@@ -147,8 +145,8 @@ impl Table {
         None
     }
 
-    pub(crate) fn insert(&mut self, key: Bytes, record: Record) {
-        if let Some(held) = self.records.remove(&key) {
+    pub(crate) fn insert(&mut self, key: Key, record: Record) {
+        if let Some(held) = self.records.get(&key).cloned() {
             self.unlist(&key, &held);
         }
         self.list(&key, &record);
@@ -161,14 +159,14 @@ impl Table {
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Record> {
-        let (key, record) = self.records.remove_entry(key)?;
+        let (key, record) = self.records.swap_remove_entry(key)?;
         self.unlist(&key, &record);
         self.tree.remove(position(&key), &key);
         Some(record)
     }
 
     /// Adds a record to all lists and sums but the tree.
-    fn list(&mut self, key: &Bytes, record: &Record) {
+    fn list(&mut self, key: &Key, record: &Record) {
         let size = record.size(key);
         self.shares.add(record.source, size);
         if record.value.is_none() {
@@ -183,7 +181,7 @@ impl Table {
         }
     }
 
-    fn unlist(&mut self, key: &Bytes, record: &Record) {
+    fn unlist(&mut self, key: &Key, record: &Record) {
         let size = record.size(key);
         self.shares.take(record.source, size);
         if record.value.is_none() {
@@ -199,7 +197,7 @@ impl Table {
     }
 
     /// The value that expires next: in which second, and its key.
-    pub(crate) fn next_expiry(&self) -> Option<&(u64, Bytes)> {
+    pub(crate) fn next_expiry(&self) -> Option<&(u64, Key)> {
         self.expiring.first()
     }
 
@@ -212,7 +210,7 @@ impl Table {
 
     /// The value of a key has expired.
     pub(crate) fn expire(&mut self, key: &[u8]) {
-        let Some((key, mut record)) = self.records.remove_entry(key) else { return };
+        let Some((key, mut record)) = self.records.swap_remove_entry(key) else { return };
         self.unlist(&key, &record);
         record.is_expired = record.value.is_some();
         self.list(&key, &record);
@@ -220,9 +218,9 @@ impl Table {
     }
 
     /// The key as the table has it: a copy that takes no memory.
-    pub(crate) fn own_key(&self, key: &[u8]) -> Bytes {
+    pub(crate) fn own_key(&self, key: &[u8]) -> Key {
         let own = self.records.get_key_value(key).map(|(key, _)| key.clone());
-        own.unwrap_or_else(|| Bytes::copy_from_slice(key))
+        own.unwrap_or_else(|| key.into())
     }
 }
 

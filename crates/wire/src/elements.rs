@@ -1,6 +1,5 @@
 //! Payloads read element by element.
 
-use bytes::Bytes;
 use rmpv::Value;
 
 use crate::id::IdEncoding;
@@ -64,7 +63,7 @@ impl<'a> Elements<'a> {
         self.left = self.left.checked_sub(1)?;
         let mut rest = *self;
         rest.reader.skip(1)?;
-        let encoded = RawValue::known(Bytes::copy_from_slice(self.reader.up_to(&rest.reader)));
+        let encoded = RawValue::known(self.reader.up_to(&rest.reader).into());
         self.reader = rest.reader;
         Some(encoded)
     }
@@ -83,6 +82,7 @@ impl<'a> Elements<'a> {
 impl<'a> Iterator for Elements<'a> {
     type Item = Element<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Element<'a>> {
         self.left = self.left.checked_sub(1)?;
         Some(match self.reader.token().ok()? {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bytes::Bytes;
+use hipstr::HipByt;
 use rmpv::Value;
 
 use crate::elements::{Element, Elements};
@@ -17,7 +17,7 @@ use crate::writer::Pieces;
 /// A value in its encoding: for layers that keep what others wrote and hardly ever look into it.
 ///
 /// Values that are built the same way have the same bytes, so equality is that of the bytes. Clones
-/// share them.
+/// share them, and small values take no memory on the heap.
 ///
 /// ```
 /// use rs2p_wire::{RawValue, Limits, Value};
@@ -29,10 +29,13 @@ use crate::writer::Pieces;
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct RawValue {
-    bytes: Bytes,
+    bytes: HipByt<'static>,
     /// Levels of arrays and maps.
     depth: u16,
 }
+
+/// The bytes of a number, or of the type and length of a text, at most.
+const MAX_HEAD: usize = 9;
 
 /// For values that have been checked before.
 const UNLIMITED: Limits =
@@ -54,18 +57,18 @@ impl RawValue {
     ///
     /// # Errors
     /// They are not exactly one value, or one over `limits`.
-    pub fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Self, MessageError> {
-        let mut walk = Walk::new(&bytes, 0, limits);
+    pub fn from_bytes(bytes: &[u8], limits: &Limits) -> Result<Self, MessageError> {
+        let mut walk = Walk::new(bytes, 0, limits);
         walk.validate(1, 1)?;
         let (at, depth) = (walk.at(), walk.deepest() - 1);
         if at < bytes.len() {
             return Err(MessageError::Trailing { at, bytes: bytes.len() - at });
         }
-        Ok(Self { bytes, depth })
+        Ok(Self { bytes: bytes.into(), depth })
     }
 
     /// Bytes that are known to be one value.
-    pub(crate) fn known(bytes: Bytes) -> Self {
+    pub(crate) fn known(bytes: HipByt<'static>) -> Self {
         let mut walk = Walk::new(&bytes, 0, &UNLIMITED);
         let result = walk.validate(1, 1);
         debug_assert!(result.is_ok());
@@ -78,10 +81,13 @@ impl RawValue {
     /// different ways agree on it.
     #[must_use]
     pub fn canonical(element: &Element<'_>) -> Self {
-        let mut pieces = Pieces::empty();
+        let mut pieces = Pieces::with_room(element.text_bytes().map_or(0, <[u8]>::len) + MAX_HEAD);
         let depth = write_canonical(&mut pieces, element);
-        // Without the room that was left for more.
-        Self { bytes: pieces.into_bytes().into_boxed_slice().into(), depth }
+        let mut bytes = pieces.into_bytes();
+        if bytes.capacity() > bytes.len() + MAX_HEAD {
+            bytes.shrink_to_fit();
+        }
+        Self { bytes: bytes.into(), depth }
     }
 
     /// Checks that every node can read it: see [`Message::validate`](crate::Message::validate).
@@ -142,7 +148,7 @@ fn write_canonical(pieces: &mut Pieces, element: &Element<'_>) -> u16 {
         Element::Map(elements) => {
             let (mut elements, mut entries, mut deepest) = (*elements, Vec::new(), 0);
             while let (Some(key), Some(value)) = (elements.next(), elements.next()) {
-                let mut entry = Pieces::empty();
+                let mut entry = Pieces::with_room(0);
                 let depth =
                     write_canonical(&mut entry, &key).max(write_canonical(&mut entry, &value));
                 deepest = deepest.max(depth);
@@ -197,17 +203,14 @@ mod tests {
         {
             let encoded = RawValue::new(&value, &Limits::default()).unwrap();
             assert_eq!(encoded.depth(), depth, "{value}");
-            assert_eq!(
-                RawValue::from_bytes(encoded.bytes.clone(), &Limits::default()),
-                Ok(encoded)
-            );
+            assert_eq!(RawValue::from_bytes(&encoded.bytes, &Limits::default()), Ok(encoded));
         }
     }
 
     #[test]
     fn all_encodings_of_a_value_have_the_same_canonical_form() {
         let canonical = |bytes: &[u8]| {
-            let raw = RawValue::from_bytes(Bytes::copy_from_slice(bytes), &Limits::default());
+            let raw = RawValue::from_bytes(bytes, &Limits::default());
             RawValue::canonical(&raw.unwrap().element())
         };
         // {"b": 1, "a": [5], 7: nil}
@@ -228,7 +231,7 @@ mod tests {
     fn what_is_not_exactly_one_value_is_refused() {
         let limits = Limits::default();
         for bytes in [&[][..], &[0x91], &[1, 2], &[0xc1]] {
-            assert!(RawValue::from_bytes(Bytes::copy_from_slice(bytes), &limits).is_err());
+            assert!(RawValue::from_bytes(bytes, &limits).is_err());
         }
     }
 }

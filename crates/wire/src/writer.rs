@@ -232,8 +232,8 @@ pub(crate) struct Pieces(Vec<u8>);
 
 impl Pieces {
     /// For values outside of a frame.
-    pub(crate) fn empty() -> Self {
-        Self(Vec::new())
+    pub(crate) fn with_room(bytes: usize) -> Self {
+        Self(Vec::with_capacity(bytes))
     }
 
     /// All that was written.

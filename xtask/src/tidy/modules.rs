@@ -1,11 +1,34 @@
-//! The modules of the Chord crate depend on each other in one direction.
+//! The modules of a protocol crate depend on each other in one direction.
 
 use super::Finding;
 
-const ROOT: &str = "crates/chord/src/";
-
 /// A module may use those in later rows, but not the others in its own row.
-const LAYERS: &[&[&str]] = &[
+type Layers = &'static [&'static [&'static str]];
+
+const CRATES: [(&str, Layers); 2] = [("crates/chord/src/", CHORD), ("crates/sync/src/", SYNC)];
+
+const SYNC: Layers = &[
+    &["lock", "typed", "watch"],
+    &["socket"],
+    &["builder"],
+    &["disk"],
+    &["replica"],
+    &["leases", "remote"],
+    &["write"],
+    &["compare", "legacy", "clock_repair"],
+    &["catch_up"],
+    &["store"],
+    &["messages", "table", "journal"],
+    &["record"],
+    &["context", "config", "delta", "error", "event", "merkle", "options", "shares", "status"],
+    &["stamp"],
+    &["key", "owner"],
+];
+
+/// A handle and its builder return each other, and the type of a context names its protocol.
+const EXCEPTIONS: [(&str, &str); 2] = [("builder", "socket"), ("context", "replica")];
+
+const CHORD: Layers = &[
     &["net"],
     &["node"],
     &["client", "replica", "legacy"],
@@ -19,7 +42,11 @@ const LAYERS: &[&[&str]] = &[
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
-    let path = file.strip_prefix(ROOT).and_then(|path| path.strip_suffix(".rs"));
+    let Some((root, layers)) = CRATES.into_iter().find(|(root, _)| file.starts_with(root)) else {
+        return Vec::new();
+    };
+    let layer = |module: &str| layers.iter().position(|row| row.contains(&module));
+    let path = file[root.len()..].strip_suffix(".rs");
     let Some(path) = path.filter(|path| *path != "lib" && !path.ends_with("tests")) else {
         return Vec::new();
     };
@@ -35,6 +62,7 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
         for used in code.split("crate::").skip(1).map(first_name) {
             let what = match layer(used) {
                 Some(other) if other > own || used == module => continue,
+                Some(_) if layers == SYNC && EXCEPTIONS.contains(&(module, used)) => continue,
                 Some(_) => format!("`{module}` must not use `{used}`: see docs/architecture.md"),
                 None => "name the module of each item: `crate::module::Item`".to_owned(),
             };
@@ -42,10 +70,6 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
         }
     }
     findings
-}
-
-fn layer(module: &str) -> Option<usize> {
-    LAYERS.iter().position(|row| row.contains(&module))
 }
 
 fn first_name(path: &str) -> &str {
@@ -57,7 +81,10 @@ mod tests {
     use super::*;
 
     fn lines(file: &str, text: &str) -> Vec<usize> {
-        check(&format!("{ROOT}{file}"), text).iter().map(|finding| finding.line).collect()
+        check(&format!("crates/chord/src/{file}"), text)
+            .iter()
+            .map(|finding| finding.line)
+            .collect()
     }
 
     #[test]

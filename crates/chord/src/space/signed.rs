@@ -9,8 +9,10 @@ use super::wire::UNLIMITED;
 /// A value that its author has signed.
 ///
 /// Its [key](Self::key) contains the id of the author, so every node can verify it. Nodes store only
-/// valid values under such a key, and keep the one with the highest sequence number. A hostile owner
-/// can withhold the value or return an earlier one, but it cannot forge one.
+/// valid values under such a key, and keep the one with the highest sequence number. No node can forge
+/// one. Writes and reads go to all five positions of the key, so a hostile owner cannot hide the value
+/// or bring back an earlier one while another position is served by honest nodes. They wait up to 5 s
+/// for these positions, in addition to their timeout.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Signed {
@@ -35,7 +37,7 @@ impl Signed {
         let (sequence, value) = (sequence.as_u64()?, value.as_slice()?);
         let signature = Signature::from_bytes(signature.as_slice()?.try_into().ok()?);
         let signer = signature.signer(CONTEXT, &signed_bytes(key, sequence, value))?;
-        let value = RawValue::from_bytes(Bytes::copy_from_slice(value), &UNLIMITED).ok()?;
+        let value = RawValue::from_bytes(value, &UNLIMITED).ok()?;
         (signer.to_text().as_bytes() == author).then(|| Self { sequence, value: value.to_value() })
     }
 

@@ -101,7 +101,7 @@ impl Wire for RawValue {
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        Self::from_bytes(Bytes::read(element)?, &UNLIMITED).ok()
+        Self::from_bytes(element.text_bytes()?, &UNLIMITED).ok()
     }
 }
 

@@ -4,8 +4,9 @@ use rs2p_mesh::PeerKind;
 use rs2p_wire::{Element, RawValue};
 
 use super::HandOver;
+use crate::key::position;
 use crate::owner::Owner;
-use crate::record::{Record, position};
+use crate::record::Record;
 
 /// What a write does to a key.
 #[derive(Clone, Copy, Debug)]

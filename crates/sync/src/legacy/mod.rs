@@ -15,7 +15,7 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 
 pub(crate) use hand_over::HandOver;
 pub(crate) use hazards::{Hazards, WriteKind};
-pub(crate) use judge::is_handed_over;
+pub(crate) use judge::{is_handed_over, judge_legacy, judge_legacy_delta};
 use repeat::Repeats;
 
 /// The legacy peers, and what they are still to be told.

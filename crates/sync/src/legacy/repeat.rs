@@ -3,29 +3,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use rs2p_base::{LinkId, NodeId};
-use rs2p_mesh::{Context, PeerKind};
+use rs2p_mesh::PeerKind;
 use rs2p_wire::{Element, RawValue, SubFlag};
 
 use super::Legacy;
+use super::hand_over::tell_key;
 use super::hazards::{Hazards, js_survives};
 use super::rule::permits;
-use crate::compare::has_bulk_room;
+use crate::context::{Cx, clock, has_bulk_room};
+use crate::key::{Key, position};
 use crate::owner::Owner;
-use crate::record::{Record, content, position};
-use crate::replica::{Replica, clock};
+use crate::record::{Record, content};
 use crate::stamp::LEASE;
+use crate::store::Store;
 
 /// What a legacy peer is to be told once more.
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     /// Keys of which it knows an older state, with what it knows, if anything: as many as there are
     /// keys at the most.
-    waiting: BTreeMap<Bytes, Option<Theirs>>,
+    waiting: BTreeMap<Key, Option<Theirs>>,
     /// Keys of which it was told on this link that they are deleted. What it handed over of them
     /// was under way then, and py2p drops who tells it of a deletion twice.
-    deleted: BTreeSet<Bytes>,
+    deleted: BTreeSet<Key>,
 }
 
 /// A legacy peer hands over right after the handshake. When there have been so many deletions since,
@@ -54,46 +55,50 @@ impl Theirs {
 #[derive(Clone, Debug)]
 pub(crate) struct Before(Option<Theirs>);
 
-impl Replica {
+impl Legacy {
     /// What legacy peers know of a key that is about to change. `None` if there are no such peers.
-    pub(crate) fn known_to_legacy_peers(&self, key: &[u8]) -> Option<Before> {
-        let has_peers = self.legacy.has_peers();
-        has_peers.then(|| Before(self.table.get(key).and_then(Theirs::same)))
+    pub(crate) fn before_change(&self, store: &Store, key: &[u8]) -> Option<Before> {
+        let has_peers = self.has_peers();
+        has_peers.then(|| Before(store.table.get(key).and_then(Theirs::same)))
     }
 
     /// A write has come by another way than a broadcast, so legacy peers have not heard of it. They hold what this
     /// node held before.
-    pub(crate) fn pass_on(&mut self, key: &[u8], before: Option<Before>, from: Option<NodeId>) {
+    pub(crate) fn pass_on(
+        &mut self,
+        store: &Store,
+        key: &[u8],
+        before: Option<Before>,
+        from: Option<NodeId>,
+    ) {
         let Some(Before(before)) = before else { return };
-        let (key, position) = (self.table.own_key(key), position(key));
-        let legacy = &self.legacy;
-        let others = legacy.peers.keys().filter(|peer| Some(**peer) != from);
+        let (key, position) = (store.table.own_key(key), position(key));
+
+        let others = self.peers.keys().filter(|peer| Some(**peer) != from);
         // What a peer is still to be sent, it gets as it is then.
         let is_told =
-            |peer: &&NodeId| legacy.hand_overs.get(*peer).is_none_or(|over| over.is_past(position));
+            |peer: &&NodeId| self.hand_overs.get(*peer).is_none_or(|over| over.is_past(position));
         let others: Vec<NodeId> = others.filter(is_told).copied().collect();
         for peer in others {
-            self.legacy.with_repeats(peer, |repeats| {
+            self.with_repeats(peer, |repeats| {
                 repeats.waiting.entry(key.clone()).or_insert_with(|| before.clone());
             });
         }
     }
 
     /// A legacy peer holds something else than this node, which may have to be told to it.
-    pub(crate) fn plan_repeat(&mut self, peer: NodeId, key: &[u8], theirs: Theirs) {
-        let is_deleted = self.table.live(key).is_none();
-        if self.legacy.peers.contains_key(&peer) && self.table.get(key).is_some() {
-            let key = self.table.own_key(key);
-            self.legacy.with_repeats(peer, |repeats| {
+    pub(crate) fn plan_repeat(&mut self, store: &Store, peer: NodeId, key: &[u8], theirs: Theirs) {
+        let is_deleted = store.table.live(key).is_none();
+        if self.peers.contains_key(&peer) && store.table.get(key).is_some() {
+            let key = store.table.own_key(key);
+            self.with_repeats(peer, |repeats| {
                 if !is_deleted || !repeats.deleted.contains(&key) {
                     repeats.waiting.insert(key, Some(theirs));
                 }
             });
         }
     }
-}
 
-impl Legacy {
     /// Legacy peers have received this write by a broadcast, so they need no repetition of the key.
     pub(crate) fn on_told(&mut self, key: &[u8], hazards: &Hazards) {
         if self.repeats.is_empty() && !hazards.is_deletion() {
@@ -106,7 +111,7 @@ impl Legacy {
             self.with_repeats(peer, |repeats| {
                 repeats.waiting.remove(key);
                 if hazards.is_deletion() && repeats.deleted.len() < MAX_DELETED {
-                    repeats.deleted.insert(Bytes::copy_from_slice(key));
+                    repeats.deleted.insert(key.into());
                 }
             });
         }
@@ -118,45 +123,43 @@ impl Legacy {
         change(&mut repeats);
         self.repeats.insert(peer, repeats);
     }
-}
 
-impl Replica {
     /// Tells legacy peers more of what they have missed, as far as there is room on their links.
-    pub(crate) fn repeat_more(&mut self, cx: &mut Context<'_, Self>) {
+    pub(crate) fn repeat_more(&mut self, cx: &mut Cx<'_>, store: &Store) {
         let waits = |(_, repeats): &(&NodeId, &Repeats)| !repeats.waiting.is_empty();
-        if !self.legacy.repeats.iter().any(|it| waits(&it)) {
+        if !self.repeats.iter().any(|it| waits(&it)) {
             return;
         }
-        let peers: Vec<NodeId> =
-            self.legacy.repeats.iter().filter(waits).map(|(id, _)| *id).collect();
+        let peers: Vec<NodeId> = self.repeats.iter().filter(waits).map(|(id, _)| *id).collect();
         for peer in peers {
-            let Some(mut repeats) = self.legacy.repeats.remove(&peer) else { continue };
+            let Some(mut repeats) = self.repeats.remove(&peer) else { continue };
             let Some(link) = cx.mesh().peer(peer).map(|peer| peer.link) else { continue };
             while has_bulk_room(cx, link)
                 && let Some((key, theirs)) = repeats.waiting.pop_first()
             {
                 match theirs {
-                    Some(theirs) => self.repeat(cx, (peer, link), &key, &theirs),
+                    Some(theirs) => self.repeat(cx, store, (peer, link), &key, &theirs),
                     None => {
-                        let is_js = self.legacy.peers.get(&peer) == Some(&PeerKind::Js2p);
-                        self.tell_key(cx, link, &key, is_js);
+                        let is_js = self.peers.get(&peer) == Some(&PeerKind::Js2p);
+                        tell_key(cx, store, link, &key, is_js);
                     }
                 }
             }
-            self.legacy.repeats.insert(peer, repeats);
+            self.repeats.insert(peer, repeats);
         }
     }
 
     /// The peer takes it where the originals' rule permits.
     fn repeat(
         &mut self,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
+        store: &Store,
         (peer, link): (NodeId, LinkId),
         key: &[u8],
         theirs: &Theirs,
     ) {
         let now = cx.now();
-        let Some(held) = self.table.get(key) else { return };
+        let Some(held) = store.table.get(key) else { return };
         let version = held.stamp.clone();
         let is_same_second = version.owner == theirs.owner && version.time == theirs.time;
         // Of several writes of a second, they have heard of an earlier one. If this node knows of
@@ -167,13 +170,13 @@ impl Replica {
             return;
         }
         let value = held.live();
-        let is_heard = match self.legacy.peers.get(&peer) {
+        let is_heard = match self.peers.get(&peer) {
             Some(PeerKind::Py2p) => true,
             Some(PeerKind::Js2p) => value.is_some_and(|value| js_survives(key, value)),
             _ => false,
         };
         let (of_theirs, of_held) = ((&theirs.owner, theirs.time), (&version.owner, version.time));
-        let (leasing, clock) = (self.config.leasing, clock(cx));
+        let (leasing, clock) = (store.config.leasing, clock(cx));
         if !is_heard || !permits(leasing, false, Some(of_theirs), of_held, clock, LEASE) {
             return;
         }

@@ -48,11 +48,11 @@ proptest! {
 
     #[test]
     fn counts_and_lists_are_those_of_a_map(steps in vec(step(), 1..120)) {
-        let (mut table, mut model) = (Table::new(7), BTreeMap::<Bytes, Record>::new());
+        let (mut table, mut model) = (Table::new(7), BTreeMap::<Key, Record>::new());
         for step in steps {
             match step {
                 Step::Insert { key, value, time, ttl, source: number } => {
-                    let key = Bytes::from(format!("key {key}"));
+                    let key = Key::from(format!("key {key}").as_bytes());
                     let mut record = record(value, time);
                     record.stamp.ttl = ttl;
                     record.source = source(number);
@@ -60,7 +60,7 @@ proptest! {
                     model.insert(key, record);
                 }
                 Step::Remove { key } => {
-                    let key = Bytes::from(format!("key {key}"));
+                    let key = Key::from(format!("key {key}").as_bytes());
                     prop_assert_eq!(table.remove(&key).is_some(), model.remove(&key).is_some());
                 }
                 Step::Expire => {
@@ -75,7 +75,7 @@ proptest! {
                 }
             }
         }
-        let size = |(key, record): (&Bytes, &Record)| record.size(key);
+        let size = |(key, record): (&Key, &Record)| record.size(key);
         let (live, dead): (Vec<_>, Vec<_>) = model.iter().partition(|(_, it)| it.live().is_some());
         prop_assert_eq!((table.len(), table.dead()), (live.len(), dead.len()));
         prop_assert_eq!(table.live_bytes(), live.iter().copied().map(size).sum::<usize>());

@@ -1,11 +1,10 @@
 //! What a replica holds.
 
 use bytes::Bytes;
-use rs2p_base::Time;
 use rs2p_wire::{RawValue, Value};
 
-use crate::event::{Entry, Meta};
-use crate::record::Record;
+use crate::event::Entry;
+use crate::key::to_bytes;
 use crate::replica::Replica;
 
 impl Replica {
@@ -18,14 +17,14 @@ impl Replica {
     /// The value of a key as it is stored: in MessagePack, with maps in the order of their keys.
     #[must_use]
     pub fn get_raw(&self, key: impl AsRef<[u8]>) -> Option<&RawValue> {
-        self.table.live(key.as_ref())
+        self.store.table.live(key.as_ref())
     }
 
     /// The value of a key, with who wrote it and when.
     #[must_use]
     pub fn entry(&self, key: impl AsRef<[u8]>) -> Option<Entry> {
-        let record = self.table.get(key.as_ref())?;
-        Some(Entry { value: record.live()?.to_value(), meta: self.meta(record) })
+        let record = self.store.table.get(key.as_ref())?;
+        Some(Entry { value: record.live()?.to_value(), meta: self.store.meta(record) })
     }
 
     /// Whether there is such a key.
@@ -37,7 +36,7 @@ impl Replica {
     /// How many keys there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.table.len()
+        self.store.table.len()
     }
 
     /// Whether there are none.
@@ -49,7 +48,7 @@ impl Replica {
     /// All keys, in the order of their bytes.
     #[must_use]
     pub fn keys(&self) -> Vec<Bytes> {
-        self.table.keys().into_iter().cloned().collect()
+        self.store.table.keys().into_iter().map(|key| to_bytes(key)).collect()
     }
 
     /// All values, in the order of their keys.
@@ -61,18 +60,8 @@ impl Replica {
     /// All keys and values, in the order of the keys.
     #[must_use]
     pub fn items(&self) -> Vec<(Bytes, Value)> {
-        let keys = self.table.keys().into_iter();
-        keys.filter_map(|key| Some((key.clone(), self.table.live(key)?.to_value()))).collect()
-    }
-
-    pub(crate) fn meta(&self, record: &Record) -> Meta {
-        let stamp = &record.stamp;
-        Meta {
-            owner: stamp.owner.clone(),
-            timestamp: stamp.time,
-            term: stamp.term,
-            lease_end: self.config.leasing.then(|| Time::from_secs(stamp.lease_end())),
-            expiry: stamp.expiry().map(Time::from_secs),
-        }
+        let keys = self.store.table.keys().into_iter();
+        keys.filter_map(|key| Some((to_bytes(key), self.store.table.live(key)?.to_value())))
+            .collect()
     }
 }

@@ -7,6 +7,7 @@ use rs2p_wire::{
 };
 use thiserror::Error;
 
+use crate::key::to_bytes;
 use crate::record::Record;
 use crate::replica::Replica;
 use crate::shares::Source;
@@ -57,14 +58,14 @@ const FORMAT: u64 = 2;
 impl Replica {
     /// From now on, changes are kept until [`take_changes`](Self::take_changes) returns them.
     pub fn keep_changes(&mut self) {
-        self.journal.keep();
+        self.store.journal.keep();
     }
 
     /// All records have changed: the file was lost.
     #[cfg(feature = "net")]
     pub(crate) fn note_all(&mut self) {
-        let keys = self.table.keys_where(|_| true);
-        keys.iter().for_each(|key| self.journal.note(key));
+        let keys = self.store.table.keys_where(|_| true);
+        keys.iter().for_each(|key| self.store.journal.note(key));
     }
 
     /// How many changes there have been. A write is among those that
@@ -72,27 +73,28 @@ impl Replica {
     /// after the write.
     #[must_use]
     pub fn change_count(&self) -> u64 {
-        self.journal.noted()
+        self.store.journal.noted()
     }
 
     /// What has changed since it was last asked for.
     #[must_use]
     pub fn take_changes(&mut self) -> Changes {
-        let keys = self.journal.take().into_iter();
+        let keys = self.store.journal.take().into_iter();
         let records = keys.map(|key| {
-            let record = self.table.get(&key).map(write_record);
-            (key, record)
+            let record = self.store.table.get(&key).map(write_record);
+            (to_bytes(&key), record)
         });
         let records = records.collect();
-        let memory = write_values(&[FORMAT.into(), self.synced.into(), self.forgotten.into()]);
-        Changes { records, memory, count: self.journal.noted() }
+        let memory =
+            write_values(&[FORMAT.into(), self.store.synced.into(), self.store.forgotten.into()]);
+        Changes { records, memory, count: self.store.journal.noted() }
     }
 
     /// All that is known of a key now, in the format of [`take_changes`](Self::take_changes): nodes that know the
     /// same return the same bytes. `None` if nothing is known, not even a deletion.
     #[must_use]
     pub fn record(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
-        self.table.get(key.as_ref()).map(write_record)
+        self.store.table.get(key.as_ref()).map(write_record)
     }
 
     /// Restores what [`take_changes`](Self::take_changes) has returned before the node was restarted. To be called
@@ -107,25 +109,25 @@ impl Replica {
     ) -> Result<(), RestoreError> {
         let mut read = Vec::new();
         for (key, bytes) in records {
-            match self.read_record(bytes.into()) {
+            match self.read_record(&bytes) {
                 Ok(record) => read.push((key, record)),
                 Err(reason) => return Err(RestoreError { key, reason }),
             }
         }
         for (key, record) in read {
             // Whose it is shows when the node has an id.
-            self.clock_repair.note(record.stamp.time, true);
-            self.table.insert(key, record);
+            self.store.dates.note(record.stamp.time, true);
+            self.store.table.insert(key[..].into(), record);
         }
         let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
         if let Some([_, synced, forgotten]) = memory.as_deref() {
-            self.synced = synced.as_u64().unwrap_or(0);
-            self.forgotten = forgotten.as_u64().unwrap_or(0);
+            self.store.synced = synced.as_u64().unwrap_or(0);
+            self.store.forgotten = forgotten.as_u64().unwrap_or(0);
         }
         Ok(())
     }
 
-    fn read_record(&mut self, bytes: Bytes) -> Result<Record, RecordError> {
+    fn read_record(&mut self, bytes: &[u8]) -> Result<Record, RecordError> {
         let bytes = RawValue::from_bytes(bytes, &OWN_FILE)?;
         self.parse_record(&bytes).ok_or(RecordError::Unknown)
     }
@@ -139,7 +141,7 @@ impl Replica {
         let value = fields.next()?;
         let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
         let owner = fields.next()?;
-        let owner = self.owners.intern(owner.text_bytes()?, owner.encoding()?)?;
+        let owner = self.store.owners.intern(owner.text_bytes()?, owner.encoding()?)?;
         let mut number = || fields.next()?.as_u64();
         let (term, start, time) = (number()?, number()?, number()?);
         let mut short = || u32::try_from(number()?).ok();
@@ -158,7 +160,7 @@ impl Replica {
 
 /// An array of eleven values.
 fn write_record(record: &Record) -> Vec<u8> {
-    let Stamp { term, start, owner, time, seq, lease, ttl } = &*record.stamp;
+    let Stamp { term, start, owner, time, seq, lease, ttl } = &record.stamp;
     let owner = match (owner.encoding(), std::str::from_utf8(owner.text())) {
         (IdEncoding::Str, Ok(text)) => Value::from(text),
         _ => Value::from(owner.text()),

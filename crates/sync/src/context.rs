@@ -1,0 +1,46 @@
+//! What all modules need of the node that they run in.
+
+use rs2p_base::{Link, LinkId, NodeId};
+use rs2p_mesh::SendError;
+use rs2p_wire::Limits;
+
+/// The context of a replica.
+pub(crate) type Cx<'a> = rs2p_mesh::Context<'a, crate::replica::Replica>;
+
+/// What a replica waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timer {
+    /// Compare with a random peer.
+    Compare,
+    /// Tell peers of records that came from others.
+    Spread,
+    /// Fetch from this peer, or give up doing so.
+    Fetch(NodeId),
+    /// This peer may have been silent for a while.
+    CatchUp(NodeId),
+    /// A value expires.
+    Expire,
+}
+
+/// The time of the network, in seconds.
+pub(crate) fn clock(cx: &Cx<'_>) -> u64 {
+    cx.network_time().as_secs()
+}
+
+pub(crate) fn limits(cx: &mut Cx<'_>) -> Limits {
+    cx.mesh().local().config().limits
+}
+
+/// Whether a link has room for what can wait. Half of its queue stays free for writes.
+pub(crate) fn has_bulk_room(cx: &mut Cx<'_>, link: LinkId) -> bool {
+    let limit = cx.mesh().local().config().soft_send_limit / 4;
+    cx.mesh().link(link).is_some_and(|link: &Link| link.queued() <= limit)
+}
+
+/// Whether the send queues of peers have room for a write. Without peers, they have.
+pub(crate) fn check_peers_read(cx: &mut Cx<'_>) -> Result<(), SendError> {
+    match cx.mesh().check_room() {
+        Ok(()) | Err(SendError::NoPeers) => Ok(()),
+        Err(error) => Err(error),
+    }
+}

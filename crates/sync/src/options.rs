@@ -1,0 +1,50 @@
+//! Options of a single write.
+
+use std::time::Duration;
+
+/// How a key is written.
+///
+/// ```
+/// use std::time::Duration;
+/// use rs2p_sync::WriteOptions;
+///
+/// let session = WriteOptions::new().expire_after(Duration::from_secs(60));
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteOptions {
+    pub(crate) lease: Option<Duration>,
+    pub(crate) ttl: Option<Duration>,
+    pub(crate) force: bool,
+}
+
+impl WriteOptions {
+    /// A lease of the configured duration, and a value that stays.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Leases the key for this long instead: from one second to
+    /// [one day](crate::SyncConfig::LONGEST_LEASE), in whole seconds. No effect in networks without leases.
+    #[must_use]
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.lease = Some(lease);
+        self
+    }
+
+    /// Deletes the value after this long, at least one second, unless it is written again. Legacy peers keep
+    /// it.
+    #[must_use]
+    pub fn expire_after(mut self, ttl: Duration) -> Self {
+        self.ttl = Some(ttl);
+        self
+    }
+
+    /// Writes the key even if another node has its lease. Legacy peers ignore the write until the lease has
+    /// ended.
+    #[must_use]
+    pub fn force(mut self) -> Self {
+        self.force = true;
+        self
+    }
+}

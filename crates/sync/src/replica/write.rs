@@ -1,0 +1,172 @@
+//! The operations by which users change a replica.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_mesh::Context;
+use rs2p_wire::Value;
+
+use crate::context::clock;
+use crate::error::WriteError;
+use crate::key::to_bytes;
+use crate::leases;
+use crate::options::WriteOptions;
+use crate::record::Record;
+use crate::replica::Replica;
+use crate::write::{Edit, no_such_key};
+
+impl Replica {
+    /// Sets a key here and on all other nodes. `nil` deletes the key, as with py2p and js2p.
+    ///
+    /// # Errors
+    /// Another node has the lease; the write exceeds a limit; the send queues of peers are full.
+    pub fn set(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+    ) -> Result<(), WriteError> {
+        self.set_with(cx, key, value, &WriteOptions::default())
+    }
+
+    /// As [`set`](Self::set), with options for this write.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn set_with(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        options: &WriteOptions,
+    ) -> Result<(), WriteError> {
+        self.writer().write_value(cx, key.as_ref(), &value.into(), options)
+    }
+
+    /// Sets a key only if there is no such key. Returns whether it was set.
+    ///
+    /// Two nodes that do this at the same time can both succeed; the replicas then converge to one of the values.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn set_if_absent(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+    ) -> Result<bool, WriteError> {
+        let is_absent = !self.contains(&key);
+        if is_absent {
+            self.set(cx, key, value)?;
+        }
+        Ok(is_absent)
+    }
+
+    /// Sets several keys at once, all or none. On every node, no reader sees a part of them. If a key occurs more
+    /// than once, its last value counts.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), for any of the keys; or all of them together exceed the limit for a broadcast.
+    pub fn update<K: AsRef<[u8]>, V: Into<Value>>(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        items: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<(), WriteError> {
+        let items = items.into_iter();
+        let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
+        self.writer().update_with(cx, &items.collect(), &WriteOptions::default())
+    }
+
+    /// Deletes a key here and on all other nodes.
+    ///
+    /// # Errors
+    /// There is no such key; or as [`set`](Self::set).
+    pub fn del(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<(), WriteError> {
+        self.writer().write(cx, key.as_ref(), &Edit::Delete, &WriteOptions::default())
+    }
+
+    /// Merges entries into the map that a key holds; a missing key is an empty map. Only these entries are sent.
+    /// `nil` values are kept as values. Returns the whole map.
+    ///
+    /// # Errors
+    /// The value is not a map; or as [`set`](Self::set).
+    pub fn apply_delta(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        delta: &[(Value, Value)],
+    ) -> Result<Value, WriteError> {
+        let key = key.as_ref();
+        self.writer().write(cx, key, &Edit::Merge(delta), &WriteOptions::default())?;
+        self.get(key).ok_or_else(|| no_such_key(key))
+    }
+
+    /// Deletes a key and returns its value; `None` if there is no such key.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub fn pop(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<Value>, WriteError> {
+        let value = self.get(&key);
+        if value.is_some() {
+            self.del(cx, key)?;
+        }
+        Ok(value)
+    }
+
+    /// Deletes some key that this node may write, and returns it with its value; `None` if there is none.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), but not because of a lease.
+    pub fn popitem(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+    ) -> Result<Option<(Bytes, Value)>, WriteError> {
+        let (me, clock) = (self.store.me(cx), clock(cx));
+        let is_mine = |record: &Record| {
+            record.live().is_some()
+                && self.store.may_write(record, &me, clock.max(record.stamp.time))
+        };
+        let Some(key) = self.store.table.first_where(is_mine) else { return Ok(None) };
+        Ok(self.pop(cx, &key)?.map(|value| (to_bytes(&key), value)))
+    }
+
+    /// Restarts the lease of a key for this long, and the time until its value expires.
+    ///
+    /// # Errors
+    /// There is no such key; or as [`set`](Self::set).
+    pub fn renew(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        lease: Duration,
+    ) -> Result<(), WriteError> {
+        leases::renew(&mut self.writer(), cx, key.as_ref(), lease)
+    }
+
+    /// Ends this node's lease of a key. The value stays, and other nodes can write the key at once. Legacy peers
+    /// treat every lease as one hour. Does nothing if the lease has ended already, and in networks without leases.
+    ///
+    /// # Errors
+    /// There is no such key; another node has the lease; the send queues of peers are full.
+    pub fn release(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<(), WriteError> {
+        leases::release(&mut self.writer(), cx, key.as_ref())
+    }
+
+    /// Ends all leases of this node: see [`release`](Self::release). For nodes that stop for good. If the send
+    /// queues of peers are full, some leases stay.
+    pub fn release_all(&mut self, cx: &mut Context<'_, Self>) {
+        leases::release_all(&mut self.writer(), cx);
+    }
+}

@@ -1,0 +1,408 @@
+//! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
+
+use std::time::Duration;
+
+use rs2p_base::{NodeId, Time, VecMap};
+use rs2p_mesh::{Mesh, Received};
+use rs2p_wire::RawValue;
+
+use crate::config::SyncConfig;
+use crate::context::{Cx, Timer, clock, limits};
+use crate::error::WriteError;
+use crate::event::{Meta, SyncEvent};
+use crate::journal::Journal;
+use crate::key::{Key, to_bytes};
+use crate::messages::store_message;
+use crate::owner::{Owner, Owners};
+use crate::record::Record;
+use crate::shares::Source;
+use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
+use crate::status::SyncCounts;
+use crate::table::{Graves, Table};
+
+/// The records, with what is needed to judge a write.
+#[derive(Debug)]
+pub(crate) struct Store {
+    /// The id of the node, once there is one.
+    pub(crate) id: Option<NodeId>,
+    pub(crate) config: SyncConfig,
+    /// Whether owners sign their records.
+    pub(crate) signs: bool,
+    pub(crate) table: Table,
+    pub(crate) owners: Owners,
+    /// The hosts of all peers.
+    pub(crate) sources: VecMap<NodeId, Source>,
+    /// Whether nothing has been missing at some time. From then on, peers only get their
+    /// [share](crate::shares) of the dictionary.
+    pub(crate) was_complete: bool,
+    pub(crate) dates: Dates,
+    /// Own writes that have to be made again.
+    pub(crate) repetitions: Vec<Repetition>,
+    /// When the replica was last equal to that of a peer, in seconds of the network's time.
+    pub(crate) synced: u64,
+    /// The highest term of a deletion that was forgotten.
+    pub(crate) forgotten: u64,
+    pub(crate) journal: Journal,
+    pub(crate) counts: SyncCounts,
+}
+
+/// The latest times of records, in seconds.
+#[derive(Debug, Default)]
+pub(crate) struct Dates {
+    pub(crate) latest: u64,
+    /// Among those of this node.
+    pub(crate) latest_own: u64,
+}
+
+impl Dates {
+    pub(crate) fn note(&mut self, time: u64, is_own: bool) {
+        self.latest = self.latest.max(time);
+        if is_own {
+            self.latest_own = self.latest_own.max(time);
+        }
+    }
+}
+
+/// What became of a write of another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It is held now.
+    Taken,
+    /// The write that was held wins.
+    Lost,
+    /// It was held already.
+    Known,
+    /// It exceeds a limit or makes no sense, and was counted.
+    Refused,
+    /// Its owner has not signed it.
+    Forged,
+}
+
+/// A write of this node that has to be made again, because another one won that it did not know of.
+#[derive(Clone, Debug)]
+pub(crate) struct Repetition {
+    pub(crate) key: Key,
+    pub(crate) value: Option<RawValue>,
+    pub(crate) lease: u32,
+    pub(crate) ttl: u32,
+    /// The write that it replaces. If there is another one by now, nothing happens.
+    pub(crate) over: Stamp,
+}
+
+/// Bytes around a key and a value in a message: names of the sender and the owner, times, and a signature.
+pub(crate) const AROUND_VALUE: usize = 512;
+
+impl Store {
+    pub(crate) fn new(config: SyncConfig) -> Self {
+        Self {
+            id: None,
+            config,
+            signs: false,
+            table: Table::new(0),
+            owners: Owners::default(),
+            sources: VecMap::new(),
+            was_complete: false,
+            dates: Dates::default(),
+            repetitions: Vec::new(),
+            synced: 0,
+            forgotten: 0,
+            journal: Journal::default(),
+            counts: SyncCounts::default(),
+        }
+    }
+
+    /// Holds a record of an rs2p node, if it wins.
+    pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
+        let stamp = &record.stamp;
+        let is_lease = match stamp.lease {
+            0 => !self.config.leasing,
+            RELEASED => self.config.leasing && record.value.is_some(),
+            _ => self.config.leasing,
+        };
+        if stamp.start > stamp.time || !is_lease || (stamp.ttl > 0 && record.value.is_none()) {
+            self.counts.malformed += 1;
+            return Verdict::Refused;
+        }
+        let clock = clock(cx);
+        let latest = self.latest(clock);
+        if stamp.time > latest || stamp.term > highest_term(latest, self.config.leasing) {
+            return self.refuse_ahead();
+        }
+        // What others wrote in the future, every record can replace. Its own writes, this node makes again.
+        let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
+        let held = self.table.get(key);
+        let held = held.filter(|held| !self.is_ahead(held, clock) || is_own(held));
+        if held.is_some() && self.is_ahead(&record, clock) {
+            return Verdict::Lost;
+        }
+        match held.map(|held| record.cmp(held)) {
+            Some(std::cmp::Ordering::Less) => return Verdict::Lost,
+            Some(std::cmp::Ordering::Equal) => return Verdict::Known,
+            _ => {}
+        }
+        if self.signs && !is_signed(cx, key, &record) {
+            self.counts.unsigned += 1;
+            return Verdict::Forged;
+        }
+        self.take(cx, key, record)
+    }
+
+    /// Counts a write that is dated too far in the future. The first one is logged.
+    pub(crate) fn refuse_ahead(&mut self) -> Verdict {
+        if self.counts.ahead == 0 {
+            tracing::warn!("rejected a write dated in the future: check the clocks of all nodes");
+        }
+        self.counts.ahead += 1;
+        Verdict::Refused
+    }
+
+    /// Holds a write of another node, if it is within the limits.
+    pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
+        let is_forgotten = |oldest: &(u64, _)| record.stamp.time < oldest.0;
+        let is_full = self.table.deleted().len() >= self.config.max_tombstones;
+
+        if record.value.is_none()
+            && self.table.live(key).is_none()
+            && is_full
+            && self.table.deleted().oldest().is_some_and(is_forgotten)
+        {
+            return Verdict::Known;
+        }
+        if !self.has_room(cx, key, &record) {
+            if self.counts.no_room == 0 {
+                let keys = self.table.len();
+                tracing::warn!(keys, "rejected keys of other nodes: they exceed a limit");
+            }
+            self.counts.no_room += 1;
+            return Verdict::Refused;
+        }
+        self.plan_repetition(key, &record);
+        self.put(cx, key, record);
+        Verdict::Taken
+    }
+
+    /// Whether a write of another node is within all limits, and within the share of those at its address.
+    fn has_room(&self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
+        let config = &self.config;
+        let length = record.value.as_ref().map_or(0, RawValue::len);
+        if key.len() > config.max_key || length > self.largest_value(cx, key) {
+            return false;
+        }
+        let held = self.table.get(key);
+        let size = record.size(key);
+        let growth = |held: Option<&Record>| {
+            (
+                usize::from(held.is_none()),
+                size.saturating_sub(held.map_or(0, |held| held.size(key))),
+            )
+        };
+        if self.was_complete && record.source != Source::OWN {
+            let share = self.table.shares.of(record.source);
+            let (keys, bytes) = growth(held);
+            if keys > 0 && share.records + keys > (config.max_keys / 2).max(1)
+                || bytes > 0 && share.bytes + bytes > config.max_bytes / 2
+            {
+                return false;
+            }
+        }
+        let (keys, bytes) = growth(held.filter(|held| held.live().is_some()));
+        record.value.is_none() || self.check_room(keys, bytes).is_ok()
+    }
+
+    /// Bytes that a value of this key may have, so that it fits into every message that contains it.
+    pub(crate) fn largest_value(&self, cx: &mut Cx<'_>, key: &[u8]) -> usize {
+        let limits = limits(cx);
+        let message = limits.frame.min(limits.decompressed) as usize;
+        self.config.max_value.min(message.saturating_sub(key.len() + AROUND_VALUE))
+    }
+
+    /// Whether there is room for so many more keys, and so many more bytes of keys and values.
+    pub(crate) fn check_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
+        if keys > 0 && self.table.len() + keys > self.config.max_keys {
+            return Err(WriteError::TooManyKeys { limit: self.config.max_keys });
+        }
+        let (length, limit) = (self.table.live_bytes() + bytes, self.config.max_bytes);
+        if bytes > 0 && length > limit {
+            return Err(WriteError::Full { length, limit });
+        }
+        Ok(())
+    }
+
+    /// This node may have written a key without knowing of an earlier write, because it had just joined or was cut
+    /// off. If that one left the key free, the later write counts: this node makes it again.
+    fn plan_repetition(&mut self, key: &[u8], new: &Record) {
+        let Some(held) = self.table.get(key).filter(|held| held.live().is_some()) else { return };
+        let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
+        // The write that wins is older than the choice of the user, so this node did not have it then. Repeated
+        // writes have no such date, and are not repeated again.
+        if is_own && new.stamp.time < held.chosen && new.is_free(held.chosen) {
+            self.repetitions.push(Repetition {
+                key: self.table.own_key(key),
+                value: held.value.clone(),
+                lease: held.stamp.lease,
+                ttl: held.stamp.ttl,
+                over: new.stamp.clone(),
+            });
+        }
+    }
+
+    /// Holds a record, and tells the application what that changes.
+    pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) {
+        let expiry = record.stamp.expiry();
+        record.is_expired = record.value.is_some() && expiry.is_some_and(|it| it <= clock(cx));
+        let held = self.table.get(key);
+        let had_value = held.is_some_and(|held| held.live().is_some());
+        let is_same_value = held.is_some_and(|held| had_value && held.value == record.value);
+        let is_same_write = held.is_some_and(|held| {
+            let (one, two) = (&held.stamp, &record.stamp);
+            (&one.owner, one.time, one.seq) == (&two.owner, two.time, two.seq)
+        });
+        let key = self.table.own_key(key);
+        let event = match record.live() {
+            Some(_) if record.is_released() && is_same_value => {
+                (!is_same_write).then(|| SyncEvent::Released { key: to_bytes(&key) })
+            }
+            Some(value) => (!(is_same_value && is_same_write)).then(|| SyncEvent::Update {
+                key: to_bytes(&key),
+                value: value.clone(),
+                meta: self.meta(&record),
+            }),
+            None if had_value => {
+                Some(SyncEvent::Delete { key: to_bytes(&key), meta: self.meta(&record) })
+            }
+            None => None,
+        };
+        if let Some(event) = event {
+            cx.emit(event);
+        }
+        let is_own = self.id == record.stamp.owner.node_id();
+        self.dates.note(record.stamp.time, is_own);
+        self.journal.note(&key);
+        let (is_dead, expires) = (record.live().is_none(), expiry.is_some());
+        self.table.insert(key, record);
+        if is_dead {
+            self.forget_deletions();
+        } else if expires {
+            self.expire(cx);
+        }
+    }
+
+    /// Removes values that have expired, and waits for the next one.
+    pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) {
+        let clock = clock(cx);
+        while let Some((expiry, key)) = self.table.next_expiry() {
+            if *expiry > clock {
+                let wait = Duration::from_secs(expiry - clock);
+                cx.set_timer(Timer::Expire, wait);
+                return;
+            }
+            let key = key.clone();
+            self.table.expire(&key);
+            self.journal.note(&key);
+            if let Some(record) = self.table.get(&key) {
+                let meta = self.meta(record);
+                cx.emit(SyncEvent::Delete { key: to_bytes(&key), meta });
+            }
+            self.forget_deletions();
+        }
+        cx.cancel_timer(Timer::Expire);
+    }
+
+    /// Forgets the oldest deletions if there are too many, and the oldest expired values.
+    fn forget_deletions(&mut self) {
+        let (count, bytes) = (self.config.max_tombstones, self.config.max_tombstone_bytes);
+        let is_full = |graves: &Graves| graves.len() > count || graves.bytes() > bytes;
+        let next = |table: &Table| {
+            let full = [table.deleted(), table.expired()].into_iter().find(|it| is_full(it))?;
+            full.oldest().map(|(_, key)| key.clone())
+        };
+        while let Some(key) = next(&self.table) {
+            if let Some(record) = self.table.remove(&key) {
+                self.forgotten = self.forgotten.max(record.stamp.term);
+            }
+            self.journal.note(&key);
+        }
+    }
+
+    /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.
+    pub(crate) fn stamp(&self, key: &[u8], write: &Write<'_>, clock: u64) -> Stamp {
+        let held = self.table.get(key);
+        if let Some(known) = held.filter(|held| !self.is_ahead(held, clock)) {
+            return write.over(&known.stamp, known.is_free(write.time));
+        }
+        let mut stamp = write.first();
+        // A record from the future has replaced others, which this node does not know any more. Or the key was
+        // deleted, and the deletion is forgotten.
+        let replaced = held.map_or(self.forgotten, |held| held.stamp.term);
+        if replaced > 0 {
+            let next_period = first_term(clock, write.lease > 0).saturating_add(TERMS);
+            // Of several such writes in one period, the last one wins.
+            let highest = next_period + clock % u64::from(LEASE);
+            stamp.term = stamp.term.max(replaced.saturating_add(1).min(highest));
+        }
+        stamp
+    }
+
+    /// Whether a node may replace a record at this time, in seconds. py2p and js2p let the smaller owner take a key
+    /// in the second in which another node wrote it. That settles a race between nodes that have not heard of each
+    /// other; it is no reason to overwrite a value that is known.
+    pub(crate) fn may_write(&self, held: &Record, me: &Owner, time: u64) -> bool {
+        !self.config.leasing || held.stamp.owner == *me || held.is_free(time)
+    }
+
+    /// Whether a record was written while clocks were wrong, or by an author that lies about the time: it is dated
+    /// in the future, or has the highest term that nodes accept.
+    pub(crate) fn is_ahead(&self, record: &Record, clock: u64) -> bool {
+        let latest = self.latest(clock);
+        record.stamp.time > latest || record.stamp.term >= highest_term(latest, self.config.leasing)
+    }
+
+    /// The latest second at which a write of another node may be dated.
+    pub(crate) fn latest(&self, clock: u64) -> u64 {
+        clock.saturating_add(self.config.max_ahead.as_secs())
+    }
+
+    /// This node, as the owner of what it writes.
+    pub(crate) fn me(&mut self, cx: &mut Cx<'_>) -> Owner {
+        let (id, encoding) = (cx.id(), cx.mesh().broadcast_encoding());
+        let owner = self.owners.intern(cx.mesh().local().id_text().as_bytes(), encoding);
+        owner.unwrap_or_else(|| Owner::new(id, encoding))
+    }
+
+    /// The sender of a broadcast, as the owner of what it writes.
+    pub(crate) fn author(&mut self, received: &Received) -> Option<Owner> {
+        self.owners.intern(received.sender(), received.message().sender_encoding())
+    }
+
+    /// Who brought a message.
+    pub(crate) fn source(&self, received: &Received) -> Source {
+        self.sources.get(&received.neighbour()).copied().unwrap_or(Source::OWN)
+    }
+
+    pub(crate) fn count(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Taken => self.counts.taken += 1,
+            Verdict::Lost => self.counts.lost += 1,
+            Verdict::Known | Verdict::Refused | Verdict::Forged => {}
+        }
+    }
+
+    pub(crate) fn meta(&self, record: &Record) -> Meta {
+        let stamp = &record.stamp;
+        Meta {
+            owner: stamp.owner.clone(),
+            timestamp: stamp.time,
+            term: stamp.term,
+            lease_end: self.config.leasing.then(|| Time::from_secs(stamp.lease_end())),
+            expiry: stamp.expiry().map(Time::from_secs),
+        }
+    }
+}
+
+/// Whether the owner of a record has signed it.
+fn is_signed(cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
+    let Some(signature) = &record.signature else { return false };
+    let message = store_message(key, record, &limits(cx));
+    let mesh: &Mesh = cx.mesh();
+    message.is_some_and(|message| mesh.is_signed(&message, signature))
+}
