@@ -34,9 +34,9 @@ fn main() {
         // `cargo test` only wants to know whether it runs.
         runtime().block_on(async {
             nodes::spread(3, 30, false).await;
-            nodes::join(100, 100).await;
             nodes::reads(100, 1_000).await;
         });
+        nodes::join(100, 100);
         return;
     }
     println!("{NODES} nodes, {WRITES} keys set, milliseconds until all have all");
@@ -53,7 +53,7 @@ fn main() {
         let mut figures = [const { Vec::new() }; 3];
         for _ in 0..RUNS {
             let rate = |took: Duration| bytes / 1e6 / took.as_secs_f64();
-            let joined = runtime().block_on(nodes::join(KEYS, size));
+            let joined = nodes::join(KEYS, size);
             figures[0].push(1e3 * joined.as_secs_f64());
             figures[1].push(rate(joined));
             figures[2].push(rate(runtime().block_on(floor::one_way(64 << 10, frames, 1))));

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use rs2p::sync::{Replica, SyncSocket, WriteOptions};
 use rs2p::wire::Value;
+use tokio::runtime::Builder;
 
 /// Bytes of a key.
 pub(crate) const KEY: usize = 16;
@@ -39,9 +40,22 @@ pub(crate) async fn spread(count: usize, keys: usize, by_all: bool) -> Duration 
     start.elapsed()
 }
 
-/// How long it takes until a newcomer has everything.
-pub(crate) async fn join(keys: usize, size: usize) -> Duration {
-    let (full, newcomer) = (node().await, node().await);
+/// How long it takes until a newcomer has everything. Each node has a thread, as in two processes:
+/// a shared runtime runs them in turns.
+pub(crate) fn join(keys: usize, size: usize) -> Duration {
+    let sender = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let full = sender.block_on(filled(keys, size));
+    Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let newcomer = node().await;
+        let start = Instant::now();
+        newcomer.connect(full.address().unwrap()).await.unwrap();
+        has(&newcomer, keys).await;
+        start.elapsed()
+    })
+}
+
+async fn filled(keys: usize, size: usize) -> SyncSocket {
+    let full = node().await;
     for number in 0..keys {
         // Not all the same, or compression would make them vanish.
         let mut seed = number as u64;
@@ -52,10 +66,7 @@ pub(crate) async fn join(keys: usize, size: usize) -> Duration {
         let value = Value::Binary(noise.take(size).collect());
         full.set(key(number), value).await.unwrap();
     }
-    let start = Instant::now();
-    newcomer.connect(full.address().unwrap()).await.unwrap();
-    has(&newcomer, keys).await;
-    start.elapsed()
+    full
 }
 
 async fn has(node: &SyncSocket, keys: usize) {
@@ -69,11 +80,11 @@ pub(crate) async fn reads(keys: usize, count: usize) -> f64 {
     for number in 0..keys {
         node.set(key(number), number).await.unwrap();
     }
-    let names: Vec<String> = (0..keys).map(key).collect();
+    // Not in the order of their writes, in which they lie in memory.
+    let names: Vec<String> = (0..keys).map(|number| key(number * 38_197 % keys)).collect();
     let start = Instant::now();
     let mut at = 0;
     for _ in 0..count {
-        // The table scatters keys, so that neighbours are as far from each other as any.
         at = (at + 1) % keys;
         black_box(node.get(&names[at]).unwrap());
     }
