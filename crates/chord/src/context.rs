@@ -89,13 +89,14 @@ impl Cx<'_> {
         });
     }
 
-    /// Sends so many packets to a peer. Drops and counts them if the peer is gone or far behind.
+    /// Sends so many packets to a peer. Drops and counts them if the peer is gone or far behind,
+    /// or cannot read them. Returns whether they were sent.
     pub(crate) fn whisper(
         &mut self,
         peer: NodeId,
         packets: usize,
         write: impl FnOnce(&mut MessageWriter),
-    ) {
+    ) -> bool {
         let is_reading =
             |link: &_| self.mesh.link(*link).is_some_and(|it| it.queued() < MAX_QUEUED);
         let sent = self.mesh.link_to(peer).filter(is_reading).and_then(|link| {
@@ -104,6 +105,7 @@ impl Cx<'_> {
             self.mesh.finish_whisper(self.now, link, writer).ok()
         });
         self.counts.dropped += u64::from(sent.is_none());
+        sent.is_some()
     }
 }
 

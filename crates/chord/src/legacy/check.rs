@@ -36,8 +36,8 @@ enum Phase {
     /// Those with another value return it again, with its marker.
     Reading,
     Voting(Box<Vote>),
-    /// The node stores what a legacy peer has written.
-    Importing,
+    /// The node stores what a legacy peer has written, in a record of this rank.
+    Importing(Option<Rank>),
     /// The peers store the record of this rank.
     Writing(Option<Rank>),
 }
@@ -93,8 +93,10 @@ impl Check {
     ) -> Self {
         let held = io.view.records.record(slot);
         let written = held.filter(|held| prior == Prior::Outdated && !held.is_tombstone());
+        let written = written.filter(|_| peers.iter().all(|peer| cx.has_room(*peer)));
         let known = held.filter(|_| prior == Prior::Marked).and_then(marker);
         let (mut copies, mut kinds) = (Vec::new(), Vec::new());
+        cx.counts.dropped += peers.len().saturating_sub(MAX_PEERS) as u64;
         for &peer in peers.iter().take(MAX_PEERS) {
             // py2p nodes connect to each other. js2p nodes often cannot (spec section 13, js2p 5).
             let kind = io.links.kind(peer);
@@ -102,9 +104,11 @@ impl Check {
             kinds.push(kind);
             let barrier = match written {
                 _ if !is_holder && held.is_some() => None,
+                // A marker without its value would make the previous value look like a new write.
                 Some(record) => {
-                    io.links.store(cx, peer, slot, record.value.as_ref());
-                    io.links.store(cx, peer, marker_slot(slot), marker(record).as_ref())
+                    io.links.store(cx, peer, slot, record.value.as_ref()).and_then(|_| {
+                        io.links.store(cx, peer, marker_slot(slot), marker(record).as_ref())
+                    })
                 }
                 None => io.links.peek(cx, peer, slot),
             };
@@ -180,24 +184,17 @@ impl Check {
                     found
                 }
                 Phase::Voting(vote) => std::task::ready!(vote.poll(cx, io.calls, self.slot, held)),
-                Phase::Importing => {
-                    let is_protected =
-                        self.had_key || held.is_some_and(|it| it.version.counter > 0);
-                    held.into_iter().for_each(|held| self.export(cx, io, held));
-                    io.effects.extend(self.waiting.drain(..).map(|(route, op)| {
-                        match is_protected && proposal(&op).is_some() {
-                            // The vote has decided on it.
-                            true => Effect::Answer(route, DONE),
-                            false => Effect::Serve(route, op),
-                        }
-                    }));
-                    self.phase = Phase::Writing(held.map(Record::rank));
+                &mut Phase::Importing(rank) => {
+                    if !self.waits_for_room(cx, io) {
+                        self.finish(cx, io, held, held.map(Record::rank) >= rank);
+                    }
                     continue;
                 }
                 Phase::Writing(rank) => return Poll::Ready(*rank),
             };
-            self.phase = Phase::Importing;
-            if let Some(record) = self.import(held, content) {
+            let record = self.import(held, content);
+            self.phase = Phase::Importing(record.as_ref().map(Record::rank));
+            if let Some(record) = record {
                 // No call has this number, so the answer is dropped.
                 let route = Route { number: 0, is_retry: false, hops: vec![cx.id] };
                 io.effects.push_back(Effect::Serve(
@@ -208,6 +205,35 @@ impl Check {
             }
         }
         Poll::Pending
+    }
+
+    fn waits_for_room(&mut self, cx: &Cx<'_>, io: &mut Io<'_>) -> bool {
+        self.copies.iter_mut().any(|copy| {
+            let barrier = io.links.congestion(cx, copy.barrier.peer);
+            barrier.inspect(|barrier| copy.wait_for(Some(*barrier))).is_some()
+        })
+    }
+
+    /// Updates the peers, and releases the requests. What could not be imported stays on the peers.
+    fn finish(
+        &mut self,
+        cx: &mut Cx<'_>,
+        io: &mut Io<'_>,
+        held: Option<&Record>,
+        is_imported: bool,
+    ) {
+        if let Some(held) = held.filter(|_| is_imported) {
+            self.export(cx, io, held);
+        }
+        let is_protected = self.had_key || held.is_some_and(|it| it.version.counter > 0);
+        io.effects.extend(self.waiting.drain(..).map(|(route, op)| {
+            match is_protected && proposal(&op).is_some() {
+                // The vote has decided on it.
+                true => Effect::Answer(route, if is_imported { DONE } else { Answer::NotReady }),
+                false => Effect::Serve(route, op),
+            }
+        }));
+        self.phase = Phase::Writing(held.map(Record::rank));
     }
 
     fn read_markers(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>, held: Option<&Record>) {
@@ -241,7 +267,10 @@ impl Check {
             let Some((value, found)) = copy.value.take().zip(copy.marker.take()) else { continue };
             let (peer, marker) = (copy.barrier.peer, marker(held));
             if !is_same(value.as_ref(), held.value.as_ref()) {
-                copy.wait_for(io.links.store(cx, peer, self.slot, held.value.as_ref()));
+                let Some(barrier) = io.links.store(cx, peer, self.slot, held.value.as_ref()) else {
+                    continue;
+                };
+                copy.wait_for(Some(barrier));
             }
             if found != marker {
                 copy.wait_for(io.links.store(cx, peer, marker_slot(self.slot), marker.as_ref()));

@@ -24,6 +24,8 @@ pub(super) struct Links {
     /// Peers that have begun or ceased to store, or to respond.
     changed: BTreeSet<NodeId>,
     has_progress: bool,
+    /// Whether a value could not be sent since this was last reset.
+    pub(super) has_failed_stores: bool,
 }
 
 #[derive(Debug)]
@@ -157,6 +159,7 @@ impl Links {
     }
 
     /// Only delete values that the peer has: py2p disconnects otherwise (spec section 13, py2p 6).
+    /// `None` if nothing was sent.
     pub(super) fn store(
         &mut self,
         cx: &mut Cx<'_>,
@@ -165,7 +168,14 @@ impl Links {
         value: Option<&RawValue>,
     ) -> Option<Barrier> {
         let peer = self.peers.get_mut(&id).filter(|peer| peer.is_storing == Some(true))?;
-        peer.query(slot).send_value(cx, id, SubFlag::Store, value);
+        let is_sent = peer.query(slot).send_value(cx, id, SubFlag::Store, value);
+        self.has_failed_stores |= !is_sent;
+        is_sent.then(|| peer.barrier(id))
+    }
+
+    /// The barrier to wait for if the send queue of a peer is full.
+    pub(super) fn congestion(&mut self, cx: &Cx<'_>, id: NodeId) -> Option<Barrier> {
+        let peer = self.peers.get_mut(&id).filter(|peer| peer.is_usable() && !cx.has_room(id))?;
         Some(peer.barrier(id))
     }
 

@@ -90,21 +90,21 @@ impl Query {
         cx.whisper(peer, 3, |writer| self.write(writer, SubFlag::Retrieve));
     }
 
-    /// Sends a store or a retrieved.
+    /// Sends a store or a retrieved. Returns whether it was sent.
     pub(super) fn send_value(
         &self,
         cx: &mut Cx<'_>,
         peer: NodeId,
         flag: SubFlag,
         value: Option<&RawValue>,
-    ) {
+    ) -> bool {
         cx.whisper(peer, 4, |writer| {
             self.write(writer, flag);
             match value {
                 Some(value) => writer.raw(value),
                 None => writer.nil(),
             }
-        });
+        })
     }
 
     fn write(&self, writer: &mut MessageWriter, flag: SubFlag) {

@@ -131,7 +131,7 @@ impl Reconciler {
         }
         self.is_last_member = true;
         let is_done = self.range == Some(Range::WHOLE) && self.scan.is_none() && self.is_idle();
-        (is_done && links.is_stable()).then_some(true)
+        (is_done && links.is_stable()).then_some(!links.has_failed_stores)
     }
 
     pub(super) fn flush(
@@ -148,6 +148,7 @@ impl Reconciler {
         let range = if self.is_last_member { Some(Range::WHOLE) } else { io.view.served() };
         if self.range != range || range.is_some_and(|it| changed.iter().any(|id| it.contains(*id)))
         {
+            io.links.has_failed_stores = false;
             self.restart(io, range);
         }
         // Effects change the store, so they are applied before any check reads it again.

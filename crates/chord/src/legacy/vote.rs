@@ -53,8 +53,14 @@ impl Vote {
         self.running.swap_remove(index);
         if let Some(Answer::Record { record }) = answer {
             let record = record.clone().unwrap_or_default();
-            // A mirror that lacks the last write would confirm the value before it.
-            if record.version == self.held.version {
+            // A mirror that lacks the last write would confirm the value before it. One with a higher
+            // version was written over a tombstone that the home has already purged.
+            let confirms = self
+                .proposal
+                .as_ref()
+                .is_some_and(|it| is_same(it.as_ref(), record.value.as_ref()));
+            if record.version == self.held.version || record.version > self.held.version && confirms
+            {
                 self.ballots.push(record.value);
             }
         } else {

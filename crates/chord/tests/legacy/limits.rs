@@ -1,6 +1,6 @@
 //! Each queue is filled up to its limit.
 
-use rs2p_chord::{ChordConfig, ChordEvent, Table};
+use rs2p_chord::{ChordConfig, ChordEvent, Table, between};
 use rs2p_testkit::{START, address};
 use rs2p_wire::{SubFlag, Value};
 
@@ -90,4 +90,38 @@ fn a_peer_that_keeps_changing_its_role_causes_a_limited_number_of_adoptions() {
         bench.whisper(peer, &[SubFlag::Handshake.into(), role.into()]);
     }
     assert_eq!(bench.chord().status().counts.dropped, 3);
+}
+
+#[test]
+fn only_the_nearest_peers_receive_a_slot() {
+    let mut bench = Bench::member();
+    let is_behind_all = |key: &String| {
+        Table::ALL.iter().all(|it| between(id(10), it.position(key.as_bytes()).point(), id(100)))
+    };
+    let key = (0..100_000).map(|it| it.to_string()).find(is_behind_all).unwrap();
+    let peers: Vec<_> =
+        (1..=10).map(|it| bench.connect(id(it), Kind::Js2p, Tables::new())).collect();
+    bench.serve();
+    bench.set(&key, 1);
+    let copies: Vec<_> = peers.iter().map(|peer| bench.copies(*peer, &key).len()).collect();
+    assert_eq!(copies, [0, 0, 5, 5, 5, 5, 5, 5, 5, 5]);
+    assert_eq!(bench.chord().status().counts.dropped, 2 * 5);
+}
+
+#[test]
+fn a_slot_that_has_left_the_cache_gets_its_marker_again() {
+    let mut bench = Bench::member();
+    let peer = bench.connect(id(101), Kind::Py2p, Tables::new());
+    bench.serve();
+    let mut keys: Vec<_> = (0..900).map(|it| it.to_string()).collect();
+    keys.sort_by_cached_key(|key| Table::HOME.position(key.as_bytes()));
+    for key in &keys {
+        bench.set(key, 1);
+        bench.take_events();
+    }
+    for (key, markers) in [(&keys[899], 0), (&keys[0], 1)] {
+        bench.call(|chord, cx| chord.get(cx, key)).unwrap();
+        bench.send_slot(peer, SubFlag::Retrieved, Table::HOME, key, Some(1.into()));
+        assert_eq!(bench.received(peer, SubFlag::Store).len(), markers);
+    }
 }

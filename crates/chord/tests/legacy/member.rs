@@ -1,6 +1,7 @@
 //! A member with storing legacy peers in its range.
 
-use rs2p_chord::{Chord, ChordEvent, Table, WriteError};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Table, WriteError};
+use rs2p_testkit::START;
 use rs2p_wire::{SubFlag, Value};
 
 use crate::bench::{Bench, KINDS, Kind, Tables, id, key_with, layouts};
@@ -152,4 +153,40 @@ fn the_last_member_leaves_when_a_legacy_peer_has_read_its_records() {
             assert_eq!(bench.copies(peer, &key), vec![(1 + u8::from(key == changed)).into(); 5]);
         }
     }
+}
+
+#[test]
+fn a_value_that_legacy_peers_cannot_read_is_neither_undone_nor_handed_over() {
+    let (mut bench, key) = (Bench::member(), key_with(5, true));
+    bench.storing(Kind::Py2p);
+    bench.set(&key, "old");
+    let unreadable = Value::Map(vec![(Value::Array(Vec::new()), 1.into())]);
+    bench.set(&key, unreadable.clone());
+    assert_eq!([bench.get(&key), bench.get(&key)], [unreadable.clone(), unreadable]);
+    let request = bench.call(Chord::unjoin);
+    assert!(matches!(bench.finish(request), ChordEvent::Left { lost: 5, .. }));
+}
+
+#[test]
+fn the_last_member_hands_over_more_than_fits_into_a_send_queue() {
+    let (mut bench, large) = (Bench::member(), Value::Binary(vec![1; 1_000_000]));
+    let keys = ["a", "b", "c", "d"];
+    keys.iter().for_each(|key| bench.set(key, large.clone()));
+    let peer = bench.connect(id(99), Kind::Py2p, Tables::new());
+    bench.serve();
+    let request = bench.call(Chord::unjoin);
+    assert!(matches!(bench.finish(request), ChordEvent::Left { lost: 0, .. }));
+    assert_eq!(keys.map(|key| bench.copies(peer, key).len()), [5; 4]);
+}
+
+#[test]
+fn a_write_of_a_peer_that_a_full_member_cannot_import_stays_on_the_peer() {
+    let config = ChordConfig { max_records: 5, ..ChordConfig::default() };
+    let (mut bench, key) = (Bench::at(START, id(100), config), key_with(5, true));
+    let peer = bench.storing(Kind::Py2p);
+    bench.set(&key, 1);
+    bench.user_writes(peer, &key, &"larger".into());
+    assert_eq!(bench.get(&key), 1.into());
+    let kept = bench.copies(peer, &key).into_iter().filter(|it| *it == "larger".into());
+    assert!(kept.count() >= 4, "enough for the reads of its user");
 }
