@@ -22,7 +22,7 @@ use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::error::Unavailable;
 use crate::legacy::{Effect, Legacy};
-use crate::replica::{REPLICA, Replica, ReplicaMessage};
+use crate::replica::{REPLICA, Replica};
 use crate::ring::{Member, Neighbours, Peers, RING, Reach};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, NextHop, Op, REPLY, REQUEST, Reply,
@@ -65,14 +65,6 @@ impl Node {
             }
             SubFlag::Other(REPLICA) if is_direct => {
                 self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
-            }
-            SubFlag::Other(REPLICA) if is_broadcast => {
-                let lost =
-                    Wire::read(packet).filter(|it| matches!(it, ReplicaMessage::Lost { .. }))?;
-                let sender = received.sender_id().filter(|id| *id != cx.id)?;
-                let targets = self.peers.gossip_targets(cx);
-                cx.mesh.relay_where(cx.now, received, |id, _| targets.contains(&id));
-                self.replica.on_message(cx, &mut self.peers, sender, lost);
             }
             SubFlag::Other(_) => return None,
             SubFlag::Handshake if is_direct => {
@@ -244,6 +236,7 @@ impl Node {
         } else {
             self.legacy.on_connected(cx, peer, handshake.address.clone());
         }
+        self.peers.keep_room(cx);
     }
 
     fn on_disconnected(&mut self, peer: NodeId) {

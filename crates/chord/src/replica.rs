@@ -5,7 +5,7 @@
 //! | `server`, `owner`, `execute` | operations under a lease, and their replication |
 //! | `planner`, `claim`, `quorum` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
-//! | `transfer`, `handoff`, `mirrors`, `tombstones` | records that move, or expire |
+//! | `transfer`, `handoff`, `mirrors`, `losses`, `tombstones` | records that move, or expire |
 //!
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
 
@@ -13,6 +13,7 @@ mod acceptor;
 mod claim;
 mod execute;
 mod handoff;
+mod losses;
 mod message;
 mod mirrors;
 mod owner;
@@ -34,8 +35,9 @@ use rs2p_base::{NodeId, Time};
 use self::acceptor::{Acceptor, Preparation};
 use self::claim::{Claim, Progress};
 use self::handoff::Handoff;
-use self::message::{Outbox, Report};
-pub(crate) use self::message::{REPLICA, ReplicaMessage};
+use self::losses::Loss;
+pub(crate) use self::message::REPLICA;
+use self::message::{Outbox, ReplicaMessage, Report};
 use self::owner::Owner;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 use self::planner::Planner;
@@ -48,7 +50,7 @@ use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::ring::{Peers, Reach};
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Lease, Range, Wire as _, ceiling};
+use crate::space::{Lease, Range, ceiling};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -192,11 +194,12 @@ impl Replica {
                 self.handoff.begin();
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
-                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, &batch) else {
+                let is_renewal = batch.records.is_empty();
+                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, batch) else {
                     return;
                 };
                 let reply = ReplicaMessage::Replicated { number, epoch, ack };
-                if batch.records.is_empty() {
+                if is_renewal {
                     out.push_back((from, reply));
                 } else {
                     acceptor.reply_when_saved(cx, out, store, from, reply);
@@ -233,9 +236,9 @@ impl Replica {
                     self.needs_review = true;
                 }
             }
-            ReplicaMessage::Lost { range } => {
+            ReplicaMessage::Lost { losses } => {
                 if is_member && cx.config.partition == Partition::Availability {
-                    server.mirrors.on_lost(cx, from, range);
+                    server.mirrors.on_lost(cx, losses);
                 }
             }
         }
@@ -275,6 +278,10 @@ impl Replica {
         self.needs_review |= self.claim.is_some() || self.planner.is_pausing();
         self.claim.iter_mut().for_each(|claim| claim.on_tick());
         self.planner.on_tick();
+        if self.server.mirrors.lost.has_news() {
+            let lost = ReplicaMessage::Lost { losses: self.server.mirrors.lost.take_news() };
+            peers.gossip_targets(cx).into_iter().for_each(|id| cx.send(id, REPLICA, &lost));
+        }
         self.transfers.on_tick(&mut self.outbox, self.claim.is_some().then_some(cx.id));
     }
 
@@ -417,14 +424,8 @@ impl Replica {
         if let Some(range) = lost.reduce(|first, last| Range { from: first.from, to: last.to })
             && cx.config.partition == Partition::Availability
         {
-            self.server.mirrors.on_lost(cx, cx.id, range);
-            let mut writer = cx.mesh.begin_broadcast(cx.mesh.network_time(cx.now).as_secs(), 2, 0);
-            writer.unsigned(REPLICA);
-            ReplicaMessage::Lost { range }.write(&mut writer);
-            let sent = cx
-                .mesh
-                .finish_broadcast(cx.now, writer, |_, kind| kind == rs2p_mesh::PeerKind::Rs2p);
-            cx.counts.dropped += u64::from(sent.is_err());
+            let losses = Loss::of(cx, range);
+            self.server.mirrors.on_lost(cx, losses);
         }
         self.begin_lease(cx, claim.range, claim.group.clone(), claim.head);
     }

@@ -89,4 +89,6 @@ pub struct ChordCounts {
     pub malformed: u64,
     /// How often a peer stopped answering.
     pub suspected: u64,
+    /// Links of distant members that were closed to keep room for neighbours.
+    pub displaced: u64,
 }

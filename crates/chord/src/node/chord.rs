@@ -137,6 +137,7 @@ impl Protocol for Chord {
         mesh.relayed_above.push(SubFlag::Notify);
         mesh.relayed_above.extend([REQUEST, REPLY, RING, REPLICA].map(SubFlag::Other));
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
+        self.node.peers.capacity = mesh.max_peers;
         self.signer = mesh.signer.clone().map(Box::new);
         self.node.lifecycle.may_create = self.config.creates.unwrap_or(mesh.seeds.is_empty());
         let may_follow_legacy =

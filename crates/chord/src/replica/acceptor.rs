@@ -161,7 +161,7 @@ impl Acceptor {
         store: &mut Store,
         range: Range,
         epoch: u64,
-        batch: &Batch,
+        batch: Batch,
     ) -> Option<Ack> {
         let Some(range) = self.promises.granted(range, epoch) else {
             return Some(if self.promises.at(range.from).epoch > epoch {
@@ -172,9 +172,10 @@ impl Acceptor {
         };
         self.on_commit(cx, store, range, epoch);
         self.replicated.insert(range.from, (range, 0));
-        for (slot, record) in batch.records.iter().filter(|(slot, _)| range.contains(slot.point()))
+        for (slot, record) in
+            batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {
-            store.merge(cx, *slot, record).ok()?;
+            store.merge(cx, slot, record).ok()?;
         }
         for (slot, version) in batch.purged.iter().filter(|(slot, _)| range.contains(slot.point()))
         {

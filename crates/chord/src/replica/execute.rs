@@ -20,7 +20,7 @@ pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
 /// Executes a write on a record, unless an earlier attempt has done so.
 pub(super) fn write(
     cx: &Cx<'_>,
-    epoch: u64,
+    base: Version,
     is_versioned: bool,
     record: &mut Record,
     id: WriteId,
@@ -48,9 +48,10 @@ pub(super) fn write(
                 // it must not raise the value above one that the other side of a partition has written.
                 let is_current = is_applied
                     || cx.config.partition == Partition::Consistency
-                    || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS;
-                let epoch = record.version.epoch.max(if is_current { epoch } else { 0 });
-                record.version = Version { epoch, counter: record.version.counter + 1 };
+                    || base.epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS;
+                let epoch = record.version.epoch.max(if is_current { base.epoch } else { 0 });
+                let last = if record.version == Version::default() { base } else { record.version };
+                record.version = Version { epoch, counter: last.counter + 1 };
                 record.tie = id.writer >> 32;
             } else {
                 // A legacy peer writes each table itself. The next version has to replace that.

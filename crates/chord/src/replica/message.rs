@@ -2,6 +2,7 @@
 
 use rs2p_base::NodeId;
 
+use super::losses::Loss;
 use super::promises::{Group, Promise};
 use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
 
@@ -88,9 +89,9 @@ pub(crate) enum ReplicaMessage {
         records: Vec<(Slot, Record)>,
         count: u64,
     },
-    /// A broadcast: all replicas of a range have failed, so its records have to come from their mirrors.
+    /// All replicas of these ranges have failed, so their records have to come from the mirrors.
     Lost {
-        range: Range,
+        losses: Vec<Loss>,
     },
 }
 
@@ -137,7 +138,7 @@ wire_enum!(ReplicaMessage {
     10 => Changes { number, changes, until, is_last },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
-    13 => Lost { range },
+    13 => Lost { losses },
 });
 wire_struct!(Report { incarnation, head, occupant, promises });
 wire_struct!(Batch { records, purged });

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{NodeId, Time};
+use rs2p_base::Time;
 
+use super::losses::{Loss, Losses};
 use super::store::Store;
 use crate::context::{Cx, Timer};
-use crate::route::{Caller, Calls, Op};
+use crate::error::Refusal;
+use crate::route::{Answer, Caller, Calls, Op};
 use crate::space::{Range, Slot};
 
 #[derive(Debug, Default)]
@@ -18,6 +20,8 @@ pub(super) struct Mirrors {
     queue: BTreeMap<Slot, Slot>,
     /// The queue is served round the ring, and continues here.
     cursor: Option<Slot>,
+    /// Offers that a full or failing node has refused: those whose turn it is, and later ones.
+    refused: [BTreeMap<Slot, Slot>; 2],
     /// Offers in progress, with their bytes.
     offers: BTreeMap<u64, (Slot, usize)>,
     bytes: usize,
@@ -25,8 +29,7 @@ pub(super) struct Mirrors {
     period: (Time, usize),
     /// Ranges whose owner has failed, perhaps before it had updated all mirrors.
     inherited: Vec<Range>,
-    /// Ranges that have lost all replicas: the node that has announced it, and when.
-    lost: Vec<(Range, NodeId, Time)>,
+    pub(super) lost: Losses,
     /// How far the records of this node have been checked against both.
     scan: Option<(Range, Option<Slot>)>,
     needs_scan: bool,
@@ -66,15 +69,8 @@ impl Mirrors {
         self.needs_scan |= !self.inherited.is_empty() || !self.lost.is_empty();
     }
 
-    pub(super) fn on_lost(&mut self, cx: &mut Cx<'_>, sender: NodeId, range: Range) {
-        self.lost.retain(|(other, by, _)| *by != sender || *other != range);
-        let of_sender = self.lost.iter().filter(|(_, by, _)| *by == sender).count();
-        if sender != cx.id && (self.lost.len() >= MAX_LOST || of_sender >= MAX_LOST_PER_NODE) {
-            cx.counts.dropped += 1;
-            return;
-        }
-        self.lost.push((range, sender, cx.now));
-        self.needs_scan = true;
+    pub(super) fn on_lost(&mut self, cx: &mut Cx<'_>, losses: Vec<Loss>) {
+        self.needs_scan |= self.lost.insert(cx, losses);
     }
 
     /// Whether an operation has to wait, because the mirrors of its key may have a later record.
@@ -85,7 +81,7 @@ impl Mirrors {
         home: Slot,
         key: &Bytes,
     ) -> bool {
-        if !self.lost.iter().any(|(range, ..)| range.contains(home.point())) {
+        if !self.lost.contains(home.point()) {
             return false;
         }
         if self.recoveries.len() >= MAX_RECOVERIES {
@@ -117,11 +113,25 @@ impl Mirrors {
         Some(home)
     }
 
-    pub(super) fn on_offered(&mut self, number: u64, mirror: Slot, is_answered: bool) {
+    pub(super) fn on_offered(&mut self, number: u64, mirror: Slot, answer: Option<&Answer>) {
         let Some((source, bytes)) = self.offers.remove(&number) else { return };
         self.bytes -= bytes;
-        if !is_answered {
-            self.queue.insert(mirror, source);
+        match answer {
+            None => drop(self.queue.insert(mirror, source)),
+            Some(Answer::Refused { reason: Refusal::Full | Refusal::Unsaved }) => {
+                self.refused[1].insert(mirror, source);
+            }
+            // A repetition has succeeded, so others probably will.
+            Some(_) if self.refused[1].remove(&mirror).is_some() => self.retry_refused(),
+            Some(_) => {}
+        }
+    }
+
+    fn retry_refused(&mut self) {
+        let [due, later] = &mut self.refused;
+        for (mirror, source) in std::iter::from_fn(|| due.pop_first()).take(RETRIES) {
+            self.queue.entry(mirror).or_insert(source);
+            later.insert(mirror, source);
         }
     }
 
@@ -152,6 +162,9 @@ impl Mirrors {
                 );
                 self.bytes += record.size();
                 self.period.1 += 1;
+            } else if self.refused[1].remove(&slot).is_some() {
+                // Its record is gone, and must not use up a repetition.
+                self.retry_refused();
             }
         }
     }
@@ -168,8 +181,7 @@ impl Mirrors {
         for (scanned, (slot, record)) in (1..=MAX_SCANNED).zip(store.iter(range, after)) {
             let is_inherited =
                 slot.is_home() && self.inherited.iter().any(|it| it.contains(slot.point()));
-            let is_lost =
-                |other: &Slot| self.lost.iter().any(|(range, ..)| range.contains(other.point()));
+            let is_lost = |other: &Slot| self.lost.contains(other.point());
             let siblings = record
                 .key
                 .iter()
@@ -186,8 +198,12 @@ impl Mirrors {
     }
 
     pub(super) fn on_heartbeat(&mut self, now: Time) {
+        if self.refused[0].is_empty() {
+            self.refused.swap(0, 1);
+        }
+        self.retry_refused();
         if self.scan.is_none() {
-            self.lost.retain(|(.., since)| now.since(*since) < LOST_FOR);
+            self.lost.expire(now);
         }
         if self.lost.is_empty() && self.fetches.is_empty() {
             self.recoveries.clear();
@@ -206,9 +222,8 @@ const OFFER_TIMEOUT: Duration = Duration::from_secs(12);
 const MAX_SCANNED: usize = 4_096;
 /// In ticks.
 const MAX_PAUSE: u32 = 160;
-const LOST_FOR: Duration = Duration::from_secs(60);
-const MAX_LOST: usize = 4_096;
-const MAX_LOST_PER_NODE: usize = 4;
+/// Refused offers that are repeated per heartbeat, until one is accepted.
+const RETRIES: usize = 4;
 const MAX_RECOVERIES: usize = 65_536;
 const MAX_FETCHES: usize = 4_096;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -33,6 +33,8 @@ pub(super) struct Owner {
     dirty: BTreeMap<Slot, u64>,
     /// Replicas that are full, one bit each.
     full: u8,
+    /// The highest counter of a tombstone that was purged in this epoch.
+    purged: u64,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +74,7 @@ impl Owner {
             unsent: 0,
             dirty,
             full: 0,
+            purged: 0,
         }
     }
 
@@ -94,7 +97,13 @@ impl Owner {
         self.dirty.insert(slot, self.end() - 1);
     }
 
+    /// The version after which a new key begins. Its mirrors can still have an earlier tombstone.
+    pub(super) fn base_version(&self) -> Version {
+        Version { epoch: self.lease.epoch, counter: self.purged }
+    }
+
     pub(super) fn purge(&mut self, slot: Slot, version: Version) {
+        self.purged = self.purged.max(version.counter);
         self.open_round(0).batch.purged.push((slot, version));
     }
 

@@ -28,7 +28,10 @@ impl Server {
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
-        self.owner().is_some_and(|owner| owner.has_sent_rounds() || self.mirrors.is_scanning())
+        self.mirrors.lost.has_news()
+            || self
+                .owner()
+                .is_some_and(|owner| owner.has_sent_rounds() || self.mirrors.is_scanning())
     }
 
     /// Begins to serve. The replicas have the changes of the store up to `head`.
@@ -74,6 +77,7 @@ impl Server {
             return Err(route);
         }
         if let Op::Get { slot, key: Some(key) } | Op::Write { slot, key: Some(key), .. } = &op
+            && slot.is_home()
             && self.mirrors.is_recovering(cx, calls, *slot, key)
         {
             return Err(route);
@@ -89,8 +93,14 @@ impl Server {
                 let mut record = store.get(slot).cloned().unwrap_or_default();
                 let is_versioned = slot.is_home() && key.is_some();
                 record.key = record.key.or(key);
-                let mut answer =
-                    execute::write(cx, lease.epoch, is_versioned, &mut record, id, &change);
+                let mut answer = execute::write(
+                    cx,
+                    owner.base_version(),
+                    is_versioned,
+                    &mut record,
+                    id,
+                    &change,
+                );
                 if matches!(answer, Answer::Written { .. })
                     && let Err(reason) = self.write(cx, store, slot, record)
                 {
@@ -131,7 +141,7 @@ impl Server {
     ) -> Result<bool, Refusal> {
         // Legacy peers write the mirrors themselves, and may have written them again by now.
         let needs_mirrors = slot.is_home() && !record.is_legacy_write(store.get(slot));
-        let is_new = store.merge(cx, slot, &record)?;
+        let is_new = store.merge(cx, slot, record.clone())?;
         if is_new
             && let Some(owner) =
                 self.owner.as_mut().filter(|it| it.lease.range.contains(slot.point()))
@@ -213,7 +223,7 @@ impl Server {
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, store: &mut Store, call: Completed) {
         let record = match (call.op, call.result.map(|reply| reply.answer)) {
             (Op::Offer { slot, .. }, answer) => {
-                return self.mirrors.on_offered(call.number, slot, answer.is_ok());
+                return self.mirrors.on_offered(call.number, slot, answer.as_ref().ok());
             }
             (_, Ok(Answer::Record { record })) => Some(record),
             _ => None,

@@ -88,13 +88,13 @@ impl Store {
         &mut self,
         cx: &mut Cx<'_>,
         slot: Slot,
-        record: &Record,
+        record: Record,
     ) -> Result<bool, Refusal> {
         if self.get(slot).is_some_and(|held| held.rank() >= record.rank()) {
             return Ok(false);
         }
-        self.check(cx, slot, record).inspect_err(|_| cx.counts.refused += 1)?;
-        self.insert(slot, record.clone());
+        self.check(cx, slot, &record).inspect_err(|_| cx.counts.refused += 1)?;
+        self.insert(slot, record);
         Ok(true)
     }
 

@@ -11,7 +11,7 @@ use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
 
 use super::message::{RING, RingMessage};
 use crate::context::{Cx, Timer};
-use crate::space::{Contact, distance};
+use crate::space::Contact;
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -23,6 +23,8 @@ pub(crate) struct Peers {
     /// When all peers were last checked because one had failed.
     checked: Time,
     has_changed: bool,
+    /// The number of peers at which the mesh rejects further ones.
+    pub(crate) capacity: usize,
 }
 
 #[derive(Debug)]
@@ -105,16 +107,18 @@ impl Peers {
 
     /// The first of them clockwise after a point.
     pub(crate) fn member_after(&self, point: NodeId) -> Option<NodeId> {
-        self.members().filter(|id| *id != point).min_by_key(|id| distance(point, *id))
+        self.members()
+            .find(|id| *id > point)
+            .or_else(|| self.members().next().filter(|id| *id < point))
     }
 
-    /// The members to which a broadcast is relayed: the next one, and some at random. In a large ring,
+    /// The members to which news is relayed: the next one, and some at random. In a large ring,
     /// a member has dozens of links, and each would carry a copy.
     pub(crate) fn gossip_targets(&self, cx: &mut Cx<'_>) -> Vec<NodeId> {
         let mut targets: Vec<NodeId> = self.members().collect();
         targets.shuffle(cx.rng);
         targets.truncate(FANOUT);
-        targets.extend(self.member_after(cx.id));
+        targets.extend(self.member_after(cx.id).filter(|next| !targets.contains(next)));
         targets
     }
 
@@ -215,6 +219,28 @@ impl Peers {
         self.expect_reply(cx, id);
     }
 
+    /// Near the limit of the mesh, closes the least used link that is only a finger or shortcut of another member.
+    ///
+    /// Such links lead to a member in proportion to its range, and the largest of N ranges is ln N times the
+    /// mean. If they took all places, new neighbours and replicas would take this node for dead.
+    pub(crate) fn keep_room(&self, cx: &mut Cx<'_>) {
+        if cx.mesh.peer_count() <= self.capacity - self.capacity.div_ceil(8) {
+            return;
+        }
+        let members: Vec<NodeId> = self.members_before(cx.id).collect();
+        let near = cx.config.replicas();
+        let distant = members.iter().skip(near).rev().skip(near);
+        let unneeded =
+            distant.filter_map(|id| Some((*id, self.peers.get(id)?))).filter(|(id, peer)| {
+                peer.needed.is_none_or(|at| cx.now.since(at) >= UNUSED_AFTER)
+                    && cx.mesh.peer(*id).is_some_and(|it| !it.outgoing)
+            });
+        if let Some((id, _)) = unneeded.min_by_key(|(_, peer)| peer.heard) {
+            cx.counts.displaced += 1;
+            cx.mesh.release(cx.now, id);
+        }
+    }
+
     pub(crate) fn on_disconnected(&mut self, id: NodeId) {
         self.has_changed |= self.peers.remove(&id).is_some();
     }
@@ -312,6 +338,6 @@ const LONGEST_MESSAGE: Duration = Duration::from_secs(15);
 const REDIAL_AFTER: Duration = Duration::from_secs(5);
 const UNUSED_AFTER: Duration = Duration::from_secs(60);
 const SPARE_LINKS: usize = 4;
-const FANOUT: usize = 8;
+const FANOUT: usize = 4;
 const MAX_DIALS: usize = 64;
 const MAX_UNREACHABLE: usize = 256;

@@ -13,7 +13,7 @@ use super::writers::Writers;
 pub struct Version {
     /// The epoch of the lease under which the owner accepted the write.
     pub epoch: u64,
-    /// Counts the writes of the key.
+    /// Rises with each write of the key.
     pub counter: u64,
 }
 

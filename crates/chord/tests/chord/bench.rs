@@ -109,7 +109,7 @@ impl Bench {
         mesh_init.id = id;
         let mesh = MeshConfig::default();
         let link = LinkConfig { keepalive_interval: None, idle_timeout: None, ..mesh.link };
-        mesh_init.config = MeshConfig { max_outgoing: 0, link, ..mesh };
+        mesh_init.config = MeshConfig { max_outgoing: 0, max_peers: 160, link, ..mesh };
         let mut bench = PeerBench::new(now, mesh_init.network.clone(), Chord::CAPABILITY, || {
             let mut chord = Chord::new(config.clone());
             chord.restore(records.clone()).unwrap();

@@ -98,7 +98,7 @@ impl Run {
             }
             (3, 5) => bench.stores(member, step.is_set(0)),
             (3, 6) => bench
-                .broadcast(member, &step.damaged(vec![REPLICA.into(), list![13, step.range()]])),
+                .broadcast(member, &step.damaged(vec![REPLICA.into(), step.replica_message(13)])),
             (3, _) => bench.fail_dials(),
             // Both members and the disk cooperate for a while.
             (4 | 5, _) => {
@@ -288,7 +288,10 @@ impl Step {
             }
             11 => list![11, number, list![self.slot()]],
             12 => list![12, number, records, 1],
-            _ => list![13, self.range()],
+            _ => list![
+                13,
+                list![list![u32::from(self.is_set(0)) << 31, u32::MAX, self.name().len()]]
+            ],
         }
     }
 

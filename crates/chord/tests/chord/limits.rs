@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use rs2p_base::NodeId;
 use rs2p_chord::{
     Chord, ChordConfig, Context, Membership, ReadError, Refusal, Table, Unavailable, WriteError,
 };
 use rs2p_wire::Value;
 
 use crate::bench::{
-    Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
+    Bench, Kind, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
 };
 use crate::network::{Net, SECOND};
 
@@ -186,13 +187,30 @@ fn proposals_that_never_commit_are_limited() {
 }
 
 #[test]
-fn lost_ranges_are_limited_per_sender() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+fn lost_ranges_are_relayed_together_and_limited() {
+    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [99]);
     let before = bench.counts().dropped;
-    for end in 51..61 {
-        bench.broadcast(peer, &[REPLICA.into(), list![13, list![binary(id(50)), binary(id(end))]]]);
+    let lost = |first: u32| {
+        list![13, Value::Array((first..first + 100).map(|it| list![0, 0, it]).collect())]
+    };
+    for first in [0, 50, 0] {
+        bench.send(peer, REPLICA, lost(first));
     }
-    assert_eq!(bench.counts().dropped - before, 6);
+    bench.seconds(1);
+    let relayed = bench.take(peer, REPLICA).into_iter().filter(|it| it[0] == 13.into());
+    assert_eq!(relayed.map(|it| it[1].as_array().unwrap().len()).collect::<Vec<_>>(), [150]);
+
+    (0..82).for_each(|it| bench.send(peer, REPLICA, lost(100 * it)));
+    assert_eq!(bench.counts().dropped - before, 8_200 - 8_192);
+    // The loss of this key may be among the dropped ones, so the owner first asks its mirrors.
+    assert_eq!(bench.ask(peer, list![1, home("key"), "key"]), list![3]);
+    bench.seconds(3);
+    let relayed = bench.take(peer, REPLICA).into_iter().rfind(|it| it[0] == 13.into()).unwrap();
+    assert_eq!(
+        relayed[1].as_array().unwrap().last().unwrap()[1],
+        u32::MAX.into(),
+        "the whole ring"
+    );
 }
 
 #[test]
@@ -215,4 +233,63 @@ fn extreme_options_neither_spin_nor_overflow() {
         bench.seconds(100);
         assert_eq!(bench.chord().membership(), Membership::Joined);
     }
+}
+
+#[test]
+fn mirrors_that_were_full_catch_up_and_cost_little_until_then() {
+    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [228]);
+    let owned = bench.chord().lease().unwrap().range;
+    let is_own = |table: Table, key: &str| owned.contains(table.position(key.as_bytes()).point());
+    let keys: Vec<_> =
+        (0..80).map(|it| it.to_string()).filter(|it| is_own(Table::HOME, it)).collect();
+    let mirrors =
+        keys.iter().flat_map(|key| Table::ALL.map(|it| is_own(it, key))).filter(|it| !it).count();
+    for key in &keys {
+        bench.set(key, 1);
+    }
+    let mut answer_offers = |answer: Value, seconds: u32| {
+        let mut count = 0;
+        for _ in 0..10 * seconds {
+            bench.run_for(SECOND / 10);
+            bench.send(peer, RING, list![1, true]);
+            bench.agree(peer);
+            for offer in bench.requests(peer, 4) {
+                bench.reply(peer, &offer, answer.clone());
+                count += 1;
+            }
+        }
+        count
+    };
+    let (full, accepted) = (list![7, list![0]], list![9, false]);
+    assert!(answer_offers(full.clone(), 2) >= mirrors);
+    assert!((12..=24).contains(&answer_offers(full, 20)));
+    assert_eq!(answer_offers(accepted.clone(), 15), mirrors);
+    assert_eq!(answer_offers(accepted, 15), 0);
+}
+
+#[test]
+fn links_of_distant_members_leave_room_for_neighbours() {
+    let (mut bench, neighbours) = Bench::in_ring(ChordConfig::default(), [98, 99]);
+    let client = bench.client(50);
+    for number in 0..200 {
+        let distant = bench.join_as(NodeId::from_words([1 << 63, 0, 0, 0, 0, number]), Kind::Rs2p);
+        bench.stores(distant, true);
+    }
+    let successor = bench.join_as(id(101), Kind::Rs2p);
+    assert!(neighbours.iter().chain(&[client, successor]).all(|peer| !bench.is_closed(*peer)));
+    assert_eq!(bench.counts().displaced, 204 - 160 * 7 / 8);
+}
+
+/// Mirrors can still have the tombstone.
+#[test]
+fn a_key_that_is_set_again_outranks_its_purged_tombstone() {
+    let mut bench = Bench::new(ChordConfig { tombstone_age: SECOND, ..ChordConfig::default() });
+    let version = |bench: &Bench| bench.chord().record(Table::HOME, "key").map(|it| it.version);
+    bench.set("key", 1);
+    bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
+    let deleted = version(&bench);
+    bench.seconds(60);
+    assert_eq!(version(&bench), None);
+    bench.set("key", 2);
+    assert!(version(&bench) > deleted);
 }

@@ -7,7 +7,8 @@ use rs2p_base::{Input, Machine, NodeId, OutFrame, Output, Time};
 use rs2p_chord::{Chord, ChordConfig, ChordNode};
 use rs2p_mesh::{Context, MeshInit};
 use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
-use rs2p_wire::Message;
+use rs2p_testkit::{PeerBench, PeerKind, START, address};
+use rs2p_wire::{Message, SubFlag, Value};
 
 pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
@@ -15,7 +16,31 @@ pub(crate) fn messages() -> Vec<Message> {
         let sim = Sim::new(seed, Network::default());
         story(&mut Net { sim, sent: sent.clone(), config: ChordConfig::default() });
     }
-    sent.lock().unwrap().clone()
+    let mut sent = sent.lock().unwrap().clone();
+    sent.extend(legacy_peer());
+    sent
+}
+
+/// The client `ada` meets a storing py2p node, and writes through `bob`.
+fn legacy_peer() -> Vec<Message> {
+    let mut init = MeshInit::new("chord", address(100), 7);
+    init.id = "ada".parse().unwrap();
+    let config = ChordConfig { joins: false, ..ChordConfig::default() };
+    let mut ada = PeerBench::new(START, init.network.clone(), Chord::CAPABILITY, move || {
+        ChordNode::new(init.clone(), Chord::new(config.clone()))
+    });
+    let [bob, _] = [(0x40, PeerKind::Rs2p), (0x80, PeerKind::Py2p)].map(|(first, kind)| {
+        let peer = ada.join_as(id(first), kind);
+        ada.whisper(peer, &[SubFlag::Handshake.into(), "0".into()]);
+        peer
+    });
+    let mut sent = ada.received(bob, SubFlag::Other(0x2c));
+    ada.call(|node, now| node.with(now, |chord, cx| chord.set(cx, "colour", &1.into()))).unwrap();
+    let route = ada.payloads(bob, SubFlag::Other(0x2c))[0][0][0].clone();
+    let written = vec![5.into(), true.into(), Value::from_iter([2, 1]), 1.into(), Value::Nil];
+    ada.whisper(bob, &[0x2d.into(), vec![route, Value::Nil, written.into()].into()]);
+    sent.extend(ada.received(bob, SubFlag::Other(0x2c)));
+    sent
 }
 
 /// A member joins `bob`, which reads meanwhile.

@@ -98,6 +98,7 @@ impl ChordNode {
                 "refused": counts.refused,
                 "malformed": counts.malformed,
                 "suspected": counts.suspected,
+                "displaced": counts.displaced,
             },
         });
         let storing = format!(

@@ -1,0 +1,167 @@
+//! Ranges that have lost all replicas. Every member has to hear of them: any may have their mirrors.
+//!
+//! When 30 % of the members fail, there is one such range for every 50 members. So losses are small,
+//! and travel together: a member sends a few messages per tick, however large the ring is.
+
+use std::time::Duration;
+
+use rand::Rng as _;
+use rs2p_base::{NodeId, Time};
+use rs2p_wire::{Element, MessageWriter};
+
+use crate::context::Cx;
+use crate::space::{Range, Wire};
+
+/// The losses of the last minute.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    /// In order, each with the second in which it arrived.
+    known: Vec<(Loss, u32)>,
+    /// Those that have not been relayed.
+    news: Vec<Loss>,
+    /// The union of the known ones, as disjoint intervals in order.
+    covered: Vec<(u32, u32)>,
+}
+
+/// The points whose first 32 bits are in `first..=last`. That is slightly more than was lost, which
+/// is harmless.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Loss {
+    first: u32,
+    last: u32,
+    /// Distinguishes it from an earlier loss of the same range.
+    nonce: u32,
+}
+
+impl Loss {
+    /// One loss, or two if the range wraps around.
+    pub(super) fn of(cx: &mut Cx<'_>, range: Range) -> Vec<Self> {
+        let loss =
+            Self { first: prefix(range.from), last: prefix(range.to), nonce: cx.rng.next_u32() };
+        if range.from < range.to {
+            vec![loss]
+        } else {
+            vec![Self { first: 0, ..loss }, Self { last: u32::MAX, ..loss }]
+        }
+    }
+}
+
+impl Losses {
+    pub(super) fn is_empty(&self) -> bool {
+        self.known.is_empty()
+    }
+
+    pub(super) fn contains(&self, point: NodeId) -> bool {
+        let point = prefix(point);
+        let index = self.covered.partition_point(|(_, last)| *last < point);
+        self.covered.get(index).is_some_and(|(first, _)| *first <= point)
+    }
+
+    /// Returns whether any is new.
+    pub(super) fn insert(&mut self, cx: &mut Cx<'_>, mut losses: Vec<Loss>) -> bool {
+        losses.sort_unstable();
+        losses.dedup();
+        let is_new = |loss: &Loss| self.known.binary_search_by_key(loss, |(it, _)| *it).is_err();
+        losses.retain(is_new);
+        let room = MAX_KNOWN.saturating_sub(self.known.len());
+        if losses.len() > room {
+            cx.counts.dropped += (losses.len() - room) as u64;
+            losses.truncate(room);
+            // Invented losses must not hide a real one. This adds at most one entry per second.
+            losses.extend(
+                Some(Loss { first: 0, last: u32::MAX, nonce: second(cx.now) }).filter(is_new),
+            );
+        }
+        if losses.is_empty() {
+            return false;
+        }
+        self.known.reserve_exact(losses.len());
+        self.known.extend(losses.iter().map(|loss| (*loss, second(cx.now))));
+        // Merges sorted runs.
+        self.known.sort();
+        self.news.append(&mut losses);
+        self.cover();
+        true
+    }
+
+    pub(super) fn has_news(&self) -> bool {
+        !self.news.is_empty()
+    }
+
+    /// The losses for the next message.
+    pub(super) fn take_news(&mut self) -> Vec<Loss> {
+        let later = self.news.split_off(self.news.len().min(PER_MESSAGE));
+        std::mem::replace(&mut self.news, later)
+    }
+
+    pub(super) fn expire(&mut self, now: Time) {
+        self.known
+            .retain(|(_, since)| u64::from(second(now).wrapping_sub(*since)) < KEPT.as_secs());
+        self.known.shrink_to_fit();
+        self.cover();
+    }
+
+    fn cover(&mut self) {
+        self.covered = self.known.iter().map(|(loss, _)| (loss.first, loss.last)).collect();
+        self.covered.dedup_by(|(first, last), (_, end)| {
+            let overlaps = first <= end;
+            if overlaps {
+                *end = (*end).max(*last);
+            }
+            overlaps
+        });
+    }
+}
+
+impl Wire for Loss {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(3, |writer| {
+            [self.first, self.last, self.nonce]
+                .into_iter()
+                .for_each(|it| writer.unsigned(it.into()));
+        });
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        let mut number = || u32::try_from(fields.next()?.as_u64()?).ok();
+        Some(Self { first: number()?, last: number()?, nonce: number()? })
+            .filter(|it| it.first <= it.last)
+    }
+}
+
+fn prefix(point: NodeId) -> u32 {
+    (point.to_words()[0] >> 32) as u32
+}
+
+/// Wraps around.
+fn second(time: Time) -> u32 {
+    time.as_secs() as u32
+}
+
+const KEPT: Duration = Duration::from_secs(60);
+const MAX_KNOWN: usize = 8_192;
+const PER_MESSAGE: usize = 1_024;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_point_is_lost_while_a_recent_loss_contains_it(
+            spans in prop::collection::btree_set((0..40u32, 0..12u32, 0..100u32), 0..12),
+        ) {
+            let known = spans.iter().map(|&(first, more, at)| (Loss { first, last: first + more, nonce: 0 }, at));
+            let mut losses = Losses { known: known.collect(), ..Losses::default() };
+            losses.expire(Time::from_secs(100));
+            for point in 0..60 {
+                let is_lost = spans.iter().any(|&(first, more, at)| at > 40 && (first..=first + more).contains(&point));
+                let point = NodeId::from_words([u64::from(point) << 32 | 7; 6]);
+                prop_assert_eq!(losses.contains(point), is_lost);
+            }
+        }
+    }
+}
