@@ -1,5 +1,7 @@
 //! The operations of this node's user. Each is a request to the owner of the key's home.
 
+mod copies;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -8,11 +10,12 @@ use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::RawValue;
 
+use self::copies::Copies;
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, TooManyOperations, Unavailable, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
 use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Reply};
-use crate::space::{Slot, Table, WriteId};
+use crate::space::{Signed, Slot, Table, WriteId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
@@ -22,6 +25,7 @@ pub(crate) struct Client {
     /// attempts only if a client has one write per key in progress.
     queues: BTreeMap<Bytes, VecDeque<(Operation, Op)>>,
     explanations: BTreeMap<RequestId, Vec<Path>>,
+    copies: Copies,
     count: usize,
 }
 
@@ -113,7 +117,11 @@ impl Client {
     }
 
     pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
-        let Some(operation) = self.running.remove(&call.number) else { return };
+        let Some(operation) = self.running.remove(&call.number) else {
+            let event = self.copies.on_completed(call);
+            return self.finish(cx, event);
+        };
+        let signed = signed(&call.op);
         if let Ok(reply) = &call.result {
             let hops = reply.route.hops.len().saturating_sub(1) as u64;
             cx.counts.lookups += 1;
@@ -165,8 +173,16 @@ impl Client {
                 }
             }
         };
-        self.count -= 1;
-        cx.events.push(event);
+        let event = match signed {
+            Some((key, written)) => self.copies.start(cx, calls, &key, written.as_ref(), event),
+            None => Some(event),
+        };
+        self.finish(cx, event);
+    }
+
+    fn finish(&mut self, cx: &mut Cx<'_>, event: Option<ChordEvent>) {
+        self.count -= usize::from(event.is_some());
+        cx.events.extend(event);
     }
 
     fn on_path(&mut self, cx: &mut Cx<'_>, request: RequestId, slot: Slot, reply: Option<Reply>) {
@@ -243,6 +259,20 @@ fn write_result(
             })
         }
     }
+}
+
+/// The key of an operation on a signed record, and the value that it writes.
+fn signed(op: &Op) -> Option<(Bytes, Option<RawValue>)> {
+    let (key, written) = match op {
+        Op::Get { key: Some(key), .. } => (key, None),
+        Op::Write {
+            key: Some(key),
+            change: Change::Set { value } | Change::Swap { value: Some(value), .. },
+            ..
+        } => (key, Some(value)),
+        _ => return None,
+    };
+    Signed::is_key(key).then(|| (key.clone(), written.cloned()))
 }
 
 fn checked(cx: &Cx<'_>, key: &[u8]) -> Result<Bytes, KeyTooLong> {

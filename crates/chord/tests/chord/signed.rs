@@ -1,7 +1,7 @@
 //! A hostile peer cannot forge, roll back, delete or freeze a signed record.
 
 use rs2p_base::{Identity, LinkId};
-use rs2p_chord::{ChordConfig, Signed, Table};
+use rs2p_chord::{ChordConfig, ReadError, Signed, Table};
 use rs2p_wire::{Value, write_values};
 
 use crate::bench::{Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write};
@@ -105,4 +105,51 @@ fn a_forged_write_id_does_not_suppress_writes_of_the_author() {
     assert_eq!(bench.ask(peer, write(&key, 7, u64::MAX, set(5, "five")))[1], true.into());
     bench.ask(peer, write(&key, 7, 1, set(6, "six")));
     assert_eq!(stored(&bench, &key), "six".into());
+}
+
+/// Reads a key whose five slots answer like this, the home first.
+fn read(key: &str, answers: [Value; 5]) -> Result<Option<Value>, ReadError> {
+    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (read, mut answers) = (bench.get(key), answers.into_iter());
+    for expected in [1, 4] {
+        let requests = bench.requests(peer, 1);
+        assert_eq!((requests.len(), bench.read_of(read)), (expected, None));
+        requests.iter().for_each(|it| bench.reply(peer, it, answers.next().unwrap()));
+    }
+    assert_eq!(bench.chord().status().operations, 0);
+    bench.read_of(read).unwrap()
+}
+
+#[test]
+fn one_honest_slot_outweighs_four_that_lie() {
+    let key = key("name");
+    let latest = sign(AUTHOR, &key, 5, "five");
+    let lies = bad_values(&key).map(|value| list![1, value]);
+    for lie in lies.iter().chain(&[list![2], list![9, false]]) {
+        for honest in 0..5 {
+            let mut answers = std::array::from_fn(|_| lie.clone());
+            answers[honest] = list![1, encoded(latest.clone())];
+            assert_eq!(read(&key, answers), Ok(Some(latest.clone())), "{lie}");
+        }
+    }
+    assert_eq!(read(&key, std::array::from_fn(|_| lies[0].clone())), Err(ReadError::Forged));
+    assert_eq!(read(&key, std::array::from_fn(|_| list![2])), Ok(None));
+}
+
+#[test]
+fn a_write_reaches_the_mirrors_although_the_owner_only_pretends_to_store_it() {
+    let ((mut author, [peer]), key) = (Bench::in_ring(ChordConfig::default(), [101]), key("name"));
+    let value = sign(AUTHOR, &key, 5, "five");
+    let write = author.set(&key, value.clone());
+    let request = author.requests(peer, 2).remove(0);
+    author.reply(peer, &request, list![5, true, list![u64::MAX, 1], 3, NIL]);
+    let (mut mirrors, client) = Bench::with_client(ChordConfig::default());
+    for offer in author.requests(peer, 4) {
+        assert_eq!(author.write_of(write), None);
+        author.reply(peer, &offer, mirrors.ask(client, offer[2].clone()));
+    }
+    assert_eq!(author.write_of(write), Some(Ok(None)));
+    assert!(mirrors.chord().record(Table::HOME, &key).is_none());
+    let read = mirrors.get(&key);
+    assert_eq!(mirrors.read_of(read), Some(Ok(Some(value))));
 }

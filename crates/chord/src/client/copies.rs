@@ -1,0 +1,96 @@
+//! Operations on signed records, which do not depend on an honest owner.
+//!
+//! The author sends a record to the four mirrors itself, and a reader asks all five slots. Signatures and
+//! sequence numbers show which answer is right, so one honest range is enough (D. Malkhi and M. Reiter,
+//! "Byzantine quorum systems", 1998: self-verifying data).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::RequestId;
+use rs2p_wire::{RawValue, Value};
+
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::error::ReadError;
+use crate::event::ChordEvent;
+use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
+use crate::space::{Record, Signed, Slot, Table, Version};
+
+/// Operations that have the answer of the home, and wait for the mirrors.
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    /// The result so far, and the number of missing answers.
+    results: BTreeMap<RequestId, (ChordEvent, usize)>,
+    /// By the number of the call.
+    running: BTreeMap<u64, RequestId>,
+}
+
+impl Copies {
+    /// Continues an operation on a signed key, which has read it or `written` a value. Returns the
+    /// event if its result is final.
+    pub(super) fn start(
+        &mut self,
+        cx: &Cx<'_>,
+        calls: &mut Calls,
+        key: &Bytes,
+        written: Option<&RawValue>,
+        mut event: ChordEvent,
+    ) -> Option<ChordEvent> {
+        let request = match &mut event {
+            ChordEvent::Written { request, result: Ok(_) } if written.is_some() => *request,
+            // Only the home is sure to have the last acknowledged write.
+            ChordEvent::Read { request, result }
+                if result.is_ok() || cx.config.partition == Partition::Availability =>
+            {
+                if matches!(result, Ok(Some(value)) if sequence(key, value).is_none()) {
+                    *result = Err(ReadError::Forged);
+                }
+                *request
+            }
+            _ => return Some(event),
+        };
+        for slot in Slot::of(Table::HOME, key).siblings(key) {
+            let key = Some(key.clone());
+            let op = match written.cloned() {
+                None => Op::Get { slot, key },
+                value => {
+                    let record = Record { version: LOWEST, key, value, ..Record::default() };
+                    Op::Offer { slot, record, is_urgent: true }
+                }
+            };
+            self.running.insert(calls.start(cx, Caller::Client, op, TIMEOUT), request);
+        }
+        self.results.insert(request, (event, Table::ALL.len() - 1));
+        None
+    }
+
+    /// Returns the final event after the last mirror.
+    pub(super) fn on_completed(&mut self, call: Completed) -> Option<ChordEvent> {
+        let request = self.running.remove(&call.number)?;
+        let (event, missing) = self.results.get_mut(&request)?;
+        if let ChordEvent::Read { result, .. } = event
+            && let Op::Get { key: Some(key), .. } = &call.op
+            && let Ok(Reply { answer: Answer::Value { value }, .. }) = call.result
+        {
+            let (best, value) = (result.as_ref().ok().and_then(Option::as_ref), value.to_value());
+            if best != Some(&value) && sequence(key, &value) > best.and_then(|it| sequence(key, it))
+            {
+                *result = Ok(Some(value));
+            }
+        }
+        *missing -= 1;
+        if *missing > 0 { None } else { self.results.remove(&request).map(|(event, _)| event) }
+    }
+}
+
+/// `None` if the author has not signed the value.
+fn sequence(key: &[u8], value: &Value) -> Option<u64> {
+    Signed::verify(key, value).map(|signed| signed.sequence)
+}
+
+/// The version in an acknowledgement can be a lie. The copy of an honest owner replaces this one.
+const LOWEST: Version = Version { epoch: 0, counter: 1 };
+/// Long enough for the attempts that avoid the usual route.
+const TIMEOUT: Duration = Duration::from_secs(5);
