@@ -197,6 +197,11 @@ fn chord_paper_holds() {
 }
 
 #[test]
+fn a_ring_that_has_just_formed_survives_a_mass_failure() {
+    assert_holds("chord/scale", 60, 1..2);
+}
+
+#[test]
 fn chord_flood_holds() {
     assert_holds("chord/flood", 30, 1..3);
 }

@@ -285,6 +285,7 @@ impl Trial for ChordLayer {
     const SCENARIOS: &'static [&'static str] = scenarios![
         "chord/path",
         "chord/paper",
+        "chord/scale",
         "chord/flood",
         "chord/growth",
         "chord/join",
