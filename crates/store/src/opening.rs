@@ -190,7 +190,7 @@ fn sync_directory(_path: &Path) -> io::Result<()> {
 }
 
 /// What the database may keep in memory. Users keep what they need themselves.
-const CACHE_BYTES: usize = 32 * 1024 * 1024;
+const CACHE_BYTES: usize = 8 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests;
