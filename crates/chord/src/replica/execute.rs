@@ -40,15 +40,18 @@ pub(super) fn write(
         Lookup::Unknown => {
             return Answer::Counter { rejected: id.after, counter: record.version.counter };
         }
-        Lookup::Executed { is_applied } => is_applied,
+        Lookup::Executed { is_applied } => {
+            if is_versioned && needs_epoch(cx, base.epoch, record) {
+                record.version.epoch = base.epoch;
+            }
+            is_applied
+        }
         Lookup::New => {
             let is_applied = change.apply(&mut record.value, &cx.limits());
             if is_versioned {
                 // A write whose condition fails is remembered too, or a late attempt could succeed. But
                 // it must not raise the value above one that the other side of a partition has written.
-                let is_current = is_applied
-                    || cx.config.partition == Partition::Consistency
-                    || base.epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS;
+                let is_current = is_applied || has_full_history(cx, base.epoch, record);
                 let epoch = record.version.epoch.max(if is_current { base.epoch } else { 0 });
                 let last = if record.version == Version::default() { base } else { record.version };
                 record.version = Version { epoch, counter: last.counter + 1 };
@@ -66,6 +69,22 @@ pub(super) fn write(
         _ => None,
     };
     Answer::Written { is_applied, version: record.version, replicas: 0, value }
+}
+
+/// Whether a record has to move into the owner's epoch before an answer relies on it.
+///
+/// It may come from a write that an earlier owner did not complete. An owner in between may have left
+/// another such write on a node that was not heard, which would win later (D. Ongaro and J. Ousterhout,
+/// "In search of an understandable consensus algorithm", 2014, figure 8).
+pub(super) fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
+    (1..epoch.saturating_sub(1)).contains(&record.version.epoch)
+        && has_full_history(cx, epoch, record)
+}
+
+/// Whether all claims since a record was written have had a quorum.
+fn has_full_history(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
+    cx.config.partition == Partition::Consistency
+        || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS
 }
 
 /// Lists keys from a point up to the end of the owner's range, or of the ring.

@@ -22,6 +22,8 @@ pub(super) struct Planner {
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
+    /// Since when this node has waited for a second replica.
+    alone: Option<Time>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last probe has found.
@@ -130,6 +132,14 @@ impl Planner {
         if owner.is_some_and(|owner| is_sufficient(owner, range, &replicas)) {
             return false;
         }
+        // A restarted replica is no member until it has joined again. Without it, one disk would have the range.
+        if cx.config.partition == Partition::Consistency
+            && replicas.len() < cx.config.replicas().min(2)
+            && parts.iter().any(|part| all.has_restarted(part, cx.id))
+            && cx.now.since(*self.alone.get_or_insert(cx.now)) < REJOIN_TIMEOUT
+        {
+            return false;
+        }
         let mut voters = Reports(all.0.clone());
         voters.0.retain(|(id, report)| {
             let is_replica =
@@ -182,6 +192,7 @@ fn force_after(peers: &Peers, reports: &Reports<'_>, range: Range, has_lease: bo
     }
 }
 
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
 /// In ticks.
 const MAX_PAUSE: u32 = 8;

@@ -66,6 +66,12 @@ impl<'a> Reports<'a> {
         part.all(|group| group.replicas.iter().any(|it| self.is_intact(it)))
     }
 
+    /// Whether another node than `me` has reported that was a replica of a part before it restarted.
+    pub(super) fn has_restarted(&self, part: &Part<'_>, me: NodeId) -> bool {
+        let mut replicas = part.groups.iter().flat_map(|group| &group.replicas);
+        replicas.any(|it| it.0.id != me && self.contains(it.0.id) && !self.is_intact(it))
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.0.iter().any(|(sender, _)| *sender == id)
     }

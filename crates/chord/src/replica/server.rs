@@ -8,11 +8,12 @@ use super::mirrors::Mirrors;
 use super::owner::{Answers, Owner, Waiting};
 use super::store::Store;
 use super::tombstones::Tombstones;
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Permission, Range, Record, Signed, Slot};
+use crate::space::{Permission, Range, Record, Signed, Slot, Version};
 
 #[derive(Debug, Default)]
 pub(super) struct Server {
@@ -86,7 +87,12 @@ impl Server {
         let is_urgent = op.is_urgent() || route.is_retry;
         let (slot, answer) = match op {
             Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
-            Op::Get { slot, key } => (Some(slot), execute::get(store.get(slot), key.as_deref())),
+            Op::Get { slot, key } => {
+                if self.confirm(cx, store, slot, lease.epoch).is_err() {
+                    return Err(route);
+                }
+                (Some(slot), execute::get(store.get(slot), key.as_deref()))
+            }
             Op::Fetch { slot } => (Some(slot), Answer::Record { record: store.get(slot).cloned() }),
             Op::List { from } => (None, execute::list(store, from, lease.range.to)),
             Op::Write { slot, key, id, change } => {
@@ -154,6 +160,24 @@ impl Server {
             owner.replicate(slot, record);
         }
         Ok(is_new)
+    }
+
+    /// With consistency, makes a record final before a read shows it: see [`execute::needs_epoch`].
+    fn confirm(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        slot: Slot,
+        epoch: u64,
+    ) -> Result<(), Refusal> {
+        if cx.config.partition == Partition::Consistency
+            && slot.is_home()
+            && let Some(held) = store.get(slot).filter(|held| execute::needs_epoch(cx, epoch, held))
+        {
+            let record = Record { version: Version { epoch, ..held.version }, ..held.clone() };
+            self.absorb(cx, store, slot, record)?;
+        }
+        Ok(())
     }
 
     fn write(

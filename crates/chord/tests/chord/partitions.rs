@@ -112,3 +112,16 @@ fn a_key_that_was_deleted_while_its_owner_was_cut_off_stays_out_of_listings() {
         assert_eq!(net.keys(ring[3]), ["key 0", "key 1"]);
     }
 }
+
+#[test]
+fn with_consistency_an_owner_waits_for_a_restarted_replica_before_it_continues_alone() {
+    let mut net = Net::settled(2, 1, &consistency());
+    let ring = net.ring_from("key");
+    let disk = net.snapshot(ring[1]);
+    net.sim.crash(ring[1], Crash::Process);
+    net.restart(ring[1], &ChordConfig { joins: false, ..consistency() }, &disk);
+    for (seconds, is_alone) in [(20, false), (30, true)] {
+        net.run_for(seconds * SECOND);
+        assert_eq!(net.chord(ring[0]).status().replicas.len() == 1, is_alone);
+    }
+}
