@@ -249,6 +249,8 @@ impl AddressBook {
     pub(crate) fn is_linked(&mut self, now: Time, address: &Endpoint) {
         if let Some(entry) = self.entries.get_mut(address) {
             (entry.ready, entry.failures) = (now + 60 * Self::MINUTE, 0);
+            // A legacy peer can lose the other link as well, and does not dial again by itself.
+            entry.is_postponed |= entry.kind.is_some_and(|kind| kind != PeerKind::Rs2p);
         }
     }
 

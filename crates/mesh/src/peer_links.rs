@@ -213,7 +213,13 @@ impl Mesh {
         if let Some(dialled) = self.dialled.remove(&link) {
             let (to, alone) = (&dialled.to, self.peers.is_empty());
             match reason {
-                CloseReason::DuplicateLink => self.book.is_linked(now, to),
+                CloseReason::DuplicateLink => {
+                    self.book.is_linked(now, to);
+                    // The link that was kept can have ended first.
+                    if let Some(peer) = peer.filter(|peer| !self.peers.contains_key(peer)) {
+                        self.book.was_peer(now, peer);
+                    }
+                }
                 CloseReason::Replaced => {}
                 CloseReason::DuplicateId { .. } => {
                     self.book.refused_as_duplicate(now, to, &mut self.rng);

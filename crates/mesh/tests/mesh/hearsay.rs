@@ -214,3 +214,18 @@ fn an_address_that_a_peer_claims_is_not_dialled_before_the_peer_is_lost() {
     assert_eq!(dialled_by(&net, 1), [address(2)]);
     assert!(are_linked(&net, 1, 2));
 }
+
+#[test]
+fn a_legacy_peer_that_loses_both_of_two_links_is_redialled_soon() {
+    for number in [0, 2] {
+        let mut net = Net::new();
+        net.add(1, MeshConfig::default());
+        net.add_old(number, IdEncoding::Bin);
+        net.dial_by_old(number, 1);
+        net.call(1, |mesh, now| mesh.connect(now, address(number)));
+        net.run_for(1_000);
+        net.cut(net.peers(1)[0].link);
+        net.run_for(3_000);
+        assert_eq!(net.peers(1).len(), 1, "{number}");
+    }
+}
