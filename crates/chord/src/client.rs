@@ -121,7 +121,7 @@ impl Client {
             let event = self.copies.on_completed(call);
             return self.finish(cx, event);
         };
-        let signed = signed(&call.op);
+        let (signed, failure) = (signed(&call.op), call.result.as_ref().err().copied());
         if let Ok(reply) = &call.result {
             let hops = reply.route.hops.len().saturating_sub(1) as u64;
             cx.counts.lookups += 1;
@@ -162,15 +162,9 @@ impl Client {
                 self.run(cx, calls, operation, op);
                 return;
             }
-            (Kind::Write(key) | Kind::Pop(key), answer) => {
-                match self.queues.get_mut(key).and_then(VecDeque::pop_front) {
-                    Some((next, op)) => drop(self.run(cx, calls, next, op)),
-                    None => drop(self.queues.remove(key)),
-                }
-                ChordEvent::Written {
-                    request,
-                    result: write_result(cx, &operation, call.op, answer),
-                }
+            (Kind::Write(_) | Kind::Pop(_), answer) => {
+                let result = write_result(cx, &operation, call.op, answer);
+                ChordEvent::Written { request, result }
             }
         };
         let event = match signed {
@@ -178,6 +172,22 @@ impl Client {
             None => Some(event),
         };
         self.finish(cx, event);
+        if let Kind::Write(key) | Kind::Pop(key) = &operation.kind {
+            self.run_next(cx, calls, key, failure.unwrap_or(Unavailable::Queued));
+        }
+    }
+
+    /// Starts the next write of a key. Those whose time is up fail for this reason, without a request.
+    fn run_next(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, key: &Bytes, reason: Unavailable) {
+        while let Some((next, op)) = self.queues.get_mut(key).and_then(VecDeque::pop_front) {
+            if cx.now.since(next.began) < next.timeout {
+                self.run(cx, calls, next, op);
+                return;
+            }
+            let result = write_result(cx, &next, op, Err(reason));
+            self.finish(cx, Some(ChordEvent::Written { request: next.request, result }));
+        }
+        self.queues.remove(key);
     }
 
     fn finish(&mut self, cx: &mut Cx<'_>, event: Option<ChordEvent>) {

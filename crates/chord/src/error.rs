@@ -121,6 +121,9 @@ pub enum Unavailable {
     /// whether that attempt took effect.
     #[error("more than 16 other nodes have written the key meanwhile")]
     Contended,
+    /// The write was not sent, because this node's earlier writes of the key have used up its time.
+    #[error("earlier writes of the key took too long: wait for each write, or raise the timeout")]
+    Queued,
     /// The reply does not fit the request.
     #[error("the owner of the key has sent an invalid reply")]
     InvalidReply,

@@ -27,9 +27,10 @@ impl Flushes {
         version: Version,
         write: Completed,
     ) {
+        let timeout = TIMEOUT.min(write.deadline.since(cx.now));
         for table in Table::ALL {
             let op = Op::Flush { slot: Slot::of(table, key), version };
-            self.running.insert(calls.start(cx, Caller::Legacy, op, TIMEOUT), write.number);
+            self.running.insert(calls.start(cx, Caller::Legacy, op, timeout), write.number);
         }
         self.writes.insert(write.number, (Box::new(write), Table::ALL.len()));
     }

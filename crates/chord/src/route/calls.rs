@@ -55,6 +55,7 @@ pub(crate) struct Completed {
     pub(crate) caller: Caller,
     pub(crate) number: u64,
     pub(crate) op: Op,
+    pub(crate) deadline: Time,
     pub(crate) result: Result<Reply, Unavailable>,
 }
 
@@ -194,8 +195,8 @@ impl Calls {
 
     fn complete(&mut self, number: u64, result: Result<Reply, Unavailable>) {
         self.retries.set(number, None);
-        if let Some(Call { caller, op, .. }) = self.calls.remove(&number) {
-            self.completed.push_back(Completed { caller, number, op, result });
+        if let Some(Call { caller, op, deadline, .. }) = self.calls.remove(&number) {
+            self.completed.push_back(Completed { caller, number, op, deadline, result });
         }
     }
 }

@@ -179,9 +179,6 @@ impl Run {
             bench.fail_dials();
             bench.seconds(16);
         }
-        // Writes of one key wait for each other, and each up to 2 s for legacy peers.
-        let waiting = bench.chord().status().operations as u64;
-        bench.seconds(2 * waiting);
         for event in bench.take_events() {
             if let ChordEvent::Read { request, .. }
             | ChordEvent::Written { request, .. }
