@@ -1,7 +1,9 @@
 //! The records of a node, by slot and in the order of their changes.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use crate::context::Cx;
 use crate::error::Refusal;
@@ -9,9 +11,8 @@ use crate::space::{Range, Record, Signed, Slot, ceiling};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
-    /// Each with the number of its last change.
-    records: BTreeMap<Slot, Box<(Record, u64)>>,
-    changes: BTreeMap<u64, Slot>,
+    records: BTreeSet<BySlot>,
+    changes: BTreeMap<u64, Arc<Entry>>,
     head: u64,
     bytes: usize,
     tombstones: usize,
@@ -20,9 +21,56 @@ pub(crate) struct Store {
     unsaved: Option<BTreeSet<Slot>>,
 }
 
+#[derive(Debug)]
+struct Entry {
+    slot: Slot,
+    record: Record,
+    /// The number of the change that stored it.
+    change: u64,
+}
+
+/// Orders entries by their slots. The first 64 bits decide almost all comparisons, so a search reads
+/// a fifth of the memory that a tree of whole slots would need.
+#[derive(Debug)]
+struct BySlot {
+    prefix: u64,
+    entry: Arc<Entry>,
+}
+
+impl BySlot {
+    fn new(entry: Entry) -> Self {
+        Self { prefix: entry.slot.point().to_words()[0], entry: Arc::new(entry) }
+    }
+
+    /// Equals the entry in a slot.
+    fn probe(slot: Slot) -> Self {
+        Self::new(Entry { slot, record: Record::default(), change: 0 })
+    }
+}
+
+impl Ord for BySlot {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.prefix.cmp(&other.prefix).then_with(|| self.entry.slot.cmp(&other.entry.slot))
+    }
+}
+
+impl PartialOrd for BySlot {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for BySlot {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for BySlot {}
+
 impl Store {
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
-        self.records.get(&slot).map(|entry| &entry.0)
+        self.records.get(&BySlot::probe(slot)).map(|it| &it.entry.record)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -60,18 +108,17 @@ impl Store {
         let (first, end) = (Slot::first_at(range.from), Slot::first_at(range.to));
         let wraps = after.unwrap_or(first) >= end;
         let start = after.map_or(Bound::Included(first), Bound::Excluded);
-        let before_zero = self
-            .records
-            .range((start, if wraps { Bound::Unbounded } else { Bound::Excluded(end) }));
-        let after_zero = wraps.then(|| self.records.range(..end)).into_iter().flatten();
-        before_zero.chain(after_zero).map(|(slot, entry)| (*slot, &entry.0))
+        let stop = if wraps { Bound::Unbounded } else { Bound::Excluded(end) };
+        let before_zero = self.records.range((start.map(BySlot::probe), stop.map(BySlot::probe)));
+        let after_zero = wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
+        before_zero.chain(after_zero).map(|it| (it.entry.slot, &it.entry.record))
     }
 
     /// The slots whose last change came after this one, each with the number of that change.
     pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
         self.changes
             .range((Bound::Excluded(change), Bound::Unbounded))
-            .map(|(number, slot)| (*number, *slot))
+            .map(|(number, entry)| (*number, entry.slot))
     }
 
     /// Whether owners should reject writes that make this store grow.
@@ -124,16 +171,17 @@ impl Store {
         self.bytes += record.size();
         self.tombstones += usize::from(record.is_tombstone());
         self.highest_epoch = self.highest_epoch.max(record.version.epoch);
-        self.changes.insert(self.head, slot);
-        if let Some(replaced) = self.records.insert(slot, Box::new((record, self.head))) {
-            self.subtract(&replaced);
+        let new = BySlot::new(Entry { slot, record, change: self.head });
+        self.changes.insert(self.head, new.entry.clone());
+        if let Some(replaced) = self.records.replace(new) {
+            self.subtract(&replaced.entry);
         }
     }
 
     pub(super) fn remove(&mut self, slot: Slot) {
-        if let Some(removed) = self.records.remove(&slot) {
+        if let Some(removed) = self.records.take(&BySlot::probe(slot)) {
             self.note_change(slot);
-            self.subtract(&removed);
+            self.subtract(&removed.entry);
         }
     }
 
@@ -154,7 +202,7 @@ impl Store {
         }
     }
 
-    fn subtract(&mut self, (record, change): &(Record, u64)) {
+    fn subtract(&mut self, Entry { record, change, .. }: &Entry) {
         self.changes.remove(change);
         self.bytes -= record.size();
         self.tombstones -= usize::from(record.is_tombstone());

@@ -4,6 +4,7 @@ use std::fmt;
 
 use rs2p_base::NodeId;
 use rs2p_wire::{Element, MessageWriter};
+use smallvec::SmallVec;
 
 use super::position::{Position, Table};
 use super::wire::Wire;
@@ -63,10 +64,14 @@ impl Slot {
     }
 
     /// The number of the table, the point, and what a SHA-512 has beyond the point.
-    pub(crate) fn to_bytes(self) -> Vec<u8> {
-        let high = self.high.to_be_bytes();
-        let high = if self.high == 0 { &[][..] } else { &high };
-        [&[self.table.index() as u8][..], &self.point.to_bytes(), high].concat()
+    pub(crate) fn to_bytes(self) -> SmallVec<[u8; 96]> {
+        let mut bytes = SmallVec::new();
+        bytes.push(self.table.index() as u8);
+        bytes.extend_from_slice(&self.point.to_bytes());
+        if self.high != 0 {
+            bytes.extend_from_slice(&self.high.to_be_bytes());
+        }
+        bytes
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {

@@ -144,7 +144,12 @@ impl<T: Wire> Wire for Vec<T> {
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        element.as_array().filter(|items| items.len() <= MAX_ITEMS)?.map(T::read).collect()
+        let elements = element.as_array().filter(|items| items.len() <= MAX_ITEMS)?;
+        let mut items = Self::with_capacity(elements.len());
+        for element in elements {
+            items.push(T::read(element)?);
+        }
+        Some(items)
     }
 }
 

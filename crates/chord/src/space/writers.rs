@@ -8,6 +8,7 @@
 //! counter of the record: their request is valid as long as all writers since then are remembered.
 
 use rs2p_wire::{Element, MessageWriter};
+use smallvec::SmallVec;
 
 use super::wire::{Wire, wire_struct};
 
@@ -23,7 +24,7 @@ pub(crate) struct WriteId {
 
 /// The first writers of a record, followed by the latest, from the least recent on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Writers(Vec<LastWrite>);
+pub(crate) struct Writers(SmallVec<[LastWrite; 1]>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LastWrite {
@@ -92,12 +93,15 @@ impl Writers {
 
 impl Wire for Writers {
     fn write(&self, writer: &mut MessageWriter) {
-        self.0.write(writer);
+        writer.array(self.0.len(), |writer| self.0.iter().for_each(|last| last.write(writer)));
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        let mut writers = Vec::read(element).filter(|writers| writers.len() <= Self::MAX)?;
-        writers.shrink_to_fit();
+        let items = element.as_array().filter(|items| items.len() <= Self::MAX)?;
+        let mut writers = SmallVec::with_capacity(items.len());
+        for item in items {
+            writers.push(LastWrite::read(item)?);
+        }
         Some(Self(writers))
     }
 }
