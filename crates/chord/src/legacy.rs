@@ -56,6 +56,11 @@ pub(crate) struct Legacy {
 }
 
 impl Legacy {
+    /// Whether any node of the network has a legacy peer.
+    pub(crate) fn is_present(&self) -> bool {
+        self.presence.is_present()
+    }
+
     pub(crate) fn storing_peers(&self) -> usize {
         self.links.storing().count()
     }

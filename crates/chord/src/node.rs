@@ -184,7 +184,8 @@ impl Node {
                     &mut self.replica,
                     &mut self.legacy,
                 );
-                self.replica.flush(cx, &mut self.peers, &mut self.calls, self.member.range());
+                let (range, has_legacy) = (self.member.range(), self.legacy.is_present());
+                self.replica.flush(cx, &mut self.peers, &mut self.calls, range, has_legacy);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
                     self.dispatch(cx, request, first);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {

@@ -5,7 +5,7 @@
 //! | `server`, `owner`, `execute` | operations under a lease, and their replication |
 //! | `planner`, `claim`, `quorum` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
-//! | `transfer`, `handoff`, `mirrors`, `losses`, `tombstones` | records that move, or expire |
+//! | `transfer`, `handoff`, `mirrors`, `offers`, `losses`, `tombstones` | records that move, or expire |
 //!
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
 
@@ -16,6 +16,7 @@ mod handoff;
 mod losses;
 mod message;
 mod mirrors;
+mod offers;
 mod owner;
 mod persist;
 mod planner;
@@ -93,7 +94,7 @@ impl Replica {
         self.store.len() == 0
             && self.kept().is_empty()
             && !self.acceptor.expects_proposal(now)
-            && !self.server.mirrors.is_busy()
+            && !self.server.mirrors.offers.is_busy()
     }
 
     /// The peer that reaches the owner of a point in this node's range, if this node does not.
@@ -299,7 +300,10 @@ impl Replica {
         peers: &mut Peers,
         calls: &mut Calls,
         assigned: Option<Range>,
+        has_legacy_peers: bool,
     ) {
+        // Legacy peers read the mirrors, and a leaving node is about to drop its records.
+        self.server.mirrors.offers.is_awaited = has_legacy_peers || assigned.is_none();
         self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
         loop {
             self.server.flush(cx, &mut self.outbox, &self.store, calls);

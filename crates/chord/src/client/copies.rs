@@ -57,7 +57,7 @@ impl Copies {
                 None => Op::Get { slot, key },
                 value => {
                     let record = Record { version: LOWEST, key, value, ..Record::default() };
-                    Op::Offer { slot, record, is_urgent: true }
+                    Op::Offer { slot, record }
                 }
             };
             self.running.insert(calls.start(cx, Caller::Client, op, TIMEOUT), request);

@@ -197,10 +197,7 @@ impl Check {
             if let Some(record) = record {
                 // No call has this number, so the answer is dropped.
                 let route = Route { number: 0, is_retry: false, hops: vec![cx.id] };
-                io.effects.push_back(Effect::Serve(
-                    route,
-                    Op::Offer { slot: self.slot, record, is_urgent: true },
-                ));
+                io.effects.push_back(Effect::Serve(route, Op::Offer { slot: self.slot, record }));
                 break;
             }
         }

@@ -78,7 +78,7 @@ impl Gateway {
         let op = match change {
             Change::Set { value } if is_copy => {
                 let record = Record { value: Some(value), ..Record::default() };
-                Op::Offer { slot, record, is_urgent: true }
+                Op::Offer { slot, record }
             }
             change => Op::Write { slot, key: None, id: WriteId::default(), change },
         };

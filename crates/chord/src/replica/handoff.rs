@@ -55,7 +55,7 @@ impl Handoff {
                     (range.to > slot.point()).then_some((Range { from: range.to, to: ZERO }, None));
                 continue;
             }
-            let op = Op::Offer { slot, record: record.clone(), is_urgent: true };
+            let op = Op::Offer { slot, record: record.clone() };
             self.offers.insert(
                 calls.start(cx, Caller::Replica, op, TIMEOUT),
                 promises.at(slot.point()).epoch,
@@ -73,7 +73,7 @@ impl Handoff {
         kept: &[Range],
         call: &Completed,
     ) {
-        let (Some(epoch), Op::Offer { slot, record, .. }) =
+        let (Some(epoch), Op::Offer { slot, record }) =
             (self.offers.remove(&call.number), &call.op)
         else {
             return;

@@ -8,25 +8,15 @@ use bytes::Bytes;
 use rs2p_base::Time;
 
 use super::losses::{Loss, Losses};
+use super::offers::Offers;
 use super::store::Store;
-use crate::context::{Cx, Timer};
-use crate::error::Refusal;
-use crate::route::{Answer, Caller, Calls, Op};
+use crate::context::Cx;
+use crate::route::{Caller, Calls, Op};
 use crate::space::{Range, Slot};
 
 #[derive(Debug, Default)]
 pub(super) struct Mirrors {
-    /// Slots that need a record, and the slot of this node that has it.
-    queue: BTreeMap<Slot, Slot>,
-    /// The queue is served round the ring, and continues here.
-    cursor: Option<Slot>,
-    /// Offers that a full or failing node has refused: those whose turn it is, and later ones.
-    refused: [BTreeMap<Slot, Slot>; 2],
-    /// Offers in progress, with their bytes.
-    offers: BTreeMap<u64, (Slot, usize)>,
-    bytes: usize,
-    /// When the current period ends, and the offers that were started in it.
-    period: (Time, usize),
+    pub(super) offers: Offers,
     /// Ranges whose owner has failed, perhaps before it had updated all mirrors.
     inherited: Vec<Range>,
     pub(super) lost: Losses,
@@ -53,14 +43,9 @@ impl Mirrors {
         self.needs_scan || self.scan.is_some()
     }
 
-    /// Whether mirrors still need records of this node.
-    pub(super) fn is_busy(&self) -> bool {
-        !self.queue.is_empty()
-    }
-
     /// The home slot of a key has changed.
     pub(super) fn on_written(&mut self, home: Slot, key: &[u8]) {
-        self.queue.extend(home.siblings(key).map(|mirror| (mirror, home)));
+        home.siblings(key).for_each(|mirror| self.offers.push(mirror, home));
     }
 
     /// This node has a new lease, with these ranges of failed owners in it.
@@ -113,62 +98,6 @@ impl Mirrors {
         Some(home)
     }
 
-    pub(super) fn on_offered(&mut self, number: u64, mirror: Slot, answer: Option<&Answer>) {
-        let Some((source, bytes)) = self.offers.remove(&number) else { return };
-        self.bytes -= bytes;
-        match answer {
-            None => drop(self.queue.insert(mirror, source)),
-            Some(Answer::Refused { reason: Refusal::Full | Refusal::Unsaved }) => {
-                self.refused[1].insert(mirror, source);
-            }
-            // A repetition has succeeded, so others probably will.
-            Some(_) if self.refused[1].remove(&mirror).is_some() => self.retry_refused(),
-            Some(_) => {}
-        }
-    }
-
-    fn retry_refused(&mut self) {
-        let [due, later] = &mut self.refused;
-        for (mirror, source) in std::iter::from_fn(|| due.pop_first()).take(RETRIES) {
-            self.queue.entry(mirror).or_insert(source);
-            later.insert(mirror, source);
-        }
-    }
-
-    /// Starts offers, as many as may be in progress. A busy owner collects them for a moment, so that
-    /// those for the same peer share a packet.
-    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, store: &Store, calls: &mut Calls) {
-        if self.queue.is_empty() {
-            return;
-        }
-        if cx.now >= self.period.0 {
-            self.period = (cx.now + PERIOD, 0);
-        } else if self.period.1 >= BURST && self.queue.len() < MAX_OFFERS / 2 {
-            return cx.wake(Timer::Mirrors, self.period.0.since(cx.now));
-        }
-        while !self.queue.is_empty() && self.offers.len() < MAX_OFFERS && self.bytes < MAX_BYTES {
-            let next = self.cursor.and_then(|cursor| self.queue.range(cursor..).next());
-            let Some((&slot, &source)) = next.or(self.queue.first_key_value()) else { return };
-            self.queue.remove(&slot);
-            self.cursor = Some(slot);
-            if let Some(record) = store.get(source) {
-                // Replies that wait for a heartbeat must not fill the window.
-                let is_urgent = self.offers.len() >= MAX_OFFERS / 2
-                    || self.bytes + record.size() >= MAX_BYTES / 2;
-                let op = Op::Offer { slot, record: record.clone(), is_urgent };
-                self.offers.insert(
-                    calls.start(cx, Caller::Replica, op, OFFER_TIMEOUT),
-                    (source, record.size()),
-                );
-                self.bytes += record.size();
-                self.period.1 += 1;
-            } else if self.refused[1].remove(&slot).is_some() {
-                // Its record is gone, and must not use up a repetition.
-                self.retry_refused();
-            }
-        }
-    }
-
     /// Checks some records of this node's range for slots that need them.
     pub(super) fn on_tick(&mut self, store: &Store, owned: Range) {
         self.pause = self.pause.saturating_sub(1);
@@ -188,7 +117,7 @@ impl Mirrors {
                 .filter(|_| is_inherited || !self.lost.is_empty())
                 .flat_map(|key| slot.siblings(key));
             for other in siblings.filter(|other| is_inherited || is_lost(other)) {
-                self.queue.entry(other).or_insert(slot);
+                self.offers.push(other, slot);
             }
             self.scan = (scanned == MAX_SCANNED).then_some((range, Some(slot)));
         }
@@ -198,10 +127,7 @@ impl Mirrors {
     }
 
     pub(super) fn on_heartbeat(&mut self, now: Time) {
-        if self.refused[0].is_empty() {
-            self.refused.swap(0, 1);
-        }
-        self.retry_refused();
+        self.offers.on_heartbeat();
         if self.scan.is_none() {
             self.lost.expire(now);
         }
@@ -212,18 +138,10 @@ impl Mirrors {
     }
 }
 
-const PERIOD: Duration = Duration::from_millis(50);
-/// Offers per period that are sent without delay.
-const BURST: usize = 16;
-const MAX_OFFERS: usize = 256;
-const MAX_BYTES: usize = 1 << 20;
-const OFFER_TIMEOUT: Duration = Duration::from_secs(12);
 /// Records per tick.
 const MAX_SCANNED: usize = 4_096;
 /// In ticks.
 const MAX_PAUSE: u32 = 160;
-/// Refused offers that are repeated per heartbeat, until one is accepted.
-const RETRIES: usize = 4;
 const MAX_RECOVERIES: usize = 65_536;
 const MAX_FETCHES: usize = 4_096;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -250,6 +250,9 @@ impl Owner {
                     Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
                         answer = Answer::Refused { reason: Refusal::Unsaved };
                     }
+                    Answer::Mirrored { refusals, .. } if saved < majority => {
+                        refusals.fill(Some(Refusal::Unsaved));
+                    }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
                     _ => {}
                 }

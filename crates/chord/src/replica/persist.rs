@@ -86,8 +86,9 @@ pub(super) fn take_changes(
     if all {
         slots.extend(store.iter(Range::WHOLE, None).map(|(slot, _)| slot));
     }
-    let records =
-        slots.into_iter().map(|slot| (Bytes::copy_from_slice(&slot.to_bytes()), store.get(slot).and_then(encode)));
+    let records = slots
+        .into_iter()
+        .map(|slot| (Bytes::copy_from_slice(&slot.to_bytes()), store.get(slot).and_then(encode)));
     let groups = (promises.take_changed() || all)
         .then(|| (Bytes::from_static(GROUPS), encode(&promises.report(Range::WHOLE))));
     records.chain(groups).collect()

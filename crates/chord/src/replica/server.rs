@@ -1,5 +1,7 @@
 //! Serves operations while this node has a lease.
 
+use std::cmp::max_by_key;
+
 use rs2p_base::NodeId;
 
 use super::execute;
@@ -13,7 +15,7 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Permission, Range, Record, Signed, Slot, Version};
+use crate::space::{Permission, Range, Record, Signed, Slot, Version, distance};
 
 #[derive(Debug, Default)]
 pub(super) struct Server {
@@ -70,7 +72,7 @@ impl Server {
         op: Op,
     ) -> Result<(), Route> {
         let Some(owner) = &self.owner else { return Err(route) };
-        let (point, lease) = (op.point(), owner.lease);
+        let (mut point, lease) = (op.point(), owner.lease);
         let permission = lease.may_answer(point, cx.now, cx.config.partition);
         // A node that was alone first merges with the ring that it has just met.
         let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
@@ -114,16 +116,27 @@ impl Server {
                 }
                 (Some(slot), answer)
             }
-            Op::Offer { slot, record, .. } => {
+            Op::Offer { slot, record } => {
                 let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
-                let stored = self
-                    .check_room(cx, store, slot, &record)
-                    .and_then(|()| self.absorb(cx, store, slot, record));
-                let answer = stored.map_or_else(
-                    |reason| Answer::Refused { reason },
-                    |_| Answer::Accepted { is_replica },
-                );
+                let answer = match self.accept(cx, store, slot, record) {
+                    Ok(()) => Answer::Accepted { is_replica },
+                    Err(reason) => Answer::Refused { reason },
+                };
                 (Some(slot), answer)
+            }
+            Op::Mirror { records, .. } => {
+                let mut refusals = Vec::new();
+                for (slot, record) in records.into_iter().take(Op::MAX_MIRRORED) {
+                    if lease.may_answer(slot.point(), cx.now, cx.config.partition) != permission
+                        || self.owner().is_some_and(Owner::is_busy)
+                    {
+                        break;
+                    }
+                    // A lease shrinks from its end, so the answer holds while it has the farthest point.
+                    point = max_by_key(point, slot.point(), |it| distance(lease.range.from, *it));
+                    refusals.push(self.accept(cx, store, slot, record).err());
+                }
+                (None, Answer::Mirrored { range: lease.range, refusals })
             }
         };
         let Some(owner) = &mut self.owner else { return Err(route) };
@@ -199,28 +212,26 @@ impl Server {
                 cx.counts.refused += 1;
                 return Err(Refusal::Invalid);
             }
-            _ => {
-                self.check_room(cx, store, slot, &record)?;
-                self.absorb(cx, store, slot, record)?;
-            }
+            _ => self.accept(cx, store, slot, record)?,
         }
         Ok(())
     }
 
-    fn check_room(
-        &self,
+    /// As [`absorb`](Self::absorb), if all replicas have room for the record.
+    fn accept(
+        &mut self,
         cx: &mut Cx<'_>,
-        store: &Store,
+        store: &mut Store,
         slot: Slot,
-        record: &Record,
+        record: Record,
     ) -> Result<(), Refusal> {
         if (store.is_full(cx) || self.owner().is_some_and(Owner::is_any_replica_full))
-            && store.grows_by(slot, record)
+            && store.grows_by(slot, &record)
         {
             cx.counts.refused += 1;
             return Err(Refusal::Full);
         }
-        Ok(())
+        self.absorb(cx, store, slot, record).map(drop)
     }
 
     /// Returns whether this node may need a new lease.
@@ -246,8 +257,8 @@ impl Server {
     /// A request to a mirror has ended.
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, store: &mut Store, call: Completed) {
         let record = match (call.op, call.result.map(|reply| reply.answer)) {
-            (Op::Offer { slot, .. }, answer) => {
-                return self.mirrors.on_offered(call.number, slot, answer.as_ref().ok());
+            (Op::Mirror { records, .. }, answer) => {
+                return self.mirrors.offers.on_completed(call.number, &records, answer.ok());
             }
             (_, Ok(Answer::Record { record })) => Some(record),
             _ => None,
@@ -288,6 +299,6 @@ impl Server {
         calls: &mut Calls,
     ) {
         self.owner.iter_mut().for_each(|owner| owner.flush(cx, out));
-        self.mirrors.flush(cx, store, calls);
+        self.mirrors.offers.flush(cx, store, calls);
     }
 }

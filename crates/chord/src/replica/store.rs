@@ -110,7 +110,8 @@ impl Store {
         let start = after.map_or(Bound::Included(first), Bound::Excluded);
         let stop = if wraps { Bound::Unbounded } else { Bound::Excluded(end) };
         let before_zero = self.records.range((start.map(BySlot::probe), stop.map(BySlot::probe)));
-        let after_zero = wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
+        let after_zero =
+            wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
         before_zero.chain(after_zero).map(|it| (it.entry.slot, &it.entry.record))
     }
 

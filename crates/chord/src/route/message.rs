@@ -6,7 +6,7 @@ use rs2p_wire::RawValue;
 
 use crate::error::Refusal;
 use crate::ring::Neighbours;
-use crate::space::{Contact, Record, Slot, Version, WriteId, wire_enum, wire_struct};
+use crate::space::{Contact, Range, Record, Slot, Version, WriteId, ZERO, wire_enum, wire_struct};
 
 /// The sub-flag of a [`Request`].
 pub(crate) const REQUEST: u64 = 0x2c;
@@ -62,12 +62,10 @@ pub(crate) enum Op {
     List {
         from: NodeId,
     },
-    /// Stores a record unless the slot has a higher one. The reply waits for the replicas. Unless
-    /// it `is_urgent`, they receive the record with the next write or heartbeat, which saves messages.
+    /// Stores a record unless the slot has a higher one. The reply waits for the replicas.
     Offer {
         slot: Slot,
         record: Record,
-        is_urgent: bool,
     },
     /// Reads a whole record.
     Fetch {
@@ -82,6 +80,12 @@ pub(crate) enum Op {
     Flush {
         slot: Slot,
         version: Version,
+    },
+    /// Offers records to the owner of the first, which takes them up to the end of its range. Unless
+    /// it `is_urgent`, the replicas receive them with the next write or heartbeat, which saves messages.
+    Mirror {
+        records: Vec<(Slot, Record)>,
+        is_urgent: bool,
     },
 }
 
@@ -146,12 +150,20 @@ pub(crate) enum Answer {
     Record {
         record: Option<Record>,
     },
+    /// The `range` of the owner, and a result for each record that it has taken.
+    Mirrored {
+        range: Range,
+        refusals: Vec<Option<Refusal>>,
+    },
 }
 
 impl Op {
+    /// Records that an owner takes from one [`Mirror`](Self::Mirror).
+    pub(crate) const MAX_MIRRORED: usize = 64;
+
     /// Otherwise its reply can take until the next heartbeat of the owner.
     pub(crate) fn is_urgent(&self) -> bool {
-        !matches!(self, Self::Offer { is_urgent: false, .. })
+        !matches!(self, Self::Mirror { is_urgent: false, .. })
     }
 
     /// The point whose owner executes it.
@@ -165,6 +177,7 @@ impl Op {
             | Self::Offer { slot, .. }
             | Self::Flush { slot, .. }
             | Self::Fetch { slot } => slot.point(),
+            Self::Mirror { records, .. } => records.first().map_or(ZERO, |(slot, _)| slot.point()),
         }
     }
 }
@@ -189,10 +202,11 @@ wire_enum!(Op {
     1 => Get { slot, key },
     2 => Write { slot, key, id, change },
     3 => List { from },
-    4 => Offer { slot, record, is_urgent },
+    4 => Offer { slot, record },
     5 => Fetch { slot },
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
+    8 => Mirror { records, is_urgent },
 });
 wire_enum!(Change {
     0 => Set { value },
@@ -212,6 +226,7 @@ wire_enum!(Answer {
     8 => Listed { keys, next },
     9 => Accepted { is_replica },
     10 => Record { record },
+    11 => Mirrored { range, refusals },
 });
 wire_enum!(Refusal {
     0 => Full {},

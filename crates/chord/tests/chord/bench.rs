@@ -70,7 +70,7 @@ pub(crate) fn write(key: &str, writer: u64, number: u64, change: Value) -> Value
 }
 
 pub(crate) fn offer(key: &str, record: Value) -> Value {
-    list![4, home(key), record, true]
+    list![4, home(key), record]
 }
 
 /// The reply of a replica without records that agrees to everything.

@@ -233,7 +233,11 @@ impl Step {
             1 => list![1, self.slot(), self.name()],
             2 => write(list![0, value]),
             3 => list![3, point],
-            4 => list![4, self.slot(), self.record(), self.is_set(0)],
+            4 if self.is_set(1) => list![4, self.slot(), self.record()],
+            4 => {
+                let other = list![slot(Table::Sha1, &self.name()), self.record()];
+                list![8, list![list![self.slot(), self.record()], other], self.is_set(0)]
+            }
             5 => list![5, self.slot()],
             6 => write(list![1]),
             7 => write(list![2, value]),
@@ -244,7 +248,7 @@ impl Step {
     }
 
     fn answer(&self, kind: u8) -> Value {
-        match kind % 11 {
+        match kind % 12 {
             0 => list![0, self.neighbours()],
             1 => list![1, encoded(self.value())],
             4 => list![4, self.end()],
@@ -254,6 +258,8 @@ impl Step {
             8 => list![8, list![self.name()], self.end()],
             9 => list![9, self.is_set(0)],
             10 => list![10, self.record()],
+            11 if self.is_set(0) => list![11, self.range(), list![NIL]],
+            11 => list![11, self.range(), list![list![self.key % 4], NIL]],
             kind => list![kind],
         }
     }
@@ -301,7 +307,7 @@ impl Step {
         Some(match (flag, message[0].as_u64()) {
             (REQUEST, _) => {
                 let fitting =
-                    [0, 1, 5, 8, 9, 10, 9, 9].get(message[2][0].as_u64()? as usize).copied();
+                    [0, 1, 5, 8, 9, 10, 9, 9, 11].get(message[2][0].as_u64()? as usize).copied();
                 let answer = self.answer(fitting.filter(|_| !self.is_set(6)).unwrap_or(self.key));
                 let route = route(message[0][0].as_u64()?, &[id(100), id(me)]);
                 (REPLY, list![route, contact(me)[1].clone(), answer])
@@ -476,8 +482,8 @@ mod tests {
     fn undamaged_messages_are_well_formed() {
         let mut run = Run::new(0);
         for kind in 0..MESSAGES {
-            for key in 0..11 {
-                let step = Step { peer: 0, kind, key, extra: 25 * key + 2, damage: None };
+            for key in 0..12 {
+                let step = Step { peer: 0, kind, key, extra: 25 * (key % 11) + 2, damage: None };
                 [15, 9, 6].into_iter().for_each(|action| run.step(action, &step));
                 assert_eq!(run.bench.counts().malformed, 0, "kind {kind}, key {key}");
             }

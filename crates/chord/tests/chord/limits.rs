@@ -236,38 +236,6 @@ fn extreme_options_neither_spin_nor_overflow() {
 }
 
 #[test]
-fn mirrors_that_were_full_catch_up_and_cost_little_until_then() {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [228]);
-    let owned = bench.chord().lease().unwrap().range;
-    let is_own = |table: Table, key: &str| owned.contains(table.position(key.as_bytes()).point());
-    let keys: Vec<_> =
-        (0..80).map(|it| it.to_string()).filter(|it| is_own(Table::HOME, it)).collect();
-    let mirrors =
-        keys.iter().flat_map(|key| Table::ALL.map(|it| is_own(it, key))).filter(|it| !it).count();
-    for key in &keys {
-        bench.set(key, 1);
-    }
-    let mut answer_offers = |answer: Value, seconds: u32| {
-        let mut count = 0;
-        for _ in 0..10 * seconds {
-            bench.run_for(SECOND / 10);
-            bench.send(peer, RING, list![1, true]);
-            bench.agree(peer);
-            for offer in bench.requests(peer, 4) {
-                bench.reply(peer, &offer, answer.clone());
-                count += 1;
-            }
-        }
-        count
-    };
-    let (full, accepted) = (list![7, list![0]], list![9, false]);
-    assert!(answer_offers(full.clone(), 2) >= mirrors);
-    assert!((12..=24).contains(&answer_offers(full, 20)));
-    assert_eq!(answer_offers(accepted.clone(), 15), mirrors);
-    assert_eq!(answer_offers(accepted, 15), 0);
-}
-
-#[test]
 fn links_of_distant_members_leave_room_for_neighbours() {
     let (mut bench, neighbours) = Bench::in_ring(ChordConfig::default(), [98, 99]);
     let client = bench.client(50);
@@ -292,4 +260,27 @@ fn a_key_that_is_set_again_outranks_its_purged_tombstone() {
     assert_eq!(version(&bench), None);
     bench.set("key", 2);
     assert!(version(&bench) > deleted);
+}
+
+#[test]
+fn queued_writes_of_a_key_end_within_their_timeout() {
+    // The owner is silent, or acknowledges writes but does not pass them on to a legacy peer.
+    for acknowledges in [false, true] {
+        let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+        bench.join_as(id(1), Kind::Py2p);
+        let writes: Vec<_> = (0..500).map(|value| bench.set("key", value)).collect();
+        for _ in 0..101 {
+            bench.run_for(SECOND / 10);
+            bench.send(owner, RING, list![1, true]);
+            bench.agree(owner);
+            for request in bench.requests(owner, 2).iter().filter(|_| acknowledges) {
+                bench.reply(owner, request, list![5, true, list![1, 1], 2, NIL]);
+            }
+        }
+        assert_eq!(bench.chord().status().operations, 0);
+        assert_eq!(bench.write_of(writes[4]).unwrap().is_ok(), acknowledges);
+        let reason = if acknowledges { Unavailable::Queued } else { Unavailable::NoReply };
+        let error = WriteError::NotAcknowledged { after: 10 * SECOND, reason };
+        assert_eq!(bench.write_of(writes[499]), Some(Err(error)));
+    }
 }

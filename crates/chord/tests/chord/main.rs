@@ -13,6 +13,7 @@ mod hostile;
 mod joining;
 mod leases;
 mod limits;
+mod mirrors;
 mod network;
 mod operations;
 mod partitions;

@@ -98,6 +98,27 @@ fn three_mirrors_replace_a_store_that_has_not_reached_the_home() {
 }
 
 #[test]
+fn mirrors_that_still_had_a_tombstone_confirm_a_write_to_a_home_without_one() {
+    let (mut bench, key) = (Bench::member(), key_with(1, true));
+    let (peer, client) = (bench.storing(Kind::Py2p), bench.rs2p_client(50));
+    let array = |items: &[Value]| Value::Array(items.to_vec());
+    let route = array(&[1.into(), false.into(), array(&[id(50).to_bytes()[..].into()])]);
+    bench.user_writes(peer, &key, &1.into());
+    assert_eq!(bench.get(&key), 1.into());
+    for table in [Table::Sha1, Table::Sha224, Table::Sha256] {
+        let slot =
+            [&[table as u8][..], &table.position(key.as_bytes()).point().to_bytes()].concat();
+        let tombstone =
+            [Value::from_iter([1, 2]), key.as_bytes().into(), Value::Nil, 0.into(), array(&[])];
+        let offer = array(&[4.into(), slot.into(), array(&tombstone)]);
+        bench.whisper(client, &[0x2c.into(), array(&[route.clone(), Value::Nil, offer])]);
+        assert_eq!(bench.chord().record(table, &key).unwrap().value, None);
+    }
+    bench.user_writes(peer, &key, &2.into());
+    assert_eq!(bench.get(&key), 2.into());
+}
+
+#[test]
 fn a_value_that_is_lost_with_its_marker_is_restored() {
     let (mut bench, key) = (Bench::member(), key_with(5, true));
     let peer = bench.storing(Kind::Js2p);

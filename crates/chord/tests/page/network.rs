@@ -79,6 +79,7 @@ fn operations(net: &mut Net) {
     net.call(bob, |bob, cx| bob.get(cx, "colour")).unwrap();
     net.sim.resume(member);
     net.sim.run_for(3 * SECOND);
+    net.call(member, Chord::unjoin);
 }
 
 /// The only replica of a range fails.

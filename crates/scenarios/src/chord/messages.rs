@@ -54,8 +54,11 @@ fn split(payload: &mut [Value]) -> Option<(u64, &'static str, &mut [Value])> {
 /// In the order of their numbers.
 fn names(flag: u64) -> impl Iterator<Item = &'static str> {
     let names = match flag {
-        REQUEST => "Find Get Write List Offer Fetch",
-        REPLY => "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record",
+        REQUEST => "Find Get Write List Offer Fetch Adopt Flush Mirror",
+        REPLY => {
+            "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record \
+             Mirrored"
+        }
         RING => "Ping Pong GetView View Notify Changed",
         REPLICA => {
             "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated ListChanges \
