@@ -173,7 +173,13 @@ impl Client {
         };
         self.finish(cx, event);
         if let Kind::Write(key) | Kind::Pop(key) = &operation.kind {
-            self.run_next(cx, calls, key, failure.unwrap_or(Unavailable::Queued));
+            let reason = match failure {
+                Some(
+                    it @ (Unavailable::NoRoute | Unavailable::NoReply | Unavailable::NotReady),
+                ) => it,
+                _ => Unavailable::Queued,
+            };
+            self.run_next(cx, calls, key, reason);
         }
     }
 

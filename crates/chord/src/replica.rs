@@ -302,11 +302,12 @@ impl Replica {
         assigned: Option<Range>,
         has_legacy_peers: bool,
     ) {
-        // Legacy peers read the mirrors, and a leaving node is about to drop its records.
-        self.server.mirrors.offers.is_awaited = has_legacy_peers || assigned.is_none();
         self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
         loop {
-            self.server.flush(cx, &mut self.outbox, &self.store, calls);
+            // Legacy peers read the mirrors, and a handoff can remove the records that they need.
+            self.server.mirrors.offers.is_awaited =
+                has_legacy_peers || assigned.is_none() || self.handoff.can_offer();
+            self.server.flush(cx, &mut self.outbox, peers, &self.store, calls);
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, message)) => cx.send(to, REPLICA, &message),

@@ -11,6 +11,7 @@ use rs2p_base::{NodeId, Time};
 use super::store::Store;
 use crate::context::{Cx, Timer};
 use crate::error::Refusal;
+use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Op};
 use crate::space::{Range, Record, Slot};
 
@@ -28,7 +29,7 @@ pub(super) struct Offers {
     running: BTreeMap<u64, Vec<Slot>>,
     cost: usize,
     pace: Pace,
-    /// Recent ranges of other owners, by their first points. A wrong one only costs another request.
+    /// The ranges that owners have recently reported, by their first points.
     ranges: BTreeMap<NodeId, Range>,
 }
 
@@ -68,7 +69,13 @@ impl Offers {
     }
 
     /// Starts requests, as many as may be in progress.
-    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, store: &Store, calls: &mut Calls) {
+    pub(super) fn flush(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        store: &Store,
+        calls: &mut Calls,
+    ) {
         if self.queue.is_empty() {
             return;
         }
@@ -76,7 +83,8 @@ impl Offers {
             return cx.wake(Timer::Mirrors, self.pace.period_end.since(cx.now));
         }
         while !self.queue.is_empty() && self.running.len() < MAX_REQUESTS && self.cost < MAX_COST {
-            let (records, sources) = self.take_batch(store);
+            let range = self.next().and_then(|(slot, _)| self.range_from(cx, peers, slot.point()));
+            let (records, sources) = self.take_batch(store, range);
             if records.is_empty() {
                 continue;
             }
@@ -98,9 +106,11 @@ impl Offers {
     ) {
         let Some(sources) = self.running.remove(&number) else { return };
         self.cost -= cost(records);
+        let has_first =
+            |it: Range| records.first().is_some_and(|(slot, _)| it.contains(slot.point()));
         let refusals = match answer {
             Some(Answer::Mirrored { range, refusals }) if !refusals.is_empty() => {
-                if records.first().is_some_and(|(slot, _)| range.contains(slot.point())) {
+                if has_first(range) {
                     self.remember(range);
                 }
                 refusals
@@ -109,7 +119,7 @@ impl Offers {
             Some(_) => vec![Some(Refusal::Unsaved); records.len()],
             None => {
                 // The owner of the first record must not hold back those that have another owner by now.
-                self.ranges.clear();
+                self.ranges.retain(|_, range| !has_first(*range));
                 Vec::new()
             }
         };
@@ -134,11 +144,14 @@ impl Offers {
         }
     }
 
-    /// Takes the next slot from the queue, and those after it that are known to be in the same range.
+    /// Takes the next slot from the queue, and those after it that are in this range.
     /// Returns their records and sources.
-    fn take_batch(&mut self, store: &Store) -> (Vec<(Slot, Record)>, Vec<Slot>) {
+    fn take_batch(
+        &mut self,
+        store: &Store,
+        range: Option<Range>,
+    ) -> (Vec<(Slot, Record)>, Vec<Slot>) {
         let (mut records, mut sources, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let range = self.next().and_then(|(slot, _)| self.range_of(slot.point()));
         while let Some((slot, source)) = self.next() {
             let record = store.get(source);
             bytes += record.map_or(0, Record::size);
@@ -165,10 +178,12 @@ impl Offers {
         next.or_else(|| self.queue.first_key_value()).map(|(slot, source)| (*slot, *source))
     }
 
-    fn range_of(&self, point: NodeId) -> Option<Range> {
+    /// The rest of the range that contains a point. Its owner cannot extend it beyond a known member.
+    fn range_from(&self, cx: &Cx<'_>, peers: &Peers, point: NodeId) -> Option<Range> {
         let (_, range) =
             self.ranges.range(..=point).next_back().or(self.ranges.last_key_value())?;
-        range.contains(point).then_some(*range)
+        let rest = range.contains(point).then_some(Range { from: point, to: range.to })?;
+        rest.before(cx.id)?.before(peers.member_after(point).unwrap_or(cx.id))
     }
 
     fn remember(&mut self, range: Range) {

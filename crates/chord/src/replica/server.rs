@@ -86,7 +86,7 @@ impl Server {
             return Err(route);
         }
         cx.counts.served += 1;
-        let is_urgent = op.is_urgent() || route.is_retry;
+        let mut is_urgent = op.is_urgent() || route.is_retry;
         let (slot, answer) = match op {
             Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
             Op::Get { slot, key } => {
@@ -125,7 +125,7 @@ impl Server {
                 (Some(slot), answer)
             }
             Op::Mirror { records, .. } => {
-                let mut refusals = Vec::new();
+                let (count, mut refusals) = (records.len(), Vec::new());
                 for (slot, record) in records.into_iter().take(Op::MAX_MIRRORED) {
                     if lease.may_answer(slot.point(), cx.now, cx.config.partition) != permission
                         || self.owner().is_some_and(Owner::is_busy)
@@ -136,6 +136,8 @@ impl Server {
                     point = max_by_key(point, slot.point(), |it| distance(lease.range.from, *it));
                     refusals.push(self.accept(cx, store, slot, record).err());
                 }
+                // The other records are stored nowhere until the sender has this answer.
+                is_urgent |= refusals.len() < count;
                 (None, Answer::Mirrored { range: lease.range, refusals })
             }
         };
@@ -295,10 +297,11 @@ impl Server {
         &mut self,
         cx: &mut Cx<'_>,
         out: &mut Outbox,
+        peers: &Peers,
         store: &Store,
         calls: &mut Calls,
     ) {
         self.owner.iter_mut().for_each(|owner| owner.flush(cx, out));
-        self.mirrors.offers.flush(cx, store, calls);
+        self.mirrors.offers.flush(cx, peers, store, calls);
     }
 }

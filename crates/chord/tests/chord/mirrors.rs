@@ -50,9 +50,9 @@ impl Pair {
         self.serve(seconds, answer).iter().sum()
     }
 
-    /// The peer sends records, and acknowledges their round. Returns the results.
+    /// The peer sends more records than the node takes, which makes their round urgent. Returns the results.
     fn receive(&mut self, records: Vec<Value>) -> Value {
-        assert_eq!(self.bench.ask(self.peer, list![8, records, true]), NIL);
+        assert_eq!(self.bench.ask(self.peer, list![8, records, false]), NIL);
         self.bench.agree(self.peer);
         self.bench.answer(self.peer)[2].clone()
     }
@@ -96,6 +96,16 @@ fn records_that_an_owner_has_not_taken_are_sent_again() {
     let mirrors = pair.write(40, &1.into());
     let counts = pair.serve(20, |_| accept(1));
     assert!(counts.len() == mirrors && counts.iter().any(|count| *count > 1), "{counts:?}");
+}
+
+#[test]
+fn an_owner_that_reports_the_whole_ring_receives_only_its_own_records() {
+    let mut pair = Pair::new();
+    for value in 0..5 {
+        let mirrors = pair.write(100, &value.into());
+        let lie = |count| list![11, vec![binary(id(228)); 2], vec![NIL; count]];
+        assert_eq!(pair.total(1, lie), mirrors);
+    }
 }
 
 #[test]
