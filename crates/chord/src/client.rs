@@ -118,7 +118,7 @@ impl Client {
 
     pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
         let Some(operation) = self.running.remove(&call.number) else {
-            let event = self.copies.on_completed(call);
+            let event = self.copies.on_completed(cx, call);
             return self.finish(cx, event);
         };
         let (signed, failure) = (signed(&call.op), call.result.as_ref().err().copied());

@@ -124,6 +124,12 @@ pub enum Unavailable {
     /// The write was not sent, because this node's earlier writes of the key have used up its time.
     #[error("earlier writes of the key took too long: wait for each write, or raise the timeout")]
     Queued,
+    /// With consistency, a [signed](crate::Signed) record needs all five positions, and one does not answer.
+    #[error("one of the five positions of the signed record does not answer: try again later")]
+    Mirror,
+    /// As [`Mirror`](Self::Mirror), but the position rejects the record.
+    #[error("one of the five positions of the signed record rejects it: {0}")]
+    MirrorRefused(Refusal),
     /// The reply does not fit the request.
     #[error("the owner of the key has sent an invalid reply")]
     InvalidReply,

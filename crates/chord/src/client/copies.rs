@@ -2,7 +2,8 @@
 //!
 //! The author sends a record to the four mirrors itself, and a reader asks all five slots. Signatures and
 //! sequence numbers show which answer is right, so one honest range is enough (D. Malkhi and M. Reiter,
-//! "Byzantine quorum systems", 1998: self-verifying data).
+//! "Byzantine quorum systems", 1998: self-verifying data). Any range can be that one, so with consistency an
+//! operation fails unless all five answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use rs2p_wire::{RawValue, Value};
 
 use crate::config::Partition;
 use crate::context::Cx;
-use crate::error::ReadError;
+use crate::error::{ReadError, Unavailable, WriteError};
 use crate::event::ChordEvent;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
 use crate::space::{Record, Signed, Slot, Table, Version};
@@ -21,10 +22,18 @@ use crate::space::{Record, Signed, Slot, Table, Version};
 /// Operations that have the answer of the home, and wait for the mirrors.
 #[derive(Debug, Default)]
 pub(super) struct Copies {
-    /// The result so far, and the number of missing answers.
-    results: BTreeMap<RequestId, (ChordEvent, usize)>,
+    results: BTreeMap<RequestId, Partial>,
     /// By the number of the call.
     running: BTreeMap<u64, RequestId>,
+}
+
+#[derive(Debug)]
+struct Partial {
+    /// The best result so far.
+    event: ChordEvent,
+    missing: usize,
+    /// Why a mirror has not done its part.
+    failure: Option<Unavailable>,
 }
 
 impl Copies {
@@ -62,14 +71,23 @@ impl Copies {
             };
             self.running.insert(calls.start(cx, Caller::Client, op, TIMEOUT), request);
         }
-        self.results.insert(request, (event, Table::ALL.len() - 1));
+        self.results
+            .insert(request, Partial { event, missing: Table::ALL.len() - 1, failure: None });
         None
     }
 
     /// Returns the final event after the last mirror.
-    pub(super) fn on_completed(&mut self, call: Completed) -> Option<ChordEvent> {
+    pub(super) fn on_completed(&mut self, cx: &Cx<'_>, call: Completed) -> Option<ChordEvent> {
         let request = self.running.remove(&call.number)?;
-        let (event, missing) = self.results.get_mut(&request)?;
+        let Partial { event, missing, failure } = self.results.get_mut(&request)?;
+        match (&call.op, call.result.as_ref().map(|reply| &reply.answer)) {
+            (Op::Get { .. }, Ok(Answer::Value { .. } | Answer::Absent))
+            | (Op::Offer { .. }, Ok(Answer::Accepted { .. })) => {}
+            (_, Ok(Answer::Refused { reason })) => {
+                *failure = Some(Unavailable::MirrorRefused(*reason))
+            }
+            _ => *failure = Some(Unavailable::Mirror),
+        }
         if let ChordEvent::Read { result, .. } = event
             && let Op::Get { key: Some(key), .. } = &call.op
             && let Ok(Reply { answer: Answer::Value { value }, .. }) = call.result
@@ -81,7 +99,20 @@ impl Copies {
             }
         }
         *missing -= 1;
-        if *missing > 0 { None } else { self.results.remove(&request).map(|(event, _)| event) }
+        if *missing > 0 {
+            return None;
+        }
+        let Partial { mut event, failure, .. } = self.results.remove(&request)?;
+        match (&mut event, failure.filter(|_| cx.config.partition == Partition::Consistency)) {
+            (ChordEvent::Read { result, .. }, Some(reason)) => {
+                *result = Err(ReadError::Unavailable { after: TIMEOUT, reason })
+            }
+            (ChordEvent::Written { result, .. }, Some(reason)) => {
+                *result = Err(WriteError::NotAcknowledged { after: TIMEOUT, reason })
+            }
+            _ => {}
+        }
+        Some(event)
     }
 }
 

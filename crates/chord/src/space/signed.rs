@@ -12,7 +12,8 @@ use super::wire::UNLIMITED;
 /// valid values under such a key, and keep the one with the highest sequence number. No node can forge
 /// one. Writes and reads go to all five positions of the key, so a hostile owner cannot hide the value
 /// or bring back an earlier one while another position is served by honest nodes. They wait up to 5 s
-/// for these positions, in addition to their timeout.
+/// for these positions, in addition to their timeout. With [consistency](crate::Partition::Consistency),
+/// they fail unless all five answer; with availability, they rely on those that do.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Signed {

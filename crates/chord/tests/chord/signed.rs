@@ -1,7 +1,7 @@
 //! A hostile peer cannot forge, roll back, delete or freeze a signed record.
 
 use rs2p_base::{Identity, LinkId};
-use rs2p_chord::{ChordConfig, ReadError, Signed, Table};
+use rs2p_chord::{ChordConfig, Partition, ReadError, Signed, Table};
 use rs2p_wire::{Value, write_values};
 
 use crate::bench::{Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write};
@@ -152,4 +152,31 @@ fn a_write_reaches_the_mirrors_although_the_owner_only_pretends_to_store_it() {
     assert!(mirrors.chord().record(Table::HOME, &key).is_none());
     let read = mirrors.get(&key);
     assert_eq!(mirrors.read_of(read), Some(Ok(Some(value))));
+}
+
+#[test]
+fn with_consistency_a_mirror_that_is_silent_or_full_fails_the_operation() {
+    let (key, full) = (key("name"), list![7, list![0]]);
+    for partition in [Partition::Availability, Partition::Consistency] {
+        for (is_honest, lie) in [(true, None), (false, None), (false, Some(&full))] {
+            let config = ChordConfig { partition, ..ChordConfig::default() };
+            let (mut bench, [peer]) = Bench::in_ring(config, [101]);
+            let serve = |bench: &mut Bench, steps: [(u64, Value); 2]| {
+                for (op, answer) in steps {
+                    for (index, request) in bench.requests(peer, op).iter().enumerate() {
+                        let answer = if is_honest || index != 1 { Some(&answer) } else { lie };
+                        answer.into_iter().for_each(|it| bench.reply(peer, request, it.clone()));
+                    }
+                }
+            };
+            let read = bench.get(&key);
+            serve(&mut bench, [(1, list![2]), (1, list![2])]);
+            let write = bench.set(&key, sign(AUTHOR, &key, 5, "five"));
+            serve(&mut bench, [(2, list![5, true, list![1, 1], 2, NIL]), (4, list![9, false])]);
+            bench.seconds(6);
+            let results =
+                [bench.read_of(read).unwrap().is_ok(), bench.write_of(write).unwrap().is_ok()];
+            assert_eq!(results, [is_honest || partition == Partition::Availability; 2]);
+        }
+    }
 }
