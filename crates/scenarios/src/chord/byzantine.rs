@@ -6,11 +6,12 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rs2p_base::{LinkId, NodeId};
 use rs2p_chord::Table;
 use rs2p_simnet::{NodeIndex, stream};
-use rs2p_wire::{Limits, Message, RawValue, Value};
+use rs2p_wire::{Limits, Message, RawValue, Value, write_values};
 
 use super::Boxed;
 use super::messages::{self, DELETE, REPLY, REQUEST, SET, fields, neighbours, variant};
 use super::node::Node;
+use super::signed;
 use crate::byzantine::{
     Altered, Behaviour, Byzantine, Context, Parts, Received, behaviours, common,
 };
@@ -21,6 +22,8 @@ pub(super) const BEHAVIOURS: &[(&str, &str)] = behaviours![
     ("forge", "one of overwrite, erase, mutate, misdate, impersonate and equivocate, likewise"),
     ("misroute", "names wrong predecessors and successors, which do not exist or are not the next"),
     ("deny", "acknowledges writes without storing them, and answers reads that there is nothing"),
+    ("withhold", "as erase; stores nothing new, and answers with old or forged values, or none"),
+    ("lie", "withhold on half of the nodes, and forge on the others"),
     ("overwrite", "replaces values that other nodes have written"),
     ("erase", "deletes keys that other nodes have written"),
 ];
@@ -38,6 +41,8 @@ pub(super) fn behaviour(does: &str, seed: u64, node: NodeIndex) -> Option<Boxed>
         "forge" => return behaviour(FORGERIES.choose(&mut rng)?, seed, node),
         "misroute" => Box::new(Byzantine::new(Misroute, rng)),
         "deny" => Box::new(Byzantine::new(Deny, rng)),
+        "withhold" => Box::new(Byzantine::new(Withhold, rng)),
+        "lie" => return behaviour(["withhold", "forge"].choose(&mut rng)?, seed, node),
         "overwrite" => Box::new(Byzantine::new(Rewrite { erases: false }, rng)),
         "erase" => Box::new(Byzantine::new(Rewrite { erases: true }, rng)),
         _ => return common(does, seed, node),
@@ -93,12 +98,22 @@ impl Deny {
             "Write" => variant(REPLY, "Written", vec![true.into(), version, 3.into(), Value::Nil])?,
             _ => return None,
         };
-        let mut route = payload.get(1)?.as_array()?.first()?.as_array()?.clone();
-        let Value::Array(hops) = route.get_mut(2)? else { return None };
-        hops.push(Value::Binary(chord.id().to_bytes().to_vec()));
-        let reply = Value::Array(vec![Value::Array(route), Value::Nil, answer]);
-        context.whisper(chord.id(), vec![REPLY.into(), reply])
+        reply(context, &payload, answer)
     }
+}
+
+/// The reply of this node to a request.
+fn reply(context: &Context<'_, Node>, request: &[Value], answer: Value) -> Option<Message> {
+    let id = context.machine.chord()?.id();
+    let mut route = request.get(1)?.as_array()?.first()?.as_array()?.clone();
+    let Value::Array(hops) = route.get_mut(2)? else { return None };
+    hops.push(binary(id));
+    let reply = Value::Array(vec![Value::Array(route), Value::Nil, answer]);
+    context.whisper(id, vec![REPLY.into(), reply])
+}
+
+fn binary(id: NodeId) -> Value {
+    Value::Binary(id.to_bytes().to_vec())
 }
 
 impl Behaviour<Node> for Deny {
@@ -107,6 +122,50 @@ impl Behaviour<Node> for Deny {
             Some(answer) => Received::Answered(vec![answer]),
             None => Received::Passed,
         }
+    }
+}
+
+struct Withhold;
+
+impl Withhold {
+    /// As [`Deny::answer`], for homes and mirrors.
+    fn answer(context: &mut Context<'_, Node>, message: &Message) -> Option<Message> {
+        let (lease, name) = (context.machine.chord()?.lease()?, messages::name(message)?);
+        let mut payload = Parts::of(message)?.payload;
+        let first = fields(&mut payload, REQUEST, name)?.first()?;
+        let slot = if name == "Mirror" { &first[0][0] } else { first };
+        if !lease.range.contains(NodeId::from_bytes(*slot.as_slice()?.get(1..)?.first_chunk()?)) {
+            return None;
+        }
+        let (name, answer) = match (name, context.rng.random_range(0..3)) {
+            ("Get", 0) => ("Absent", Vec::new()),
+            ("Get", 1) => {
+                let forged = signed::sign(b"another key", u64::MAX, "forged".into());
+                ("Value", vec![write_values(&[forged]).into()])
+            }
+            ("Write", _) => (
+                "Written",
+                vec![true.into(), Value::from_iter([u64::MAX; 2]), 3.into(), Value::Nil],
+            ),
+            ("Offer", _) => ("Accepted", vec![false.into()]),
+            // With the whole ring as its range, it also attracts the records of other owners.
+            ("Mirror", _) => {
+                let results = vec![Value::Nil; first.as_array()?.len()];
+                ("Mirrored", vec![vec![binary(lease.range.from); 2].into(), results.into()])
+            }
+            _ => return None,
+        };
+        reply(context, &payload, variant(REPLY, name, answer)?)
+    }
+}
+
+impl Behaviour<Node> for Withhold {
+    fn send(&mut self, context: &mut Context<'_, Node>) -> Vec<(LinkId, Message)> {
+        Rewrite { erases: true }.send(context)
+    }
+
+    fn receive(&mut self, context: &mut Context<'_, Node>, message: &Message) -> Received {
+        Self::answer(context, message).map_or(Received::Passed, |it| Received::Answered(vec![it]))
     }
 }
 
@@ -133,7 +192,7 @@ impl Rewrite {
         let id = Value::Array(vec![number.clone(), 1.into(), record.version.counter.into()]);
         let write =
             vec![Value::Binary(slot), Value::Binary(key.to_vec()), id, Value::Array(change)];
-        let hops = Value::Array(vec![Value::Binary(chord.id().to_bytes().to_vec())]);
+        let hops = Value::Array(vec![binary(chord.id())]);
         let route = Value::Array(vec![number, false.into(), hops]);
         let request = Value::Array(vec![route, Value::Nil, variant(REQUEST, "Write", write)?]);
         context.whisper(chord.id(), vec![REQUEST.into(), request])

@@ -35,6 +35,7 @@ impl Focus {
         let (number, kind): (u32, fn(u32) -> Key) = match key {
             Key::Plain(number) => (number, Key::Plain),
             Key::Map(number) => (number, Key::Map),
+            Key::Signed(number) => (number, Key::Signed),
         };
         let owner = number % (Self::NODES + 1);
         let fits = |key: &Key| {

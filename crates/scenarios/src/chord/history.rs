@@ -75,7 +75,7 @@ impl History {
         while let Some(key) = self.unchecked.pop_first() {
             let entries = &self.entries[&key];
             let holds_until = |until| match key {
-                Key::Plain(_) => is_register(entries, since, until),
+                Key::Plain(_) | Key::Signed(_) => is_register(entries, since, until),
                 Key::Map(_) => Some(is_growing_map(entries, since, until)),
             };
             if holds_until(NEVER) == Some(true) {

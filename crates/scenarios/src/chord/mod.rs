@@ -12,6 +12,7 @@ mod operations;
 mod options;
 mod persistence;
 mod real;
+mod signed;
 mod tampers;
 mod truth;
 mod users;
@@ -24,7 +25,7 @@ use bytes::Bytes;
 use hdrhistogram::Histogram;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Path, Table, WriteError};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Path, Table, WriteError, distance};
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Tamper, Trial,
@@ -159,6 +160,7 @@ impl ChordLayer {
             }
             ChordEvent::Written { result, .. } => {
                 if self.checks_epochs
+                    && !matches!(open.key, Key::Signed(_))
                     && let (Some(write), Ok(acknowledgement)) = (open.write, result)
                 {
                     self.operations.truth.set_epoch(write, acknowledgement.version.epoch);
@@ -205,6 +207,17 @@ impl ChordLayer {
             let point = table.position(&key.name()).point();
             self.circle.owner(world, point)
         })
+    }
+
+    /// Whether byzantine nodes own all five slots of a signed key, which defeats its protection.
+    fn is_captured(&self, world: &World<Node>, key: Key) -> bool {
+        let is_lying = |table: &Table| {
+            let point = table.position(&key.name()).point();
+            let running = world.sim.nodes().filter(|node| world.sim.is_up(*node));
+            let owner = running.min_by_key(|node| distance(self.ids[node.0 as usize], point));
+            owner.is_some_and(|node| world.is_byzantine(node))
+        };
+        matches!(key, Key::Signed(_)) && Table::ALL.iter().all(is_lying)
     }
 
     /// Notes a key that is lost, and one with few copies.
@@ -303,6 +316,7 @@ impl Trial for ChordLayer {
         "chord/chaos",
         "chord/byzantine",
         "chord/misroute",
+        "chord/signed",
         "chord/denial",
         "chord/forgery",
     ];
@@ -407,7 +421,7 @@ impl Trial for ChordLayer {
         let is_user = |node: NodeIndex| self.is_old(node) || circle.contains(ids[node.0 as usize]);
         let plan = workload.plan(world, rng, focus.as_mut(), is_user);
         self.focus = focus;
-        let Some(plan) = plan else { return };
+        let Some(plan) = plan.filter(|plan| !self.is_captured(world, plan.key)) else { return };
         let plan = if self.is_old(plan.node) { plan.reading() } else { plan };
         let now = world.sim.elapsed();
         let owners = self.owners(world, plan.key, plan.operation);

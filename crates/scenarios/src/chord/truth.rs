@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rs2p_chord::Signed;
 use rs2p_wire::Value;
+
+use super::signed;
 
 /// A write, by the order in which they began.
 pub(super) type WriteId = u32;
@@ -16,6 +19,8 @@ pub(super) enum Key {
     Plain(u32),
     /// Its value is a map that only grows.
     Map(u32),
+    /// Its value is signed, with the number of the write as its sequence number.
+    Signed(u32),
 }
 
 /// All writes that users have begun. All times are since the start.
@@ -53,6 +58,7 @@ impl Key {
         match self {
             Self::Plain(number) => format!("key {number}"),
             Self::Map(number) => format!("map {number}"),
+            Self::Signed(number) => format!("{} {number}", *signed::PREFIX),
         }
     }
 
@@ -63,7 +69,7 @@ impl Key {
         match kind {
             "key" => Some(Self::Plain(number)),
             "map" => Some(Self::Map(number)),
-            _ => None,
+            _ => (kind == *signed::PREFIX).then_some(Self::Signed(number)),
         }
     }
 }
@@ -158,7 +164,7 @@ impl Truth {
             return Err(format!("{value}, which nobody wrote under that key"));
         }
         match key {
-            Key::Plain(_) => self.judge_plain(key, begun, value),
+            Key::Plain(_) | Key::Signed(_) => self.judge_plain(key, begun, value),
             Key::Map(_) => self.judge_map(key, begun, value),
         }
     }
@@ -239,13 +245,14 @@ pub(super) fn numbered_delta(number: WriteId) -> Vec<(Value, Value)> {
 /// The writes that a value is of.
 pub(super) fn numbers(key: Key, value: &Value) -> Option<Vec<WriteId>> {
     let number = |value: &Value| WriteId::try_from(value.as_u64()?).ok();
-    let entries = value.as_map()?.iter();
     match key {
         Key::Plain(_) => {
-            let mut entries = entries.filter(|(name, _)| name.as_str() == Some(NUMBER));
+            let mut entries =
+                value.as_map()?.iter().filter(|(name, _)| name.as_str() == Some(NUMBER));
             Some(vec![number(&entries.next()?.1)?])
         }
-        Key::Map(_) => entries.map(|(_, value)| number(value)).collect(),
+        Key::Map(_) => value.as_map()?.iter().map(|(_, value)| number(value)).collect(),
+        Key::Signed(it) => numbers(Key::Plain(it), &Signed::verify(&key.name(), value)?.value),
     }
 }
 

@@ -12,6 +12,7 @@ use rs2p_wire::Value;
 use serde::Deserialize;
 
 use super::focus::Focus;
+use super::signed;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
 use crate::population::Population;
 use crate::real::to_json;
@@ -44,6 +45,9 @@ pub struct Workload {
     swap: u32,
     #[serde(default)]
     explain: u32,
+    /// Whether the values are signed records. These cannot be deleted.
+    #[serde(default)]
+    signed: bool,
     /// Whether nodes leave out what they do now and then to keep the ring in order, from the first
     /// operation on, until users of a later phase do something.
     #[serde(default)]
@@ -128,7 +132,13 @@ impl Workload {
             Operation::Get => self.delta > 0 && rng.random_range(0..4) == 0,
             _ => false,
         };
-        let key = if is_map { Key::Map(number) } else { Key::Plain(number) };
+        let key = if is_map {
+            Key::Map(number)
+        } else if self.signed {
+            Key::Signed(number)
+        } else {
+            Key::Plain(number)
+        };
         let key = focus.map_or(key, |focus| focus.key(key));
         let size = rng.random_range(self.size.least()..=self.size.most());
         Some(Plan { node, key, operation, size: usize::try_from(size).unwrap_or(usize::MAX) })
@@ -174,12 +184,12 @@ impl Plan {
         let key = self.key.name();
         match self.operation {
             Operation::Get => chord.get_within(cx, key, timeout).ok(),
-            Operation::Set => chord.set(cx, key, &numbered(number, self.size)).ok(),
+            Operation::Set => chord.set(cx, key, &self.value(number)).ok(),
             Operation::Delete => chord.del(cx, key).ok(),
             Operation::Delta => chord.apply_delta(cx, key, numbered_delta(number)).ok(),
             Operation::Pop => chord.pop(cx, key).ok(),
             Operation::Swap => {
-                chord.compare_and_set(cx, key, expected, Some(&numbered(number, self.size))).ok()
+                chord.compare_and_set(cx, key, expected, Some(&self.value(number))).ok()
             }
             Operation::Explain => chord.explain(cx, key).ok(),
         }
@@ -188,7 +198,7 @@ impl Plan {
     /// The same as a command of `rs2p chord`.
     pub(super) fn command(self, number: WriteId, expected: Option<&Value>) -> Vec<String> {
         let word = |value: &Value| format!("json:{}", to_json(value));
-        let value = word(&numbered(number, self.size));
+        let value = word(&self.value(number));
         let (verb, values) = match self.operation {
             Operation::Get => ("get", vec![]),
             Operation::Set => ("set", vec![value]),
@@ -203,6 +213,14 @@ impl Plan {
             Operation::Explain => ("explain", vec![]),
         };
         [verb.to_owned(), self.key.text()].into_iter().chain(values).collect()
+    }
+
+    fn value(self, number: WriteId) -> Value {
+        let value = numbered(number, self.size);
+        match self.key {
+            Key::Signed(_) => signed::sign(&self.key.name(), number.into(), value),
+            _ => value,
+        }
     }
 
     /// Whether something may be written.

@@ -32,7 +32,8 @@ pub(super) struct Verdict {
 
 /// The latest record of a key, whoever holds it.
 struct Latest {
-    version: Version,
+    /// With the sequence number of a signed record, which takes precedence.
+    version: (Option<u64>, Version),
     value: Option<RawValue>,
     /// How many nodes hold it, by table.
     copies: [usize; 5],
@@ -48,16 +49,19 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
         for (slot, record) in chord.records() {
             records += 1;
             let Some(key) = &record.key else { continue };
+            let sequence =
+                record.value.as_ref().and_then(|it| it.element().as_array()?.next()?.as_u64());
+            let version = (sequence, record.version);
             let found = latest.entry(key.clone()).or_insert_with(|| Latest {
-                version: record.version,
+                version,
                 value: record.value.clone(),
                 copies: [0; 5],
             });
-            if found.version < record.version {
-                (found.version, found.value) = (record.version, record.value.clone());
+            if found.version < version {
+                (found.version, found.value) = (version, record.value.clone());
                 found.copies = [0; 5];
             }
-            if found.version == record.version {
+            if found.version == version {
                 found.copies[place(slot)] += 1;
             }
         }
