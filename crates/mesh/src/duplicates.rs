@@ -78,7 +78,7 @@ impl Mesh {
         let other = Endpoint::from_element(&other);
         self.on_duplicate(now, other.clone());
         if refused == 1 {
-            self.on_refused(other.clone());
+            self.on_refused(now, other.clone());
             self.links.close(now, link, CloseReason::DuplicateId { other });
         }
     }

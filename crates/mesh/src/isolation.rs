@@ -97,9 +97,13 @@ impl Mesh {
 
     /// A peer refuses this node, since another one runs with its id. That matters if it was the only
     /// peer.
-    pub(crate) fn on_refused(&mut self, other: Option<Endpoint>) {
+    pub(crate) fn on_refused(&mut self, now: Time, other: Option<Endpoint>) {
         if self.peers.len() <= 1 {
             self.isolation.refused = Some(DuplicateId { other });
+            // The peer can be another node than the one that refuses, and may keep its link.
+            if !self.isolation.is_alone {
+                self.timers.set(Timer::Isolation, Some(now + ACCEPTED_AFTER));
+            }
         }
     }
 

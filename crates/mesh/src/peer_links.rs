@@ -29,7 +29,7 @@ impl Mesh {
                     self.on_duplicate(now, other.clone());
                     // The node that was dialled was there first.
                     if origin.is_outgoing() {
-                        self.on_refused(other.clone());
+                        self.on_refused(now, other.clone());
                     }
                 }
                 let peer = peer.map(|peer| peer.id);

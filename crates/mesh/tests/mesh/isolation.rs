@@ -101,3 +101,14 @@ fn a_node_is_no_longer_refused_once_nobody_listens_where_the_other_one_was() {
     net.run_for(70_000);
     assert!(net.mesh(2).check_id().is_ok());
 }
+
+#[test]
+fn a_refusal_ends_if_the_only_peer_keeps_its_link() {
+    let mut net = Net::nodes([1]);
+    net.add(2, seeded(&[1]));
+    net.add_clone(3, 2, seeded(&[]));
+    net.run_for(10_000);
+    net.call(2, |mesh, now| mesh.connect(now, address(3)));
+    net.run_for(10_000);
+    assert_eq!((net.peers(2).len(), net.mesh(2).check_id()), (1, Ok(())));
+}
