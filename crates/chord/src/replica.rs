@@ -217,6 +217,7 @@ impl Replica {
             ReplicaMessage::FetchRecords { number, slots } => {
                 let is_owed = server.owner().is_some_and(|it| it.lease.range.contains(from));
                 if is_owed && self.assigned.is_some_and(|range| range.to == from) {
+                    self.planner.on_successor_fetching();
                     self.claim.iter_mut().for_each(|claim| claim.postpone(!peers.has_strangers()));
                 }
                 out.push_back((from, transfer::fetch_records(store, number, &slots)))
@@ -287,6 +288,10 @@ impl Replica {
     }
 
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>) {
+        self.planner.on_heartbeat(
+            cx,
+            self.assigned.zip(self.lease()).is_some_and(|(range, it)| it.range.exceeds(range)),
+        );
         self.acceptor.on_heartbeat();
         self.server.on_heartbeat(cx, &self.store);
         self.handoff.begin();

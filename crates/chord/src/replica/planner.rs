@@ -26,6 +26,8 @@ pub(super) struct Planner {
     alone: Option<Time>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
+    /// For how many heartbeats the successor has left its part of the lease unclaimed.
+    unclaimed: u32,
     /// The owners that the last probe has found.
     owners: Vec<(Range, NodeId)>,
 }
@@ -54,6 +56,22 @@ impl Planner {
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
     }
 
+    /// `is_excessive`: the lease goes on beyond the successor.
+    ///
+    /// A successor that returns after a forced claim learns of it from its replicas. If it has none, it
+    /// keeps its old lease, so this node has to give up that part and hand off the records.
+    pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, is_excessive: bool) {
+        self.unclaimed = if is_excessive && cx.config.replicas() == 1 {
+            self.unclaimed.saturating_add(1)
+        } else {
+            0
+        };
+    }
+
+    pub(super) fn on_successor_fetching(&mut self) {
+        self.unclaimed = 0;
+    }
+
     /// An attempt has ended without a lease.
     pub(super) fn on_failed(&mut self) {
         self.pause = (1 + self.attempts / 16).min(MAX_PAUSE);
@@ -75,8 +93,12 @@ impl Planner {
             current().filter(|it| peers.want(cx, it) == Reach::Pending).map(|it| it.id).collect();
         let nearest = peers.members_before(cx.id).take(cx.config.replicas() + self.avoided.len());
         let replicas = self.choose(cx, nearest.chain(dialled));
-        if owner.is_some_and(|owner| is_sufficient(owner, range, &replicas)) {
-            *self = Self { avoided: std::mem::take(&mut self.avoided), ..Self::default() };
+        if owner.is_some_and(|owner| self.is_sufficient(owner, range, &replicas)) {
+            *self = Self {
+                avoided: std::mem::take(&mut self.avoided),
+                unclaimed: self.unclaimed,
+                ..Self::default()
+            };
             return None;
         }
         if self.is_pausing() {
@@ -129,7 +151,7 @@ impl Planner {
 
         let reported = all.0.iter().map(|(id, _)| *id);
         let replicas = self.choose(cx, reported.filter(|id| *id != cx.id && !peers.is_gone(*id)));
-        if owner.is_some_and(|owner| is_sufficient(owner, range, &replicas)) {
+        if owner.is_some_and(|owner| self.is_sufficient(owner, range, &replicas)) {
             return false;
         }
         // A restarted replica is no member until it has joined again. Without it, one disk would have the range.
@@ -166,12 +188,13 @@ impl Planner {
         replicas.truncate(cx.config.replicas().min(preferred.max(2)));
         replicas
     }
-}
 
-fn is_sufficient(owner: &Owner, range: Range, replicas: &[NodeId]) -> bool {
-    !owner.is_outdated
-        && !range.exceeds(owner.lease.range)
-        && owner.group.ids().eq(replicas.iter().copied())
+    fn is_sufficient(&self, owner: &Owner, range: Range, replicas: &[NodeId]) -> bool {
+        !owner.is_outdated
+            && !range.exceeds(owner.lease.range)
+            && owner.group.ids().eq(replicas.iter().copied())
+            && (self.unclaimed < MAX_UNCLAIMED || !owner.lease.range.exceeds(range))
+    }
 }
 
 /// For how many ticks a node waits for a quorum. The less it knows, the longer.
@@ -194,6 +217,8 @@ fn force_after(peers: &Peers, reports: &Reports<'_>, range: Range, has_lease: bo
 
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
+/// In heartbeats.
+const MAX_UNCLAIMED: u32 = 2;
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
 /// Peers that are asked when the nearest ones yield no quorum.

@@ -125,3 +125,21 @@ fn with_consistency_an_owner_waits_for_a_restarted_replica_before_it_continues_a
         assert_eq!(net.chord(ring[0]).status().replicas.len() == 1, is_alone);
     }
 }
+
+#[test]
+fn a_single_replica_receives_what_was_written_while_it_was_paused() {
+    for (seed, nodes) in (0..).zip([2, 2, 3, 5]) {
+        let mut net =
+            Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..ChordConfig::default() });
+        let ring = net.ring_from("key");
+        net.set(ring[1], "key", "old").unwrap();
+        net.sim.pause(ring[0]);
+        net.run_for(100 * SECOND);
+        net.set(ring[1], "key", "new").unwrap();
+        net.sim.resume(ring[0]);
+        net.run_for(60 * SECOND);
+        for node in ring {
+            assert_eq!(net.get(node, "key"), Ok(Some("new".into())), "seed {seed}");
+        }
+    }
+}
