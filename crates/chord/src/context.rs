@@ -81,6 +81,14 @@ impl Cx<'_> {
         self.mesh.link_to(peer).is_some_and(|link| self.mesh.room_on(link).is_ok())
     }
 
+    /// Bytes in the send queue for a peer.
+    pub(crate) fn queued(&self, peer: NodeId) -> usize {
+        self.mesh
+            .link_to(peer)
+            .and_then(|link| self.mesh.link(link))
+            .map_or(0, |link| link.queued())
+    }
+
     /// Sends a message to an rs2p peer.
     pub(crate) fn send(&mut self, peer: NodeId, sub_flag: u64, message: &impl Wire) {
         self.whisper(peer, 2, |writer| {

@@ -19,13 +19,39 @@ pub(super) struct Handoff {
     /// Offers in progress, each with the epoch that this node had granted for its slot.
     offers: BTreeMap<u64, u64>,
     bytes: usize,
+    window: Window,
+}
+
+/// How much may be in progress. It follows the delay of the replies, as in RFC 6817: offers that queue
+/// up on a slow link would make claims time out, and be repeated until no reply is in time.
+#[derive(Debug, Default)]
+struct Window {
+    /// Offers beyond the minimum.
+    extra: usize,
+    fastest: Option<Duration>,
+}
+
+impl Window {
+    fn has_room(&self, offers: usize, bytes: usize) -> bool {
+        let limit = MIN_OFFERS + self.extra;
+        offers < limit && bytes < limit * BYTES_PER_OFFER
+    }
+
+    fn on_completed(&mut self, took: Duration) {
+        let fastest = *self.fastest.insert(took.min(self.fastest.unwrap_or(MAX_BASE_DELAY)));
+        self.extra = if took < fastest + TARGET_DELAY {
+            (self.extra + 1).min(MAX_OFFERS - MIN_OFFERS)
+        } else {
+            self.extra.saturating_sub(1)
+        };
+    }
 }
 
 impl Handoff {
     /// Begins a pass over all records, unless one is in progress.
     pub(super) fn begin(&mut self) {
-        if self.offers.is_empty() {
-            self.pass.get_or_insert((Range::WHOLE, None));
+        if self.offers.is_empty() && self.pass.is_none() {
+            (self.pass, self.window) = (Some((Range::WHOLE, None)), Window::default());
         }
     }
 
@@ -34,7 +60,7 @@ impl Handoff {
     }
 
     pub(super) fn can_offer(&self) -> bool {
-        self.pass.is_some() && self.offers.len() < MAX_OFFERS && self.bytes < MAX_BYTES
+        self.pass.is_some() && self.window.has_room(self.offers.len(), self.bytes)
     }
 
     /// Offers records that are outside the `kept` ranges.
@@ -79,6 +105,7 @@ impl Handoff {
             return;
         };
         self.bytes -= record.size();
+        self.window.on_completed(TIMEOUT.saturating_sub(call.deadline.since(cx.now)));
         let is_accepted =
             matches!(call.result, Ok(Reply { answer: Answer::Accepted { is_replica: false }, .. }));
         // A claim may have made this node a replica since.
@@ -94,6 +121,9 @@ impl Handoff {
     }
 }
 
+const MIN_OFFERS: usize = 32;
 const MAX_OFFERS: usize = 256;
-const MAX_BYTES: usize = 1 << 20;
+const BYTES_PER_OFFER: usize = 4 << 10;
+const MAX_BASE_DELAY: Duration = Duration::from_secs(1);
+const TARGET_DELAY: Duration = Duration::from_millis(400);
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -144,9 +144,10 @@ impl Transfers {
         self.transfers.retain(|(from, _), transfer| {
             if let Some((number, ticks)) = transfer.request {
                 transfer.request = Some((number, ticks + 1));
-                // A page of records can take long, and each repetition is answered in full.
+                // A page can take long, and each repetition is answered in full.
                 // But the range may be out of service until the last few records arrive.
-                let is_urgent = transfer.missing.len() <= FEW && transfer.idle < MAX_IDLE;
+                let is_urgent =
+                    transfer.is_last && transfer.missing.len() <= FEW && transfer.idle < MAX_IDLE;
                 if is_urgent && ticks >= 2 || ticks >= 4 && ticks.is_power_of_two() {
                     out.push_back((*from, transfer.request(number)));
                 }

@@ -40,7 +40,10 @@ pub(crate) fn next_hop(me: NodeId, member: &Member, peers: &Peers, request: &Req
 
 /// Sends a request to a peer. Returns `false` if the link has no room for it.
 pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &Request) -> bool {
-    let has_room = cx.has_room(to);
+    // The first attempt may still be in the queue. Copies of many records would congest a slow link.
+    let is_bulk =
+        request.route.is_retry && matches!(request.op, Op::Offer { .. } | Op::Mirror { .. });
+    let has_room = cx.has_room(to) && !(is_bulk && cx.queued(to) >= BACKLOG);
     if request.route.is_retry || !has_room {
         peers.expect_reply(cx, to);
     }
@@ -65,3 +68,6 @@ pub(crate) fn send_reply(cx: &mut Cx<'_>, peers: &mut Peers, reply: &Reply) {
     }
     cx.send(to, REPLY, reply);
 }
+
+/// Bytes in a send queue from which records are not repeated.
+const BACKLOG: usize = 16 << 10;

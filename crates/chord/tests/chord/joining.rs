@@ -190,3 +190,20 @@ fn the_option_creates_overrides_the_seeds() {
     net.wait_for_ring();
     net.set(without_seeds, "key", 1).unwrap();
 }
+
+#[test]
+fn records_that_move_over_a_slow_link_do_not_congest_it() {
+    for seed in 0..3 {
+        let network = Network { bandwidth: Some(50_000), ..Network::default() };
+        let (mut net, config) =
+            (Net::within(seed, network), ChordConfig { replicas: 1, ..ChordConfig::default() });
+        let first = net.join(&config);
+        net.wait_for_ring();
+        net.write_all(first, 300, 0);
+        let second = net.join(&config);
+        net.run_for(90 * SECOND);
+        let [first, second] = [first, second].map(|node| net.chord(node).status());
+        assert_eq!(first.records + second.records, 1_500, "seed {seed}");
+        assert!(first.counts.retried < first.counts.moved / 2, "seed {seed}: {:?}", first.counts);
+    }
+}
