@@ -25,7 +25,9 @@ use bytes::Bytes;
 use hdrhistogram::Histogram;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Path, Table, WriteError, distance};
+use rs2p_chord::{
+    Chord, ChordConfig, ChordEvent, ChordNode, Partition, Path, Table, WriteError, distance,
+};
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Tamper, Trial,
@@ -378,7 +380,10 @@ impl Trial for ChordLayer {
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);
         }
-        let creates = Some(node.0 == 0 && lives == 0);
+        // Chaos can erase all nodes of a small ring. An operator then has to create a new one.
+        let is_chaos = !self.checks_epochs && self.config.partition == Partition::Availability;
+        let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
+        let creates = Some(node.0 == 0 && lives == 0 || is_erased);
         let mut chord = Chord::new(ChordConfig { creates, ..self.config.clone() });
         if let Err(error) = chord.restore(saved.records) {
             unreachable!("a node can read what it has written: {error}");

@@ -28,9 +28,10 @@ struct Version {
 }
 
 impl Version {
-    /// The version of a record; `None` if it does not contain its key.
+    /// The version of a home record with its key. Mirrors do not count: they restore a lost home only
+    /// if they are reachable in the minute after the loss.
     fn of(name: &[u8], bytes: &[u8]) -> Option<Self> {
-        let (_, record) = Record::from_stored(name, bytes)?;
+        let (_, record) = Record::from_stored(name, bytes).filter(|(slot, _)| slot.is_home())?;
         Some(Self { key: record.key?, version: record.version })
     }
 }
