@@ -212,6 +212,9 @@ impl Replica {
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since } => {
+                if self.assigned.is_some_and(|range| range.to == from) {
+                    self.planner.on_successor_fetching();
+                }
                 out.push_back((from, transfer::list_changes(store, number, range, since)))
             }
             ReplicaMessage::FetchRecords { number, slots } => {
@@ -266,7 +269,7 @@ impl Replica {
 
     /// Offers misplaced records to their owners now, instead of at the next heartbeat.
     pub(crate) fn hand_off(&mut self) {
-        self.handoff.begin();
+        self.handoff.begin_with_full_window();
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {

@@ -101,7 +101,7 @@ impl Mesh {
         if self.peers.len() <= 1 {
             self.isolation.refused = Some(DuplicateId { other });
             // The peer can be another node than the one that refuses, and may keep its link.
-            if !self.isolation.is_alone {
+            if !self.peers.is_empty() {
                 self.timers.set(Timer::Isolation, Some(now + ACCEPTED_AFTER));
             }
         }

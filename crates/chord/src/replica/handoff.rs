@@ -55,6 +55,12 @@ impl Handoff {
         }
     }
 
+    /// For a leaving node. It has little time, and a range that is not ready must not delay the others.
+    pub(super) fn begin_with_full_window(&mut self) {
+        self.begin();
+        self.window.extra = MAX_OFFERS - MIN_OFFERS;
+    }
+
     pub(super) fn awaits(&self, call: u64) -> bool {
         self.offers.contains_key(&call)
     }

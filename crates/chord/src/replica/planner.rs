@@ -61,11 +61,10 @@ impl Planner {
     /// A successor that returns after a forced claim learns of it from its replicas. If it has none, it
     /// keeps its old lease, so this node has to give up that part and hand off the records.
     pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, is_excessive: bool) {
-        self.unclaimed = if is_excessive && cx.config.replicas() == 1 {
-            self.unclaimed.saturating_add(1)
-        } else {
-            0
-        };
+        let may_be_unaware =
+            cx.config.replicas() == 1 && cx.config.partition == Partition::Availability;
+        self.unclaimed =
+            if is_excessive && may_be_unaware { self.unclaimed.saturating_add(1) } else { 0 };
     }
 
     pub(super) fn on_successor_fetching(&mut self) {
