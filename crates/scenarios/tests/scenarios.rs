@@ -294,6 +294,11 @@ fn chord_misroute_holds() {
 }
 
 #[test]
+fn chord_signed_holds() {
+    assert_holds("chord/signed", 8, 1..4);
+}
+
+#[test]
 fn chord_chaos_holds() {
     assert_holds("chord/chaos", 3, 1..4);
     assert_holds("chord/chaos", 8, 1..2);
