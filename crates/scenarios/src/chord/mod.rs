@@ -467,7 +467,10 @@ impl Trial for ChordLayer {
     }
 
     fn check(&mut self, world: &World<Node>) -> Verdict {
-        self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
+        self.traffic.check_dense(world).map_err(|broken| (ENDLESS, broken))?;
+        for key in self.disks.remove_stopped_copies(|node| world.sim.is_up(node)) {
+            self.operations.on_destroyed(key);
+        }
         let now = world.sim.elapsed();
         self.operations.forget_gone(world);
         let is_in_order = self.in_order(world) >= 1.0;

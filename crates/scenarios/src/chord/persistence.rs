@@ -15,8 +15,9 @@ use crate::storage::{Follower, Saved};
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     nodes: BTreeMap<NodeIndex, Follower>,
-    /// The nodes that have each record, apart from copies of nodes, which do not last.
+    /// The nodes that have each record.
     holders: Holders<Bytes, Version>,
+    /// Running copies of nodes. Their disks are lost when they stop.
     copies: BTreeSet<NodeIndex>,
 }
 
@@ -48,12 +49,22 @@ impl Disks {
         self.nodes.insert(node, Follower::new(id, lives));
         if lives == 0 && saved.id.is_some() {
             self.copies.insert(node);
-            return Vec::new();
         }
         let records = saved.records.iter();
         let versions =
             records.filter_map(|(name, record)| Some((name.clone(), Version::of(name, record)?)));
-        let mut destroyed = self.holders.restart(node, versions);
+        let destroyed = self.holders.restart(node, versions);
+        self.latest_among(destroyed)
+    }
+
+    /// Removes the disks of copies that have stopped. Returns keys whose latest records only they had.
+    pub(super) fn remove_stopped_copies(&mut self, is_up: impl Fn(NodeIndex) -> bool) -> Vec<Key> {
+        let stopped = self.copies.extract_if(.., |node| !is_up(*node));
+        let destroyed = stopped.flat_map(|node| self.holders.restart(node, [])).collect();
+        self.latest_among(destroyed)
+    }
+
+    fn latest_among(&self, mut destroyed: Vec<Version>) -> Vec<Key> {
         let has_later = |it: &Version| self.holders.next(it).is_some_and(|next| next.key == it.key);
         destroyed.retain(|version| !has_later(version));
         destroyed.iter().filter_map(|version| Key::of(&version.key)).collect()
@@ -71,8 +82,7 @@ impl Disks {
         let count = chord.change_count();
         if follower.has_news(count) {
             let changes = chord.take_changes();
-            let lasting = changes.iter().filter(|_| !self.copies.contains(&node));
-            for (name, record) in lasting {
+            for (name, record) in &changes {
                 self.holders.set(
                     node,
                     name.clone(),
