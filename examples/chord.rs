@@ -42,11 +42,12 @@ async fn share() -> Result<[ChordSocket; 3], Box<dyn Error>> {
 /// Writes several keys, deletes one, and changes some entries of a map.
 async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     ada.update([("bob", "555 0101"), ("eve", "555 0102"), ("carol", "555 0103")]).await?;
-    println!("bob deletes the number of eve: {}", bob.pop("eve").await?.ok_or("no such key")?);
+    let popped = bob.pop("eve").await?.ok_or("no such key")?;
+    println!("bob deletes the number of eve: {}", popped.value);
 
     ada.set("lovelace", Value::Map(vec![("born".into(), 1815.into())])).await?;
     let merged = eve.apply_delta("lovelace", [("died".into(), 1852.into())]).await?;
-    println!("eve adds an entry to lovelace: {merged}");
+    println!("eve adds an entry to lovelace: {}", merged.value);
 
     if let Err(error) = bob.del("mallory").await {
         println!("bob cannot delete mallory: {error}");
@@ -67,7 +68,7 @@ async fn increment(node: &ChordSocket) -> Result<(), Box<dyn Error>> {
     loop {
         let old = node.get("calls").await?;
         let new = old.as_ref().and_then(Value::as_u64).unwrap_or(0) + 1;
-        if node.compare_and_set("calls", old, Some(new.into())).await? {
+        if node.compare_and_set("calls", old, Some(new.into())).await?.is_some() {
             return Ok(());
         }
     }

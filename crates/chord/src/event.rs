@@ -73,13 +73,13 @@ pub enum ChordEvent {
 /// A majority of the replicas has stored a write.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct Acknowledgement {
+pub struct Acknowledgement<V = Option<Value>> {
     /// The number of nodes that have the write, on disk if they have a store.
     pub replicas: usize,
     /// The version of the key after the write. If the request had to be repeated, it can be a later one.
     pub version: Version,
     /// The value that `pop` has removed, or the map of that version after `apply_delta`.
-    pub value: Option<Value>,
+    pub value: V,
 }
 
 /// The route to a key's position in one table.

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rs2p_base::NetworkKey;
 use rs2p_base::net::StreamConfig;
 use rs2p_chord::{
-    ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError, Refusal, Signed,
-    Unavailable, WriteError,
+    Acknowledgement, ChordBuilder, ChordError, ChordEvent, ChordSocket, ChordStartError, ReadError,
+    Refusal, Signed, Unavailable, WriteError,
 };
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
@@ -133,7 +133,7 @@ async fn popitem_returns_each_item_to_one_caller() {
     for node in [nodes.clone(), nodes.clone()].concat() {
         callers.spawn(async move {
             let mut popped = Vec::new();
-            while let Some((key, value)) = node.popitem().await.unwrap() {
+            while let Some((key, Acknowledgement { value, .. })) = node.popitem().await.unwrap() {
                 assert_eq!(key, value.to_string());
                 popped.push(value.as_u64().unwrap());
             }

@@ -15,7 +15,7 @@ pub(crate) type Answer = Result<Output, CommandError>;
 /// A key with its value.
 pub(crate) type Item = (Bytes, Value);
 
-type Done<T = ()> = Result<T, CommandError>;
+type Done<T> = Result<T, CommandError>;
 
 /// The number of nodes that have acknowledged a write, if the layer waits for them.
 pub(crate) type Replicas = Option<usize>;
@@ -27,21 +27,21 @@ pub(crate) trait Dictionary: Sync {
     fn set(&self, key: &[u8], value: Value) -> impl Future<Output = Done<Replicas>> + Send;
 
     /// Sets many keys. An error says which of them are set.
-    fn update(&self, items: Vec<(Vec<u8>, Value)>) -> impl Future<Output = Done> + Send;
+    fn update(&self, items: Vec<(Vec<u8>, Value)>) -> impl Future<Output = Done<Replicas>> + Send;
 
     fn delete(&self, key: &[u8]) -> impl Future<Output = Done<Replicas>> + Send;
 
-    fn pop(&self, key: &[u8]) -> impl Future<Output = Done<Option<Value>>> + Send;
+    fn pop(&self, key: &[u8]) -> impl Future<Output = Done<Option<(Value, Replicas)>>> + Send;
 
     /// Deletes some key.
-    fn popitem(&self) -> impl Future<Output = Done<Option<Item>>> + Send;
+    fn popitem(&self) -> impl Future<Output = Done<Option<(Item, Replicas)>>> + Send;
 
     /// Merges a map into the one that is the key's value, and gives what comes of it.
     fn merge(
         &self,
         key: &[u8],
         delta: Vec<(Value, Value)>,
-    ) -> impl Future<Output = Done<Value>> + Send;
+    ) -> impl Future<Output = Done<(Value, Replicas)>> + Send;
 
     /// All keys, in order.
     fn keys(&self) -> impl Future<Output = Done<Vec<Bytes>>> + Send;
@@ -123,11 +123,12 @@ async fn one_key(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
                 let text = format!("there is no key {}", key::to_word(&key));
                 CommandError::new(ErrorKind::NotFound, text)
             };
-            with_value(output, &dictionary.pop(&key).await?.ok_or_else(missing)?)
+            let (value, replicas) = dictionary.pop(&key).await?.ok_or_else(missing)?;
+            with_replicas(with_value(output, &value), replicas)
         }
         "delta" => {
-            let value = dictionary.merge(&key, words::entries(&call.words[1])?).await?;
-            output.field("value", json::from_value(&value)).line(pair(&key, &value))
+            let (value, replicas) = dictionary.merge(&key, words::entries(&call.words[1])?).await?;
+            with_replicas(with_item(output, &key, &value), replicas)
         }
         "set" => {
             let value = words::value(&call.words[1])?;
@@ -155,10 +156,10 @@ pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output 
 
 async fn popitem(dictionary: &impl Dictionary) -> Answer {
     let found = dictionary.popitem().await?;
-    let (key, value) = found.ok_or_else(|| {
+    let ((key, value), replicas) = found.ok_or_else(|| {
         CommandError::new(ErrorKind::NotFound, "there is no key that this node can delete")
     })?;
-    Ok(on("popitem", &key).field("value", json::from_value(&value)).line(pair(&key, &value)))
+    Ok(with_replicas(with_item(on("popitem", &key), &key, &value), replicas))
 }
 
 async fn list(dictionary: &impl Dictionary, prefix: &str) -> Answer {
@@ -205,8 +206,7 @@ async fn update(dictionary: &impl Dictionary, words: &[String]) -> Answer {
     let items = pairs.iter().map(|[key, value]| Ok((parse_key(key)?, words::value(value)?)));
     let items = items.collect::<Result<Vec<_>, CommandError>>()?;
     let done = dictionary.remark(&format!("{} set", count_of_keys(items.len())));
-    dictionary.update(items).await?;
-    Ok(Output::reply("update").line([remark(done)]))
+    Ok(written(Output::reply("update"), &done, dictionary.update(items).await?))
 }
 
 pub(crate) fn parse_key(word: &str) -> Result<Vec<u8>, CommandError> {
@@ -263,6 +263,18 @@ pub(crate) fn bytes(count: u64) -> String {
 
 fn with_value(output: Output, value: &Value) -> Output {
     output.field("value", json::from_value(value)).line([plain_line(value_text(value))])
+}
+
+fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
+    output.field("value", json::from_value(value)).line(pair(key, value))
+}
+
+/// Adds no text, because scripts read the value from that.
+fn with_replicas(output: Output, replicas: Replicas) -> Output {
+    match replicas {
+        Some(count) => output.field("replicas", count),
+        None => output,
+    }
 }
 
 fn plain_line(text: String) -> (Style, String) {

@@ -63,7 +63,7 @@ impl Dht {
     /// Merges a map into a value, and gives the whole.
     pub(crate) async fn delta(&self, key: &str, delta: &Json) -> Json {
         let delta = from_json(delta).as_map().expect("a map").clone();
-        to_json(&self.socket.apply_delta(key, delta).await.expect("it is applied"))
+        to_json(&self.socket.apply_delta(key, delta).await.expect("it is applied").value)
     }
 
     /// Checks that each of these keys has its value.

@@ -155,15 +155,15 @@ impl ChordSocket {
         self.write(|chord, cx| chord.set(cx, key, &value)).await
     }
 
-    /// Replaces the value of a key if it is `expected`, and returns whether it was. `None` stands for
-    /// an absent key in both places. Waits and cancels as [`set`](Self::set).
+    /// Replaces the value of a key if it is `expected`; otherwise returns `None`. In both arguments,
+    /// `None` stands for an absent key. Waits and cancels as [`set`](Self::set).
     ///
     /// ```
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let node = rs2p_chord::ChordSocket::builder().start().await?;
-    /// assert!(node.compare_and_set("leader", None, Some("ada".into())).await?);
-    /// assert!(!node.compare_and_set("leader", None, Some("bob".into())).await?);
+    /// assert!(node.compare_and_set("leader", None, Some("ada".into())).await?.is_some());
+    /// assert!(node.compare_and_set("leader", None, Some("bob".into())).await?.is_none());
     /// # Ok(())
     /// # }
     /// ```
@@ -175,13 +175,13 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         expected: Option<Value>,
         value: Option<Value>,
-    ) -> Result<bool, ChordError> {
+    ) -> Result<Option<Acknowledgement>, ChordError> {
         match self
             .write(|chord, cx| chord.compare_and_set(cx, key, expected.as_ref(), value.as_ref()))
             .await
         {
-            Err(ChordError::Write(WriteError::Conflict)) => Ok(false),
-            result => result.map(|_| true),
+            Err(ChordError::Write(WriteError::Conflict)) => Ok(None),
+            result => result.map(Some),
         }
     }
 
@@ -215,14 +215,16 @@ impl ChordSocket {
         Ok(Some(Signed::verify(&key, &stored).ok_or(ReadError::Forged)?))
     }
 
-    /// Sets many keys, some of them at the same time, and waits for all.
+    /// Sets many keys, some of them at the same time, and waits for all. Returns the lowest number of
+    /// replicas that have one of the values; `None` without items. If the future is dropped, some of
+    /// the keys may be set.
     ///
     /// # Errors
     /// As [`set`](Self::set), for the first that fails; others may have been set.
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
         items: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<(), ChordError> {
+    ) -> Result<Option<usize>, ChordError> {
         crate::net::walk::set_all(
             self,
             items
@@ -249,10 +251,9 @@ impl ChordSocket {
         &self,
         key: impl AsRef<[u8]>,
         delta: impl IntoIterator<Item = (Value, Value)>,
-    ) -> Result<Value, ChordError> {
+    ) -> Result<Acknowledgement<Value>, ChordError> {
         let delta = Vec::from_iter(delta);
-        let merged = self.write(|chord, cx| chord.apply_delta(cx, key, delta)).await?;
-        Ok(merged.value.unwrap_or(Value::Nil))
+        self.write(|chord, cx| chord.apply_delta(cx, key, delta)).await.map(with_value)
     }
 
     /// Deletes a key and returns its value; `None` if it has none. Of concurrent calls, only one
@@ -260,10 +261,13 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, ChordError> {
+    pub async fn pop(
+        &self,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<Acknowledgement<Value>>, ChordError> {
         match self.write(|chord, cx| chord.pop(cx, key)).await {
             Err(ChordError::Write(WriteError::Absent)) => Ok(None),
-            result => Ok(result?.value),
+            result => Ok(Some(with_value(result?))),
         }
     }
 
@@ -272,14 +276,14 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, ChordError> {
+    pub async fn popitem(&self) -> Result<Option<(Bytes, Acknowledgement<Value>)>, ChordError> {
         // Each node begins with its own range, so that they seldom compete for a key.
         for mut keys in [Keys::starting_at(self.clone(), self.id()), self.keys()] {
             while let Some(key) = keys.next().await.transpose()? {
                 if Signed::permits(&key, None)
-                    && let Some(value) = self.pop(&key).await?
+                    && let Some(popped) = self.pop(&key).await?
                 {
-                    return Ok(Some((key, value)));
+                    return Ok(Some((key, popped)));
                 }
             }
         }
@@ -498,6 +502,13 @@ impl ChordSocket {
             _ => Err(Stopped.into()),
         }
     }
+}
+
+/// For the operations that always return a value.
+fn with_value(
+    Acknowledgement { replicas, version, value }: Acknowledgement,
+) -> Acknowledgement<Value> {
+    Acknowledgement { replicas, version, value: value.unwrap_or(Value::Nil) }
 }
 
 impl fmt::Debug for ChordSocket {

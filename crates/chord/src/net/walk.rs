@@ -125,35 +125,38 @@ impl Values {
     }
 }
 
+/// Returns the lowest number of replicas, or the first error.
 pub(crate) async fn set_all(
     socket: &ChordSocket,
     items: impl Iterator<Item = (Bytes, Value)>,
-) -> Result<(), ChordError> {
-    let mut writing: JoinSet<Result<(), ChordError>> = JoinSet::new();
-    let mut first = Ok(());
+) -> Result<Option<usize>, ChordError> {
+    let mut writing = JoinSet::new();
+    let mut total = Ok(None);
     for (key, value) in items {
         if writing.len() >= AT_ONCE {
-            note(&mut first, writing.join_next().await);
+            note(&mut total, writing.join_next().await);
         }
-        if first.is_err() {
+        if total.is_err() {
             break;
         }
         let socket = socket.clone();
-        writing.spawn(async move { socket.set(&key, value).await.map(drop) });
+        writing.spawn(async move { socket.set(&key, value).await.map(|it| it.replicas) });
     }
     while let Some(result) = writing.join_next().await {
-        note(&mut first, Some(result));
+        note(&mut total, Some(result));
     }
-    first
+    total
 }
 
 fn note(
-    first: &mut Result<(), ChordError>,
-    result: Option<Result<Result<(), ChordError>, JoinError>>,
+    total: &mut Result<Option<usize>, ChordError>,
+    result: Option<Result<Result<usize, ChordError>, JoinError>>,
 ) {
-    match result {
-        Some(Ok(result)) if first.is_ok() => *first = result,
-        Some(Err(error)) => resume(error),
+    match (&*total, result) {
+        (&Ok(lowest), Some(Ok(result))) => {
+            *total = result.map(|count| Some(count.min(lowest.unwrap_or(count))))
+        }
+        (_, Some(Err(error))) => resume(error),
         _ => {}
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::{ChordError, ChordEvent, Membership, Stopped, Unavailable, WriteError};
+use rs2p_chord::{ChordError, Membership, Unavailable, WriteError};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
@@ -45,14 +45,10 @@ impl ChordNode {
         let key = parse_key(&words[0])?;
         let value = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
         let (old, new) = (value(&words[1])?, value(&words[2])?);
-        let chord = self.chord().ok_or(Stopped)?;
-        let request =
-            chord.request(|chord, cx| chord.compare_and_set(cx, &key, old.as_ref(), new.as_ref()));
-        let ChordEvent::Written { result, .. } = request.await?? else {
-            return Err(Stopped.into());
-        };
-        let replicas = result.map_err(|error| refused(error.into()))?.replicas;
-        Ok(written(on("cas", &key), if new.is_some() { "set" } else { "deleted" }, Some(replicas)))
+        let done = if new.is_some() { "set" } else { "deleted" };
+        let ack = self.socket.compare_and_set(&key, old, new).await.map_err(refused)?;
+        let ack = ack.ok_or_else(|| refused(WriteError::Conflict.into()))?;
+        Ok(written(on("cas", &key), done, Some(ack.replicas)))
     }
 
     pub(super) async fn set_signed(&self, words: &[String]) -> Answer {
@@ -104,7 +100,7 @@ impl Dictionary for ChordNode {
         self.socket.set(key, value).await.map(|ack| Some(ack.replicas)).map_err(refused)
     }
 
-    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<(), CommandError> {
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, CommandError> {
         self.socket.update(items).await.map_err(|error| {
             let mut error = refused(error);
             error.text += " (others of these keys may be set)";
@@ -116,16 +112,22 @@ impl Dictionary for ChordNode {
         self.socket.del(key).await.map(|ack| Some(ack.replicas)).map_err(refused)
     }
 
-    async fn pop(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {
-        self.socket.pop(key).await.map_err(refused)
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, CommandError> {
+        Ok(self.socket.pop(key).await.map_err(refused)?.map(|ack| (ack.value, Some(ack.replicas))))
     }
 
-    async fn popitem(&self) -> Result<Option<Item>, CommandError> {
-        self.socket.popitem().await.map_err(refused)
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, CommandError> {
+        let popped = self.socket.popitem().await.map_err(refused)?;
+        Ok(popped.map(|(key, ack)| ((key, ack.value), Some(ack.replicas))))
     }
 
-    async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Result<Value, CommandError> {
-        self.socket.apply_delta(key, delta).await.map_err(refused)
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), CommandError> {
+        let ack = self.socket.apply_delta(key, delta).await.map_err(refused)?;
+        Ok((ack.value, Some(ack.replicas)))
     }
 
     async fn keys(&self) -> Result<Vec<Bytes>, CommandError> {

@@ -260,24 +260,30 @@ impl Dictionary for SyncNode {
         self.socket.set(key, value).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
-    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<(), CommandError> {
-        self.socket.update(items).await.map_err(|error| self.refused(error))
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, CommandError> {
+        self.socket.update(items).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
     async fn delete(&self, key: &[u8]) -> Result<Replicas, CommandError> {
         self.socket.del(key).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
-    async fn pop(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {
-        self.socket.pop(key).await.map_err(|error| self.refused(error))
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, CommandError> {
+        let popped = self.socket.pop(key).await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
     }
 
-    async fn popitem(&self) -> Result<Option<Item>, CommandError> {
-        self.socket.popitem().await.map_err(|error| self.refused(error))
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, CommandError> {
+        let popped = self.socket.popitem().await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
     }
 
-    async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Result<Value, CommandError> {
-        self.socket.apply_delta(key, delta).await.map_err(|error| self.refused(error))
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), CommandError> {
+        Ok((self.socket.apply_delta(key, delta).await.map_err(|error| self.refused(error))?, None))
     }
 
     async fn keys(&self) -> Result<Vec<Bytes>, CommandError> {

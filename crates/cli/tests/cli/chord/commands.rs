@@ -25,10 +25,16 @@ fn del_pop_and_popitem_delete_keys() {
     let mut nodes = Node::chord_ring(2);
     let (first, rest) = nodes.split_at_mut(1);
     let (one, two) = (&mut first[0], &mut rest[0]);
-    assert_eq!(one.ask("update a 1 b json:2 c json:[3]"), json!({ "reply": "update" }));
+    assert_eq!(
+        one.ask("update a 1 b json:2 c json:[3]"),
+        json!({ "reply": "update", "replicas": 2 })
+    );
     assert_eq!(two.ask("del a"), json!({ "reply": "del", "key": "a", "replicas": 2 }));
-    assert_eq!(two.ask("pop b"), json!({ "reply": "pop", "key": "b", "value": 2 }));
-    assert_eq!(one.ask("popitem"), json!({ "reply": "popitem", "key": "c", "value": [3] }));
+    assert_eq!(two.ask("pop b"), json!({ "reply": "pop", "key": "b", "value": 2, "replicas": 2 }));
+    assert_eq!(
+        one.ask("popitem"),
+        json!({ "reply": "popitem", "key": "c", "value": [3], "replicas": 2 })
+    );
     assert_eq!(one.ask("len"), json!({ "reply": "len", "len": 0 }));
     assert_eq!(two.ask("get c")["value"], Value::Null);
 }
@@ -38,7 +44,10 @@ fn all_keys_and_values_are_returned_in_the_order_of_the_keys() {
     let mut node = Node::start_chord(&[]);
     assert_eq!(node.ask("keys"), json!({ "reply": "keys", "keys": [] }));
     assert_eq!(node.ask("copy"), json!({ "reply": "copy", "copy": {} }));
-    assert_eq!(node.ask("update b 1 a json:{} hex:ff00 json:2"), json!({ "reply": "update" }));
+    assert_eq!(
+        node.ask("update b 1 a json:{} hex:ff00 json:2"),
+        json!({ "reply": "update", "replicas": 1 })
+    );
     assert_eq!(node.ask("keys")["keys"], json!(["a", "b", { "bin": "ff00" }]));
     assert_eq!(node.ask("values"), json!({ "reply": "values", "values": [{}, "1", 2] }));
     let items = json!([["a", {}], ["b", "1"], [{ "bin": "ff00" }, 2]]);
@@ -52,7 +61,8 @@ fn all_keys_and_values_are_returned_in_the_order_of_the_keys() {
 fn a_delta_is_merged_into_the_value_which_is_returned_whole() {
     let mut nodes = Node::chord_ring(2);
     let first = nodes[0].ask("delta place '{\"x\":1,\"y\":[2]}'");
-    let expected = json!({ "reply": "delta", "key": "place", "value": { "x": 1, "y": [2] } });
+    let expected =
+        json!({ "reply": "delta", "key": "place", "value": { "x": 1, "y": [2] }, "replicas": 2 });
     assert_eq!(first, expected);
     let second = nodes[1].ask("delta place 'json:{\"x\":null,\"z\":{\"bin\":\"00ff\"}}'");
     assert_eq!(second["value"], json!({ "x": null, "y": [2], "z": { "bin": "00ff" } }));

@@ -33,7 +33,7 @@ c = {\"n\":1}
         "there are no keys",
         "there is no such key",
         "set on 1 replica",
-        "2 keys set",
+        "2 keys set on 1 replica",
         "deleted on 1 replica",
         "this node stores for the network now",
     ] {
