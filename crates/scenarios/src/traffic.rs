@@ -9,6 +9,7 @@ use rs2p_simnet::{Broken, Machine, World};
 pub(crate) struct Traffic {
     at: Duration,
     deliveries: u64,
+    whispers: u64,
 }
 
 pub(crate) const ENDLESS: &str = "byzantine nodes do not make others send without end";
@@ -23,13 +24,25 @@ impl Traffic {
 
     /// Compares the traffic since the last check with the limit.
     pub(crate) fn check<M: Machine>(&mut self, world: &World<M>) -> Result<(), Broken> {
-        self.check_against(world, Self::LIMIT)
+        if self.is_due(world) { self.check_against(world, Self::LIMIT) } else { Ok(()) }
     }
 
     /// As [`check`](Self::check), for nodes with dozens of links. In a large network, the limit allows
-    /// for each broadcast of a byzantine node to cross each link once in both directions.
-    pub(crate) fn check_dense<M: Machine>(&mut self, world: &World<M>) -> Result<(), Broken> {
+    /// for each broadcast of a byzantine node to cross each link once in both directions. The
+    /// usual limit applies to all other messages, which `whispers` counts for a node.
+    pub(crate) fn check_dense<M: Machine>(
+        &mut self,
+        world: &World<M>,
+        whispers: impl Fn(&M) -> u64,
+    ) -> Result<(), Broken> {
+        if !self.is_due(world) {
+            return Ok(());
+        }
         let nodes = || world.sim.nodes();
+        let total = nodes().filter_map(|node| world.machine(node)).map(whispers).sum();
+        // Nodes that restart count from zero.
+        let before = std::mem::replace(&mut self.whispers, total);
+        self.compare(world, total.saturating_sub(before), Self::LIMIT)?;
         let senders = nodes().filter(|node| world.is_byzantine(*node)).count();
         let ends: usize = nodes().map(|node| world.sim.links_of(node).len()).sum();
         let relayed = Self::BROADCASTS * (senders * ends) as f64 / nodes().len().max(1) as f64;
@@ -37,14 +50,25 @@ impl Traffic {
     }
 
     fn check_against<M: Machine>(&mut self, world: &World<M>, limit: f64) -> Result<(), Broken> {
-        let (now, counts) = (world.sim.elapsed(), world.sim.counts());
+        let counts = world.sim.counts();
         let deliveries = counts.deliveries + counts.datagrams;
-        if now - self.at < Self::WINDOW {
-            return Ok(());
-        }
-        let since = (now - self.at).as_secs_f64() * world.sim.nodes().len() as f64;
-        let rate = (deliveries - self.deliveries) as f64 / since.max(1.0);
-        (self.at, self.deliveries) = (now, deliveries);
+        let result = self.compare(world, deliveries - self.deliveries, limit);
+        (self.at, self.deliveries) = (world.sim.elapsed(), deliveries);
+        result
+    }
+
+    fn is_due<M: Machine>(&self, world: &World<M>) -> bool {
+        world.sim.elapsed() - self.at >= Self::WINDOW
+    }
+
+    fn compare<M: Machine>(
+        &self,
+        world: &World<M>,
+        messages: u64,
+        limit: f64,
+    ) -> Result<(), Broken> {
+        let since = (world.sim.elapsed() - self.at).as_secs_f64() * world.sim.nodes().len() as f64;
+        let rate = messages as f64 / since.max(1.0);
         if !world.has_byzantine() || rate <= limit {
             return Ok(());
         }

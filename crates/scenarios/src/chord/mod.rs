@@ -467,7 +467,9 @@ impl Trial for ChordLayer {
     }
 
     fn check(&mut self, world: &World<Node>) -> Verdict {
-        self.traffic.check_dense(world).map_err(|broken| (ENDLESS, broken))?;
+        self.traffic
+            .check_dense(world, |node| node.whispers)
+            .map_err(|broken| (ENDLESS, broken))?;
         for key in self.disks.remove_stopped_copies(|node| world.sim.is_up(node)) {
             self.operations.on_destroyed(key);
         }

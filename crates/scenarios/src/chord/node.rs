@@ -4,7 +4,7 @@
 use rs2p_base::{Input, LinkId, Machine, NodeId, OutFrame, Output, RequestId, Time};
 use rs2p_chord::{Chord, ChordEvent, ChordNode, Ring};
 use rs2p_mesh::{MeshNode, NodeEvent, Protocol as _};
-use rs2p_wire::MessageId;
+use rs2p_wire::{MainFlag, MessageId};
 
 use super::old::{Old, OldRead};
 
@@ -14,6 +14,8 @@ pub struct Node {
     kind: Kind,
     /// As it was told last.
     ring: Option<Ring<NodeId>>,
+    /// Received messages other than broadcasts.
+    pub(super) whispers: u64,
 }
 
 #[derive(Debug)]
@@ -35,11 +37,11 @@ pub enum Told {
 
 impl Node {
     pub(super) fn new(chord: ChordNode) -> Self {
-        Self { kind: Kind::Full(Box::new(chord)), ring: None }
+        Self { kind: Kind::Full(Box::new(chord)), ring: None, whispers: 0 }
     }
 
     pub(super) fn old(old: MeshNode<Old>) -> Self {
-        Self { kind: Kind::Old(Box::new(old)), ring: None }
+        Self { kind: Kind::Old(Box::new(old)), ring: None, whispers: 0 }
     }
 
     /// The node, unless it is limited to the old messages.
@@ -71,6 +73,9 @@ impl Machine for Node {
     type Event = Told;
 
     fn handle_input(&mut self, now: Time, input: Input) {
+        if let Input::Message { message, .. } = &input {
+            self.whispers += u64::from(message.kind() != MainFlag::Broadcast);
+        }
         match &mut self.kind {
             Kind::Full(chord) => chord.handle_input(now, input),
             Kind::Old(old) => old.handle_input(now, input),

@@ -72,8 +72,10 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
     for key in truth.keys() {
         let found = latest.get(&key.name());
         let value = found.and_then(|found| found.value.as_ref()).map(RawValue::to_value);
+        let was_current =
+            || truth.judge(key, now.saturating_sub(UNDER_WAY), value.as_ref()).is_ok();
         if let Err(seen) = truth.judge(key, now, value.as_ref())
-            && !is_with_byzantine(world, truth, key)
+            && !(was_current() && is_with_byzantine(world, truth, key))
         {
             verdict.lost += 1;
             verdict.first_lost.get_or_insert((key, seen));
@@ -98,15 +100,14 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
     verdict
 }
 
-/// Whether a recent write is on a byzantine node. Its whole group can be byzantine, and mirrors follow later.
+/// Whether the last write is on a byzantine node. Its whole group can be byzantine, and mirrors follow later.
 fn is_with_byzantine(world: &World<Node>, truth: &Truth, key: Key) -> bool {
     let now = world.sim.elapsed();
     let nodes = world.sim.nodes().filter(|node| world.is_byzantine(*node));
     let records =
         nodes.filter_map(|node| world.machine(node)?.chord()?.record(Table::HOME, key.name()));
     let mut values = records.map(|record| record.value.as_ref().map(RawValue::to_value));
-    !truth.is_quiet_since(key, now.saturating_sub(UNDER_WAY))
-        && values.any(|value| truth.judge(key, now, value.as_ref()).is_ok())
+    values.any(|value| truth.judge(key, now, value.as_ref()).is_ok())
 }
 
 /// How soon after a write its copies are counted: after the next heartbeat of its mirrors.
