@@ -151,7 +151,7 @@ impl Node {
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
-            Caller::Replica => self.replica.on_completed(cx, call),
+            Caller::Replica => self.replica.on_completed(cx, &mut self.calls, call),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
             Caller::Locator => Locator::on_completed(cx, &mut self.member, &mut self.peers, call),
         }
@@ -184,8 +184,8 @@ impl Node {
                     &mut self.replica,
                     &mut self.legacy,
                 );
-                let (range, has_legacy) = (self.member.range(), self.legacy.is_present());
-                self.replica.flush(cx, &mut self.peers, &mut self.calls, range, has_legacy);
+                let (member, has_legacy) = (&self.member, self.legacy.is_present());
+                self.replica.flush(cx, &mut self.peers, &mut self.calls, member, has_legacy);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
                     self.dispatch(cx, request, first);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
@@ -219,7 +219,7 @@ impl Node {
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Heartbeat => {
                 legacy.on_heartbeat(cx);
-                replica.on_heartbeat(cx);
+                replica.on_heartbeat(cx, peers, calls);
                 peers.release_unused(cx);
                 fingers.prune_shortcuts(peers);
                 cx.wake_around(Timer::Heartbeat, cx.config.stabilise());

@@ -3,7 +3,7 @@
 //! | module | responsibility |
 //! | --- | --- |
 //! | `server`, `owner`, `execute` | operations under a lease, and their replication |
-//! | `planner`, `claim`, `quorum` | how a node obtains a lease |
+//! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
 //! | `transfer`, `handoff`, `mirrors`, `offers`, `losses`, `tombstones` | records that move, or expire |
 //!
@@ -17,6 +17,7 @@ mod losses;
 mod message;
 mod mirrors;
 mod offers;
+mod orphans;
 mod owner;
 mod persist;
 mod planner;
@@ -39,6 +40,7 @@ use self::handoff::Handoff;
 use self::losses::Loss;
 pub(crate) use self::message::REPLICA;
 use self::message::{Outbox, ReplicaMessage, Report};
+use self::orphans::Orphans;
 use self::owner::Owner;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 use self::planner::Planner;
@@ -49,9 +51,9 @@ use self::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
-use crate::ring::{Peers, Reach};
+use crate::ring::{Member, Peers, Reach};
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Lease, Range, ceiling};
+use crate::space::{Contact, Lease, Range, ceiling};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -212,15 +214,11 @@ impl Replica {
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since } => {
-                if self.assigned.is_some_and(|range| range.to == from) {
-                    self.planner.on_successor_fetching();
-                }
                 out.push_back((from, transfer::list_changes(store, number, range, since)))
             }
             ReplicaMessage::FetchRecords { number, slots } => {
                 let is_owed = server.owner().is_some_and(|it| it.lease.range.contains(from));
                 if is_owed && self.assigned.is_some_and(|range| range.to == from) {
-                    self.planner.on_successor_fetching();
                     self.claim.iter_mut().for_each(|claim| claim.postpone(!peers.has_strangers()));
                 }
                 out.push_back((from, transfer::fetch_records(store, number, &slots)))
@@ -249,8 +247,10 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed) {
-        if self.handoff.awaits(call.number) {
+    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
+        if let Op::Supersede { .. } = call.op {
+            self.on_superseded(cx, calls, &call);
+        } else if self.handoff.awaits(call.number) {
             let kept = self.kept();
             self.handoff.on_completed(cx, &mut self.store, &self.acceptor.promises, &kept, &call);
         } else {
@@ -290,26 +290,26 @@ impl Replica {
         self.transfers.on_tick(&mut self.outbox, self.claim.is_some().then_some(cx.id));
     }
 
-    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>) {
-        self.planner.on_heartbeat(
-            cx,
-            self.assigned.zip(self.lease()).is_some_and(|(range, it)| it.range.exceeds(range)),
-        );
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
+        if cx.config.partition == Partition::Availability {
+            self.orphans(cx.id).report(cx, peers, calls);
+        }
         self.acceptor.on_heartbeat();
         self.server.on_heartbeat(cx, &self.store);
         self.handoff.begin();
         self.needs_review = true;
     }
 
-    /// Does what follows from the calls before, given the range that the ring assigns to this node.
+    /// Does what follows from the calls before, given this node's place in the ring.
     pub(crate) fn flush(
         &mut self,
         cx: &mut Cx<'_>,
         peers: &mut Peers,
         calls: &mut Calls,
-        assigned: Option<Range>,
+        member: &Member,
         has_legacy_peers: bool,
     ) {
+        let assigned = member.range();
         self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
         loop {
             // Legacy peers read the mirrors, and a handoff can remove the records that they need.
@@ -319,7 +319,9 @@ impl Replica {
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, message)) => cx.send(to, REPLICA, &message),
-                None if mem::take(&mut self.needs_review) => self.review(cx, peers),
+                None if mem::take(&mut self.needs_review) => {
+                    self.review(cx, peers, member.predecessor())
+                }
                 None => break,
             }
         }
@@ -381,7 +383,7 @@ impl Replica {
     }
 
     /// Starts a claim if one is needed, and advances it.
-    fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+    fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, predecessor: Option<&Contact>) {
         let claim = self.claim.take();
         let Some(range) = self.assigned else {
             // The transfers of abandoned claims would delay the handover.
@@ -399,8 +401,8 @@ impl Replica {
         };
         let claim = claim.filter(|claim| claim.has_claimed() || !claim.range.exceeds(range));
         let owner = self.server.owner();
-        let Some(mut claim) =
-            claim.or_else(|| self.planner.start(cx, peers, range, owner).map(Box::new))
+        let Some(mut claim) = claim
+            .or_else(|| self.planner.start(cx, peers, range, predecessor, owner).map(Box::new))
         else {
             return;
         };
@@ -451,6 +453,28 @@ impl Replica {
         self.needs_review = true;
         cx.counts.leases += 1;
         cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
+    }
+
+    /// Forgets an orphaned group in one range, hands off its records, and continues with the next range.
+    fn on_superseded(&mut self, cx: &Cx<'_>, calls: &mut Calls, call: &Completed) {
+        let Some((range, epoch)) = self.orphans(cx.id).superseded(cx, call) else { return };
+        self.acceptor.promises.forget(range, epoch);
+        self.acceptor.promises.trim(cx.id);
+        self.store.touch();
+        if self.lease().is_some_and(|lease| lease.epoch == epoch) {
+            self.server.hand_over(range);
+            self.acceptor.release(cx.id);
+        }
+        self.handoff.begin();
+        self.orphans(cx.id).report_at(cx, calls, range.to);
+    }
+
+    fn orphans(&self, me: NodeId) -> Orphans<'_> {
+        let replicated = self.acceptor.ranges().filter(|range| range.from != me);
+        Orphans {
+            promises: &self.acceptor.promises,
+            served: replicated.chain(self.assigned).collect(),
+        }
     }
 
     /// The ranges whose records belong on this node.

@@ -11,7 +11,7 @@ use super::quorum::Reports;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
-use crate::space::{Range, distance};
+use crate::space::{Contact, Range, distance};
 
 #[derive(Debug, Default)]
 pub(super) struct Planner {
@@ -26,8 +26,6 @@ pub(super) struct Planner {
     alone: Option<Time>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
-    /// For how many heartbeats the successor has left its part of the lease unclaimed.
-    unclaimed: u32,
     /// The owners that the last probe has found.
     owners: Vec<(Range, NodeId)>,
 }
@@ -56,21 +54,6 @@ impl Planner {
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
     }
 
-    /// `is_excessive`: the lease goes on beyond the successor.
-    ///
-    /// A successor that returns after a forced claim learns of it from its replicas. If it has none, it
-    /// keeps its old lease, so this node has to give up that part and hand off the records.
-    pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, is_excessive: bool) {
-        let may_be_unaware =
-            cx.config.replicas() == 1 && cx.config.partition == Partition::Availability;
-        self.unclaimed =
-            if is_excessive && may_be_unaware { self.unclaimed.saturating_add(1) } else { 0 };
-    }
-
-    pub(super) fn on_successor_fetching(&mut self) {
-        self.unclaimed = 0;
-    }
-
     /// An attempt has ended without a lease.
     pub(super) fn on_failed(&mut self) {
         self.pause = (1 + self.attempts / 16).min(MAX_PAUSE);
@@ -82,6 +65,7 @@ impl Planner {
         cx: &mut Cx<'_>,
         peers: &mut Peers,
         range: Range,
+        predecessor: Option<&Contact>,
         owner: Option<&Owner>,
     ) -> Option<Claim> {
         self.avoided.retain(|_, since| cx.now.since(*since) < AVOIDED_FOR);
@@ -93,27 +77,29 @@ impl Planner {
         let nearest = peers.members_before(cx.id).take(cx.config.replicas() + self.avoided.len());
         let replicas = self.choose(cx, nearest.chain(dialled));
         if owner.is_some_and(|owner| self.is_sufficient(owner, range, &replicas)) {
-            *self = Self {
-                avoided: std::mem::take(&mut self.avoided),
-                unclaimed: self.unclaimed,
-                ..Self::default()
-            };
+            *self = Self { avoided: std::mem::take(&mut self.avoided), ..Self::default() };
             return None;
         }
         if self.is_pausing() {
             return None;
         }
         self.attempts = self.attempts.saturating_add(1);
-        let further =
-            peers.members_before(cx.id).take(if self.blocked.is_some() { WIDE_PROBE } else { 0 });
+        let width = if self.blocked.is_some() { WIDE_PROBE } else { 0 };
+        let mut further: Vec<_> = peers.members_before(cx.id).take(width).collect();
+        if self.blocked.is_some() && cx.config.replicas() == 1 {
+            // A leaving owner can be the only node that knows its group.
+            further.extend(owner.map(|owner| owner.lease.range.to));
+            further.extend(peers.former_members().filter(|id| range.contains(*id)).take(width));
+        }
         // The successor knows whether there is a member before it.
         let others = replicas
             .into_iter()
             .chain(further)
             .chain([range.to])
             .filter_map(|id| peers.contact(id));
-        let nodes: Vec<_> =
-            cx.contact().into_iter().chain(others).chain(current().cloned()).collect();
+        // The predecessor of a joining node has the records, whatever other nodes report.
+        let known = current().chain(predecessor.filter(|_| owner.is_none()));
+        let nodes: Vec<_> = cx.contact().into_iter().chain(others).chain(known.cloned()).collect();
         Some(Claim::new(cx, range, nodes))
     }
 
@@ -192,7 +178,6 @@ impl Planner {
         !owner.is_outdated
             && !range.exceeds(owner.lease.range)
             && owner.group.ids().eq(replicas.iter().copied())
-            && (self.unclaimed < MAX_UNCLAIMED || !owner.lease.range.exceeds(range))
     }
 }
 
@@ -216,8 +201,6 @@ fn force_after(peers: &Peers, reports: &Reports<'_>, range: Range, has_lease: bo
 
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
-/// In heartbeats.
-const MAX_UNCLAIMED: u32 = 2;
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
 /// Peers that are asked when the nearest ones yield no quorum.

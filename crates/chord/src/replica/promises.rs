@@ -88,6 +88,11 @@ impl Promises {
         &self.segments[self.index_of(point)].1.promise
     }
 
+    /// The first point of each segment.
+    pub(super) fn bounds(&self) -> impl Iterator<Item = NodeId> {
+        self.segments.iter().map(|(start, _)| *start)
+    }
+
     /// The segments that overlap a range, whole, and the one after them. Nodes that join at the same
     /// time pass on to each other in this way which group has their records.
     pub(super) fn report(&self, range: Range) -> Vec<(Range, Promise)> {
@@ -168,6 +173,11 @@ impl Promises {
             }
         });
         true
+    }
+
+    /// Forgets a committed group, so that this node no longer counts in its quorum.
+    pub(super) fn forget(&mut self, range: Range, epoch: u64) {
+        self.update(range, |it| drop(it.promise.committed.take_if(|group| group.epoch == epoch)));
     }
 
     /// Forgets segments if there are too many: the farthest, and first those that do not depend on

@@ -87,8 +87,17 @@ impl<'a> Reports<'a> {
                 |id| !is_committed || promises.clone().any(|(of, it)| of == id && has_group(it));
             let intact =
                 group.replicas.iter().filter(|it| self.is_intact(it) && remembers(it.0.id));
+            // A replica that still has a promise, but not the group, has learnt that it is orphaned.
+            let has_dropped = |replica: &(Contact, u64)| {
+                let id = replica.0.id;
+                self.is_intact(replica)
+                    && !remembers(id)
+                    && promises.clone().any(|(of, _)| of == id)
+            };
             intact.count() >= group.majority()
-                || group.ids().all(|id| self.contains(id)) && group.ids().any(remembers)
+                || group.ids().all(|id| self.contains(id))
+                    && group.ids().any(remembers)
+                    && !group.replicas.iter().any(has_dropped)
         })
     }
 
@@ -135,7 +144,7 @@ mod tests {
     }
 
     /// What can be obtained of 10..30, if these nodes report on 10..20. Each is intact (0), has
-    /// restarted (1), or has forgotten the range (2).
+    /// restarted (1), has forgotten the range (2), or only its group (3).
     fn obtainable(proposed: &[Group], nodes: &[(u64, u64)]) -> Option<NodeId> {
         let promise =
             Promise { epoch: 9, committed: Some(group(5, [1, 2, 3])), proposed: proposed.into() };
@@ -146,7 +155,13 @@ mod tests {
             occupant: None,
             promises: promises.clone(),
         };
-        let reports = [report(0), report(1), Report { promises: Vec::new(), ..report(0) }];
+        let dropped = vec![(promises[0].0, Promise { epoch: 9, ..Promise::default() })];
+        let reports = [
+            report(0),
+            report(1),
+            Report { promises: Vec::new(), ..report(0) },
+            Report { promises: dropped, ..report(0) },
+        ];
         let reports = Reports(
             nodes.iter().map(|(node, life)| (id(*node), &reports[*life as usize])).collect(),
         );
@@ -163,6 +178,11 @@ mod tests {
     fn replicas_that_have_forgotten_the_group_do_not_count() {
         assert_eq!(obtainable(&[], &[(1, 0), (2, 2)]), None);
         assert_eq!(obtainable(&[], &[(1, 2), (2, 2), (3, 2), (4, 0)]), None);
+    }
+
+    #[test]
+    fn an_old_disk_does_not_revive_an_orphaned_group() {
+        assert_eq!(obtainable(&[], &[(1, 3), (2, 3), (3, 1)]), None);
     }
 
     #[test]

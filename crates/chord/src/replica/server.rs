@@ -15,7 +15,7 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Permission, Range, Record, Signed, Slot, Version, distance};
+use crate::space::{Permission, Range, Record, Signed, Slot, Version, ceiling, distance};
 
 #[derive(Debug, Default)]
 pub(super) struct Server {
@@ -87,6 +87,7 @@ impl Server {
         }
         cx.counts.served += 1;
         let mut is_urgent = op.is_urgent() || route.is_retry;
+        let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
         let (slot, answer) = match op {
             Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
             Op::Get { slot, key } => {
@@ -117,12 +118,16 @@ impl Server {
                 (Some(slot), answer)
             }
             Op::Offer { slot, record } => {
-                let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
                 let answer = match self.accept(cx, store, slot, record) {
                     Ok(()) => Answer::Accepted { is_replica },
                     Err(reason) => Answer::Refused { reason },
                 };
                 (Some(slot), answer)
+            }
+            Op::Supersede { .. } if is_replica => (None, Answer::Accepted { is_replica }),
+            Op::Supersede { epoch, .. } => {
+                let Some(answer) = self.supersede(cx, store, epoch) else { return Err(route) };
+                (None, answer)
             }
             Op::Mirror { records, .. } => {
                 let (count, mut refusals) = (records.len(), Vec::new());
@@ -175,6 +180,21 @@ impl Server {
             owner.replicate(slot, record);
         }
         Ok(is_new)
+    }
+
+    /// `None` until this node has a lease above the epoch.
+    fn supersede(&mut self, cx: &mut Cx<'_>, store: &mut Store, epoch: u64) -> Option<Answer> {
+        let owner = self.owner.as_mut()?;
+        if epoch < owner.lease.epoch {
+            return Some(Answer::Superseded { end: owner.lease.range.to });
+        }
+        if epoch > ceiling(cx.now) {
+            cx.counts.refused += 1;
+            return Some(Answer::Refused { reason: Refusal::Invalid });
+        }
+        store.note_epoch(epoch);
+        owner.is_outdated = true;
+        None
     }
 
     /// With consistency, makes a record final before a read shows it: see [`execute::needs_epoch`].

@@ -99,6 +99,11 @@ impl Store {
         self.highest_epoch
     }
 
+    /// The next claim has to be above this epoch.
+    pub(super) fn note_epoch(&mut self, epoch: u64) {
+        self.highest_epoch = self.highest_epoch.max(epoch);
+    }
+
     /// The records of a range, clockwise: all, or those after one of its slots.
     pub(crate) fn iter(
         &self,
@@ -171,7 +176,7 @@ impl Store {
         self.note_change(slot);
         self.bytes += record.size();
         self.tombstones += usize::from(record.is_tombstone());
-        self.highest_epoch = self.highest_epoch.max(record.version.epoch);
+        self.note_epoch(record.version.epoch);
         let new = BySlot::new(Entry { slot, record, change: self.head });
         self.changes.insert(self.head, new.entry.clone());
         if let Some(replaced) = self.records.replace(new) {

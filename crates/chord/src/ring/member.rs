@@ -47,10 +47,14 @@ impl Member {
         matches!(self.state, State::Joining(_))
     }
 
+    pub(crate) fn predecessor(&self) -> Option<&Contact> {
+        self.contacts.get(&self.ring()?.predecessor()?)
+    }
+
     pub(crate) fn neighbours(&self) -> Neighbours {
         let contact = |id: &NodeId| self.contacts.get(id).cloned();
         self.ring().map_or_else(Neighbours::default, |ring| Neighbours {
-            predecessor: ring.predecessor().as_ref().and_then(contact),
+            predecessor: self.predecessor().cloned(),
             successors: ring.successors().iter().filter_map(contact).collect(),
         })
     }

@@ -32,6 +32,7 @@ struct Peer {
     address: Option<Endpoint>,
     /// `None` until its greeting arrives.
     is_member: Option<bool>,
+    was_member: bool,
     /// Whether it may have been a member of another ring.
     is_stranger: bool,
     /// For how many ticks it has owed a reply.
@@ -110,6 +111,14 @@ impl Peers {
         self.members()
             .find(|id| *id > point)
             .or_else(|| self.members().next().filter(|id| *id < point))
+    }
+
+    /// The peers that have left the ring since their links were opened.
+    pub(crate) fn former_members(&self) -> impl Iterator<Item = NodeId> {
+        self.peers
+            .iter()
+            .filter(|(_, peer)| peer.was_member && peer.is_member == Some(false))
+            .map(|(id, _)| *id)
     }
 
     /// The members to which news is relayed: the next one, and some at random. In a large ring,
@@ -208,6 +217,7 @@ impl Peers {
         let peer = Peer {
             address,
             is_member: None,
+            was_member: false,
             is_stranger: true,
             owes: None,
             heard,
@@ -270,6 +280,7 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&id) {
             self.has_changed |= peer.is_member.replace(is_member) != Some(is_member);
             peer.is_stranger &= is_member;
+            peer.was_member |= is_member;
             peer.owes = None;
         }
     }

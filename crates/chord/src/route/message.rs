@@ -87,6 +87,11 @@ pub(crate) enum Op {
         records: Vec<(Slot, Record)>,
         is_urgent: bool,
     },
+    /// The sender is in another group for the point. The owner has to obtain an epoch above that one.
+    Supersede {
+        point: NodeId,
+        epoch: u64,
+    },
 }
 
 /// What a write does.
@@ -155,6 +160,10 @@ pub(crate) enum Answer {
         range: Range,
         refusals: Vec<Option<Refusal>>,
     },
+    /// The owner has a higher epoch up to `end`.
+    Superseded {
+        end: NodeId,
+    },
 }
 
 impl Op {
@@ -169,9 +178,10 @@ impl Op {
     /// The point whose owner executes it.
     pub(crate) fn point(&self) -> NodeId {
         match self {
-            Self::Find { point, .. } | Self::Adopt { point, .. } | Self::List { from: point } => {
-                *point
-            }
+            Self::Find { point, .. }
+            | Self::Adopt { point, .. }
+            | Self::Supersede { point, .. }
+            | Self::List { from: point } => *point,
             Self::Get { slot, .. }
             | Self::Write { slot, .. }
             | Self::Offer { slot, .. }
@@ -207,6 +217,7 @@ wire_enum!(Op {
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
     8 => Mirror { records, is_urgent },
+    9 => Supersede { point, epoch },
 });
 wire_enum!(Change {
     0 => Set { value },
@@ -227,6 +238,7 @@ wire_enum!(Answer {
     9 => Accepted { is_replica },
     10 => Record { record },
     11 => Mirrored { range, refusals },
+    12 => Superseded { end },
 });
 wire_enum!(Refusal {
     0 => Full {},

@@ -232,6 +232,7 @@ impl Step {
             0 => list![0, point, self.is_set(0)],
             1 => list![1, self.slot(), self.name()],
             2 => write(list![0, value]),
+            3 if self.is_set(1) => list![9, point, self.extra],
             3 => list![3, point],
             4 if self.is_set(1) => list![4, self.slot(), self.record()],
             4 => {
@@ -248,7 +249,7 @@ impl Step {
     }
 
     fn answer(&self, kind: u8) -> Value {
-        match kind % 12 {
+        match kind % 13 {
             0 => list![0, self.neighbours()],
             1 => list![1, encoded(self.value())],
             4 => list![4, self.end()],
@@ -260,6 +261,7 @@ impl Step {
             10 => list![10, self.record()],
             11 if self.is_set(0) => list![11, self.range(), list![NIL]],
             11 => list![11, self.range(), list![list![self.key % 4], NIL]],
+            12 => list![12, self.end()],
             kind => list![kind],
         }
     }
@@ -306,8 +308,9 @@ impl Step {
         let me = MEMBERS[self.peer];
         Some(match (flag, message[0].as_u64()) {
             (REQUEST, _) => {
-                let fitting =
-                    [0, 1, 5, 8, 9, 10, 9, 9, 11].get(message[2][0].as_u64()? as usize).copied();
+                let fitting = [0, 1, 5, 8, 9, 10, 9, 9, 11, 12]
+                    .get(message[2][0].as_u64()? as usize)
+                    .copied();
                 let answer = self.answer(fitting.filter(|_| !self.is_set(6)).unwrap_or(self.key));
                 let route = route(message[0][0].as_u64()?, &[id(100), id(me)]);
                 (REPLY, list![route, contact(me)[1].clone(), answer])

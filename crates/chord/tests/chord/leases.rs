@@ -177,3 +177,27 @@ fn an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported() {
         assert_eq!(bench.ask(client, read.clone()), list![1, encoded(1)]);
     }
 }
+
+#[test]
+fn an_owner_supersedes_another_group_without_a_vote_of_its_replica() {
+    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let supersede = |epoch: u64| list![9, binary(id(7)), epoch];
+    assert_eq!(bench.ask(peer, supersede(u64::MAX)), list![7, list![2]]);
+    assert_eq!(bench.ask(peer, supersede(40)), list![3]);
+    assert_eq!(bench.ask(peer, supersede(40)), list![12, binary(id(100))]);
+    assert_eq!(bench.chord().lease().unwrap().epoch, 41);
+    assert_eq!(bench.take(peer, REPLICA), []);
+}
+
+#[test]
+fn an_owner_does_not_supersede_its_own_group() {
+    let (mut bench, replicas) = owner(Partition::Availability);
+    let epoch = bench.chord().lease().unwrap().epoch;
+    bench.set("key", 1);
+    while replicas.iter().any(|peer| bench.agree(*peer)) {}
+    let at_once = bench.ask(replicas[0], list![9, binary(id(101)), epoch]);
+    bench.get("key");
+    while replicas.iter().any(|peer| bench.agree(*peer)) {}
+    assert!([at_once, bench.answer(replicas[0])].contains(&list![9, true]));
+    assert_eq!(bench.chord().lease().unwrap().epoch, epoch);
+}

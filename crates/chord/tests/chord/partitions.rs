@@ -1,7 +1,7 @@
 //! Ranges that lose the majority of their replicas, and what happens when it returns.
 
 use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
-use rs2p_simnet::Crash;
+use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::network::{Net, SECOND, both_modes};
 
@@ -142,4 +142,91 @@ fn a_single_replica_receives_what_was_written_while_it_was_paused() {
             assert_eq!(net.get(node, "key"), Ok(Some("new".into())), "seed {seed}");
         }
     }
+}
+
+/// A ring with one replica and 60 keys, in which neighbours return after their ranges were taken over.
+fn after_forced_claim(nodes: usize, paused: usize, seed: u64, pause: u32) -> (Net, Vec<NodeIndex>) {
+    let mut net = Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..ChordConfig::default() });
+    let ring = net.ring();
+    net.write_all(ring[0], 60, 0);
+    net.run_for(10 * SECOND);
+    let paused = ring[1..=paused].to_vec();
+    for node in &paused {
+        net.sim.pause(*node);
+    }
+    net.run_for(pause * SECOND);
+    assert!(net.chord(ring[0]).status().counts.forced > 0, "seed {seed}");
+    for node in &paused {
+        net.sim.resume(*node);
+    }
+    (net, paused)
+}
+
+#[test]
+fn a_single_replica_claims_its_range_back_after_a_forced_claim() {
+    for (seed, (nodes, paused)) in (0..12).zip([(2, 1), (3, 1), (5, 2), (8, 3)].into_iter().cycle())
+    {
+        let (mut net, returned) = after_forced_claim(nodes, paused, seed, 100);
+        let epoch = |net: &Net, node| net.chord(node).lease().unwrap().epoch;
+        let forced = epoch(&net, net.ring()[0]);
+        net.run_for(60 * SECOND);
+        assert!(returned.iter().all(|node| epoch(&net, *node) > forced), "seed {seed}");
+        let epochs = |net: &Net| Vec::from_iter(net.sim.nodes().map(|node| epoch(net, node)));
+        let before = epochs(&net);
+        net.run_for(60 * SECOND);
+        assert_eq!(epochs(&net), before, "seed {seed}: claims do not end");
+    }
+}
+
+#[test]
+fn a_single_replica_hands_over_its_records_after_a_forced_claim() {
+    for (seed, (nodes, paused)) in (0..9).zip([(2, 1), (3, 1), (5, 2)].into_iter().cycle()) {
+        for wait in [0, 1, 90] {
+            let (mut net, returned) = after_forced_claim(nodes, paused, seed, 45);
+            net.run_for(wait * SECOND);
+            for node in returned.into_iter().rev() {
+                assert_eq!(net.unjoin(node), 0, "seed {seed}, after {wait} s");
+            }
+            net.expect_all(60);
+        }
+    }
+}
+
+#[test]
+fn every_range_gets_one_group_again_after_a_partition() {
+    for (seed, nodes) in (0..).zip([8, 12, 48]) {
+        let mut net = Net::settled(nodes, seed, &ChordConfig::default());
+        let ring = net.ring();
+        let epochs =
+            |net: &Net| Vec::from_iter(ring.iter().map(|it| net.chord(*it).lease().unwrap().epoch));
+        let cut = net.sim.partition_between(&ring[..nodes / 2], &ring[nodes / 2..]);
+        net.run_for(100 * SECOND);
+        let apart = epochs(&net);
+        net.sim.heal(cut);
+        net.run_for(90 * SECOND);
+        let merged = epochs(&net);
+        // The last member of each side has taken over the other side.
+        let forced = |index| apart[if index < nodes / 2 { nodes - 1 } else { nodes / 2 - 1 }];
+        assert!((0..nodes).all(|it| merged[it] > forced(it)), "seed {seed}: {apart:?}, {merged:?}");
+        net.run_for(60 * SECOND);
+        assert_eq!(epochs(&net), merged, "seed {seed}: claims do not end");
+    }
+}
+
+#[test]
+fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
+    let mut net = Net::settled(16, 1, &ChordConfig::default());
+    let ring = net.ring();
+    net.run_for(30 * SECOND);
+    let leases = |net: &Net| {
+        Vec::from_iter(ring[6..12].iter().map(|it| net.chord(*it).status().counts.leases))
+    };
+    let (before, cut) = (leases(&net), net.sim.partition(&ring[..1]));
+    net.run_for(60 * SECOND);
+    let range = net.chord(ring[0]).lease().unwrap().range;
+    assert_eq!(range.from, range.to);
+    net.sim.heal(cut);
+    net.run_for(120 * SECOND);
+    assert!(net.is_one_ring());
+    assert_eq!(leases(&net), before);
 }

@@ -82,16 +82,20 @@ fn operations(net: &mut Net) {
     net.call(member, Chord::unjoin);
 }
 
-/// The only replica of a range fails.
+/// The only replica of a range fails, and that of another one pauses.
 fn lost_range(net: &mut Net) {
     net.config.replicas = 1;
-    let [first, _, last] = [0x40, 0x80, 0xc0].map(|first| net.add(id(first), true));
+    let [first, second, last] = [0x40, 0x80, 0xc0].map(|first| net.add(id(first), true));
     net.sim.run_for(20 * SECOND);
     net.sim.crash(last, Crash::Process);
     net.sim.run_for(10 * SECOND);
     for number in 0..10 {
         net.call(first, |node, cx| node.get(cx, format!("key {number}"))).unwrap();
     }
+    net.sim.pause(second);
+    net.sim.run_for(45 * SECOND);
+    net.sim.resume(second);
+    net.sim.run_for(30 * SECOND);
 }
 
 struct Net {

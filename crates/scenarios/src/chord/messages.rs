@@ -54,10 +54,10 @@ fn split(payload: &mut [Value]) -> Option<(u64, &'static str, &mut [Value])> {
 /// In the order of their numbers.
 fn names(flag: u64) -> impl Iterator<Item = &'static str> {
     let names = match flag {
-        REQUEST => "Find Get Write List Offer Fetch Adopt Flush Mirror",
+        REQUEST => "Find Get Write List Offer Fetch Adopt Flush Mirror Supersede",
         REPLY => {
             "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record \
-             Mirrored"
+             Mirrored Superseded"
         }
         RING => "Ping Pong GetView View Notify Changed",
         REPLICA => {
