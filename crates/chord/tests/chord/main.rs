@@ -17,5 +17,6 @@ mod mirrors;
 mod network;
 mod operations;
 mod partitions;
+mod sequences;
 mod signed;
 mod stale_reads;
