@@ -62,6 +62,8 @@
 
 mod authentication;
 mod endpoint;
+#[cfg(feature = "noise")]
+mod fingerprint;
 mod handshake;
 mod identity;
 mod ip_prefix;
@@ -85,6 +87,8 @@ mod window;
 
 pub use authentication::Authentication;
 pub use endpoint::{Endpoint, EndpointError};
+#[cfg(feature = "noise")]
+pub use fingerprint::Fingerprint;
 pub use handshake::{Capability, Handshake, HandshakeError};
 pub use identity::{Identity, Signature};
 pub use ip_prefix::IpPrefix;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
+use crate::fingerprint::Fingerprint;
 use crate::identity::Identity;
 use crate::node_id::NodeId;
 use crate::revocation::RevocationList;
@@ -24,6 +25,9 @@ use crate::revocation::RevocationList;
 /// Two other lines can follow. `admin` and the id of an [`Identity`] name the administrator of the network.
 /// `revoked` and hexadecimal digits are a [`RevocationList`] that the administrator has signed.
 ///
+/// A comment of the form `# retired` and a [`Fingerprint`] names a secret that the network had before. Stores
+/// that were last used with that secret, such as old backups, still count as stores of this network.
+///
 /// ```
 /// use rs2p_base::NetworkKey;
 ///
@@ -38,6 +42,7 @@ use crate::revocation::RevocationList;
 pub struct NetworkKey {
     first: Secret,
     others: Vec<Secret>,
+    retired: Vec<Fingerprint>,
     admin: Option<NodeId>,
     revoked: Option<RevocationList>,
 }
@@ -52,7 +57,7 @@ impl NetworkKey {
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut first = Secret::default();
         getrandom::fill(&mut first)?;
-        Ok(Self { first, others: Vec::new(), admin: None, revoked: None })
+        Ok(Self { first, others: Vec::new(), retired: Vec::new(), admin: None, revoked: None })
     }
 
     /// The same key for a network with this administrator, who can [revoke](Self::revoke) nodes.
@@ -65,6 +70,18 @@ impl NetworkKey {
     #[must_use]
     pub fn admin(&self) -> Option<NodeId> {
         self.admin
+    }
+
+    /// The fingerprints of its secrets, beginning with the one that a node connects with.
+    #[must_use]
+    pub fn fingerprints(&self) -> Vec<Fingerprint> {
+        self.accepted().map(Fingerprint::of).collect()
+    }
+
+    /// Whether this key has one of these secrets, or has replaced one: then both belong to the same network.
+    #[must_use]
+    pub fn continues(&self, earlier: &[Fingerprint]) -> bool {
+        self.fingerprints().iter().chain(&self.retired).any(|own| earlier.contains(own))
     }
 
     /// The nodes that have lost access.
@@ -100,7 +117,8 @@ impl NetworkKey {
         let admin = self.admin.iter().map(|admin| format!("{ADMIN}{admin}\n"));
         let revoked =
             self.revoked.iter().map(|it| format!("{REVOKED}{}\n", hex::encode(it.to_bytes())));
-        secrets.chain(admin).chain(revoked).collect()
+        let retired = self.retired.iter().map(|it| format!("{RETIRED}{it}\n"));
+        secrets.chain(admin).chain(revoked).chain(retired).collect()
     }
 
     pub(crate) fn current(&self) -> &Secret {
@@ -117,9 +135,11 @@ impl FromStr for NetworkKey {
 
     fn from_str(text: &str) -> Result<Self, NetworkKeyError> {
         let (mut secrets, mut admin, mut revoked) = (Vec::new(), None, None);
+        let mut retired = Vec::new();
         for (index, line) in text.lines().map(str::trim).enumerate() {
             let wrong = NetworkKeyError::Line(index + 1);
             if line.is_empty() || line.starts_with('#') {
+                retired.extend(line.strip_prefix(RETIRED).and_then(Fingerprint::from_text));
                 continue;
             }
             if let Some(id) = line.strip_prefix(ADMIN) {
@@ -140,13 +160,15 @@ impl FromStr for NetworkKey {
         }
         let mut secrets = secrets.into_iter();
         let first = secrets.next().ok_or(NetworkKeyError::Empty)?;
-        Ok(Self { first, others: secrets.collect(), admin, revoked })
+        Ok(Self { first, others: secrets.collect(), retired, admin, revoked })
     }
 }
 
 /// What the lines about the administrator begin with.
 const ADMIN: &str = "admin ";
 const REVOKED: &str = "revoked ";
+/// A comment, so that all versions read the file.
+const RETIRED: &str = "# retired ";
 
 /// Hides the secret.
 impl fmt::Debug for NetworkKey {
@@ -205,6 +227,18 @@ mod tests {
         assert_eq!((list.number(), list.nodes().collect::<Vec<_>>()), (2, vec![one, two]));
         let forged = key.to_text().replace(&hex::encode([2; 48]), &hex::encode([3; 48]));
         assert_eq!(forged.parse::<NetworkKey>().unwrap_err(), NetworkKeyError::Signature(3));
+    }
+
+    #[test]
+    fn a_key_continues_the_secrets_that_it_has_or_has_retired() {
+        let [one, two] = ["1", "2"].map(|digit| digit.repeat(64));
+        let key = |text: &str| text.parse::<NetworkKey>().unwrap();
+        let earlier = key(&one).fingerprints();
+        assert!(key(&format!("{two}\n{one}")).continues(&earlier));
+        assert!(!key(&two).continues(&earlier));
+        let rotated = key(&format!("{two}\n# retired {}", earlier[0]));
+        assert!(key(&rotated.to_text()).continues(&earlier));
+        assert!(!key(&one).continues(&rotated.fingerprints()));
     }
 
     #[test]

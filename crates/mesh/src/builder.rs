@@ -149,6 +149,20 @@ impl MeshBuilder {
         Ok(identity)
     }
 
+    /// Starts the node with an id that has no secret key, as stores of format 1 have it. Returns `false` if the
+    /// node needs another id: one was given, or the network demands proof.
+    #[doc(hidden)]
+    pub fn keep_id(&mut self, kept: NodeId) -> bool {
+        let needs_proof = self.key.is_some() || self.signs();
+        !needs_proof && self.identity.is_none() && *self.id.get_or_insert(kept) == kept
+    }
+
+    /// The [key](Self::key) of the network, if one was given.
+    #[must_use]
+    pub fn network_key(&self) -> Option<&NetworkKey> {
+        self.key.as_ref()
+    }
+
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[must_use]
     pub fn signs(&self) -> bool {
