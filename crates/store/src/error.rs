@@ -79,6 +79,12 @@ pub enum StoreError {
         /// Which file.
         path: PathBuf,
     },
+    /// A backup never replaces a file. Nothing was changed.
+    #[error("{} exists already: move it away, or choose another name", path.display())]
+    AlreadyExists {
+        /// Which file.
+        path: PathBuf,
+    },
     /// Another program has written into the file while it was open. Nothing was changed.
     #[error("another program has written into {}", path.display())]
     Overwritten {

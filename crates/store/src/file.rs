@@ -152,6 +152,11 @@ impl StoreFile {
     }
 }
 
+/// The length of the file at `path`, if there is one.
+pub(crate) fn size(path: &Path) -> Option<u64> {
+    fs::metadata(path).ok().map(|found| found.len())
+}
+
 fn open_with(options: &mut OpenOptions, path: &Path) -> Result<File, StoreError> {
     // The file of a node has its secret key.
     #[cfg(unix)]

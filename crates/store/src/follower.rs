@@ -1,6 +1,7 @@
 //! Writes down what a running node changes.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -109,6 +110,25 @@ impl Follower {
     pub async fn saved(&self, count: u64) -> Result<(), FollowError> {
         let number = self.shared.hand_over(Some(count))?;
         Ok(self.shared.writer.saved(number).await?)
+    }
+
+    /// The length of the file in bytes; `None` while there is no file. It does not wait for writes.
+    #[must_use]
+    pub fn file_size(&self) -> Option<u64> {
+        self.shared.writer.file_size()
+    }
+
+    /// Copies the file while the node runs, and returns the size of the copy: see
+    /// [`Writer::backup`]. The copy has every write that was acknowledged before the call, and the
+    /// node's secret key. Cancel safe: a copy that has begun is completed in the background.
+    ///
+    /// # Errors
+    ///
+    /// Something is at `path`, the copy cannot be written, or the node has stopped.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, FollowError> {
+        self.shared.hand_over(None)?;
+        self.shared.hand_over_peers(true)?;
+        Ok(self.shared.writer.backup(path).await?)
     }
 
     /// Why the file cannot be written at the moment; `None` while all is well.

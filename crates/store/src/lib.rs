@@ -38,6 +38,7 @@
 //! - Calls block: do not use them on the threads of an async runtime.
 //! - Keys have at most [`MAX_KEY_BYTES`], values [`MAX_VALUE_BYTES`].
 
+mod backup;
 mod body;
 mod changes;
 mod error;

@@ -178,14 +178,14 @@ fn rename_to_a_free_name(path: &Path) -> io::Result<PathBuf> {
 
 /// Makes a name in a directory as durable as the file that it names.
 #[cfg(unix)]
-fn sync_directory(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
     path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 /// Makes a name in a directory durable: elsewhere the system does.
 #[cfg(not(unix))]
-fn sync_directory(_path: &Path) -> io::Result<()> {
+pub(crate) fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())
 }
 

@@ -13,8 +13,8 @@ use redb::{
 
 use crate::changes::Changes;
 use crate::error::StoreError;
-use crate::file::StoreFile;
-use crate::opening;
+use crate::file::{self, StoreFile};
+use crate::{backup, opening};
 
 /// A durable map of byte strings, with a few named values beside it, in one file.
 ///
@@ -101,6 +101,28 @@ impl Store {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The length of the file in bytes; `None` while there is no file. It does not wait for writes.
+    #[must_use]
+    pub fn file_size(&self) -> Option<u64> {
+        file::size(&self.path)
+    }
+
+    /// Copies the store, as it is at one moment, to a new file that only its owner may read, and
+    /// returns the size of the copy. Reads and writes go on meanwhile.
+    ///
+    /// The copy is written as `PATH.partial`, and gets its name when all of it is on the disk. If the
+    /// process is killed before, the next backup to `path` removes that file.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::AlreadyExists`] if something is at `path`, or the copy cannot be written. No
+    /// file is left behind.
+    pub fn backup(&self, path: impl AsRef<Path>) -> Result<u64, StoreError> {
+        let open = self.opened()?;
+        let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
+        backup::write(path.as_ref(), &self.kind, database)
     }
 
     /// The value of `key`, if it has one.
@@ -208,6 +230,12 @@ impl Store {
     #[cfg(feature = "follow")]
     pub(crate) fn take_incomplete(&self) -> bool {
         self.is_incomplete.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether there is a file, with all that was durable.
+    #[cfg(feature = "follow")]
+    pub(crate) fn is_complete(&self) -> bool {
+        self.is_open() && !self.is_incomplete.load(Ordering::Acquire)
     }
 
     fn attempt(&self, changes: &Changes, failed_before: bool) -> Result<(), StoreError> {

@@ -122,6 +122,37 @@ impl Writer {
         &self.shared.path
     }
 
+    /// As [`Store::file_size`].
+    #[must_use]
+    pub fn file_size(&self) -> Option<u64> {
+        crate::file::size(&self.shared.path)
+    }
+
+    /// Waits until all changes that were handed over so far are on the disk, and copies the store:
+    /// see [`Store::backup`]. Cancel safe: a copy that has begun is completed in the background.
+    ///
+    /// If the store's own disk fails, the copy has all changes that were [saved](Self::saved), so
+    /// that they can be rescued to another disk.
+    ///
+    /// # Errors
+    ///
+    /// As [`Store::backup`], or the writer is closed.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Arc<StoreError>> {
+        let flushed = self.flush().await;
+        let (store, is_rewritten) = {
+            let state = self.shared.state();
+            (state.store.clone(), state.waiting.clears() || state.writing.clears())
+        };
+        let store = store.ok_or_else(|| self.stopped())?;
+        // A file that has lost data, or was never created, would give a copy without it.
+        if !store.is_complete() || is_rewritten && flushed.is_err() {
+            return Err(flushed.err().unwrap_or_else(|| self.stopped()));
+        }
+        let path = path.into();
+        let copied = tokio::task::spawn_blocking(move || store.backup(path)).await;
+        Ok(copied.map_err(|_| self.stopped())??)
+    }
+
     /// Hands over changes, without waiting, to be written together with others. The number that it
     /// returns is for [`saved`](Self::saved).
     ///

@@ -182,6 +182,19 @@ async fn the_next_life_finds_records_memory_and_identity() {
 }
 
 #[tokio::test]
+async fn a_backup_has_all_earlier_changes_and_the_identity() {
+    let bench = Bench::new().await;
+    bench.call(|notes| notes.write("a", "1"));
+    let copy = bench.directory.path().join("copy");
+    in_time(bench.follower.backup(&copy)).await.unwrap();
+    let length = path(bench.directory.path()).metadata().unwrap().len();
+    assert_eq!(bench.follower.file_size(), Some(length));
+    let file = open(&copy).await;
+    assert_eq!(file.records, [(Bytes::from("a"), b"1".to_vec())]);
+    assert_eq!(file.identity.unwrap().id(), identity(1).id());
+}
+
+#[tokio::test]
 async fn a_node_with_another_identity_keeps_that_one() {
     let bench = Bench::new().await;
     let file = bench.reopen().await;
