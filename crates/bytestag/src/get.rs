@@ -209,8 +209,11 @@ impl Dht {
         let node = fetching.holder.node;
         let offset = get.data.len() as u64;
         let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
-        let datagram = packet::request(&self.id, &ask, None, self.extensions(now, &node.address));
         let (config, extended) = (&self.config, fetching.holder.extended);
+        // A peer of version 1 would answer any announced version with its own windowed transfer.
+        let is_plain = self.versions.contains(&node.address) && !extended;
+        let extensions = self.extensions(now, &node.address).filter(|_| !is_plain);
+        let datagram = packet::request(&self.id, &ask, None, extensions);
         let first = if extended { config.timeouts } else { config.chunk_timeouts };
         let waits = [first[0], config.idle];
         let name = (transfer.clone(), node.address);

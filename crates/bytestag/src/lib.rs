@@ -108,6 +108,7 @@ mod tokens;
 mod uploads;
 mod value;
 mod values;
+mod versions;
 
 pub use address::IpVersions;
 #[cfg(feature = "net")]
@@ -141,6 +142,7 @@ pub use sharing::{ShareError, Shared};
 pub use status::{Counts, DhtStatus};
 pub use value::ValueId;
 pub use values::Record;
+pub use versions::PROTOCOL_VERSION;
 
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "net")]

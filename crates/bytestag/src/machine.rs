@@ -43,6 +43,7 @@ use crate::tokens::{ExtendedPeers, Tokens};
 use crate::uploads::Uploads;
 use crate::value::ValueId;
 use crate::values::Values;
+use crate::versions::OtherVersions;
 
 /// A deadline that passed so long ago was missed because the process did not run.
 const LATE: Duration = Duration::from_secs(2);
@@ -84,6 +85,7 @@ pub struct Dht {
     pub(crate) remembered: Remembered,
     pub(crate) load: Load,
     pub(crate) extended: ExtendedPeers,
+    pub(crate) versions: OtherVersions,
     pub(crate) tokens: Tokens,
     pub(crate) calls: Calls,
     pub(crate) peers: Peers,
@@ -141,6 +143,7 @@ impl Dht {
             remembered: Remembered::default(),
             load: Load::default(),
             extended: ExtendedPeers::default(),
+            versions: OtherVersions::default(),
             tokens: Tokens::new(seed),
             calls: Calls::default(),
             peers: Peers::default(),

@@ -16,6 +16,7 @@ use crate::datagram::{self, Object};
 use crate::members::MAX_ITEMS;
 use crate::tokens::Token;
 use crate::value::ValueId;
+use crate::versions::{self, PROTOCOL_VERSION};
 
 /// A node of this network as others know it.
 pub type Contact = Node<SocketAddr>;
@@ -33,9 +34,8 @@ pub(crate) const MAX_ENTRIES: usize = 20;
 /// Values of no more bytes travel within a packet between nodes that know how.
 pub const MAX_INLINE: usize = 700;
 
-/// The member by which a packet says that its sender knows the extensions of rs2p. Old nodes skip
-/// members that they do not know.
-const EXTENDED: &str = "rs2p";
+/// The member with the sender's version of the extension. Legacy peers skip unknown members.
+pub(crate) const EXTENDED: &str = "rs2p";
 
 /// The member with a whole value, in packets between nodes that know the extensions.
 const INLINE: &str = "rs2p_value";
@@ -58,14 +58,14 @@ const KEPT: &str = "rs2p_kept";
 const CLIENT: &str = "rs2p_client";
 
 /// The member of an answer with the address from which the question came.
-const SEEN_FROM: &str = "rs2p_from";
+pub(crate) const SEEN_FROM: &str = "rs2p_from";
 
 /// The member of an answer with a token, which later requests to the same node return.
 const TOKEN: &str = "rs2p_token";
 
 /// Bytes of a request for nodes without a token: the answer may have at most [`MAX_ANSWER`] times its
 /// length, which is enough for [`MAX_NODES`] nodes.
-const PADDED: usize = 400;
+pub(crate) const PADDED: usize = 400;
 
 /// The length of an answer to a request without a token, in multiples of the request. Its source can be
 /// forged, and the answer would go to a third party.
@@ -115,8 +115,8 @@ pub(crate) struct Request {
     pub(crate) sender: Option<Key>,
     /// What the reply repeats: any text or number.
     pub(crate) request_id: Value,
-    /// The sender knows the extensions.
-    pub(crate) extended: bool,
+    /// The version of the extension that the sender announces.
+    pub(crate) version: Option<u64>,
     /// The sender is not to be relied on: it only asks.
     pub(crate) is_client: bool,
     /// The sender can use nodes of both IP versions.
@@ -194,7 +194,7 @@ impl Request {
         Some(Self {
             sender: object.get("nodeid").and_then(key),
             request_id,
-            extended: is_extended(object),
+            version: versions::announced(object),
             is_client: object.contains_key(CLIENT),
             both_ip_versions: object.contains_key(BOTH),
             token: object.get(TOKEN).and_then(read_token),
@@ -321,7 +321,7 @@ pub(crate) fn request(
         object.insert(CLIENT.into(), true.into());
     }
     if let Some(extended) = extended.filter(|_| *ask != Ask::Ping) {
-        object.insert(EXTENDED.into(), 1.into());
+        object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
         if extended.ip_versions == IpVersions::BOTH {
             object.insert(BOTH.into(), true.into());
         }
@@ -436,7 +436,7 @@ impl Answer {
             object.insert(KEPT.into(), true.into());
         }
         if self.extended {
-            object.insert(EXTENDED.into(), 1.into());
+            object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
             if let Some(ip) = self.seen_from {
                 object.insert(SEEN_FROM.into(), ip.to_string().into());
             }
@@ -450,18 +450,22 @@ impl Answer {
     /// Reads a reply. `nodes` and `entries` are nothing when they are missing or hold anything
     /// that they should not: such a list is thrown away as a whole (spec, section 5).
     pub(crate) fn read(body: &Object) -> Self {
+        let version = versions::of_answer(body);
+        // A later version may give these members another meaning.
+        let is_later = version > Some(PROTOCOL_VERSION);
+        let extension = |member| body.get(member).filter(|_| !is_later);
         Self {
-            nodes: match body.get(NODES) {
+            nodes: match extension(NODES) {
                 Some(nodes) => read_compact(nodes, body.get(NODES_V6)),
                 None => body.get("nodes").and_then(read_nodes),
             },
             entries: body.get("vals").and_then(read_entries),
             transfer: body.get("xferid").and_then(short_text),
-            value: body.get(INLINE).and_then(bytes),
-            kept: body.get(KEPT) == Some(&Value::Bool(true)),
-            extended: is_extended(body),
-            seen_from: body.get(SEEN_FROM).and_then(|ip| ip.as_str()?.parse().ok()),
-            token: body.get(TOKEN).and_then(read_token),
+            value: extension(INLINE).and_then(bytes),
+            kept: extension(KEPT) == Some(&Value::Bool(true)),
+            extended: version == Some(PROTOCOL_VERSION),
+            seen_from: extension(SEEN_FROM).and_then(|ip| ip.as_str()?.parse().ok()),
+            token: extension(TOKEN).and_then(read_token),
         }
     }
 }
@@ -547,10 +551,6 @@ fn write_token(token: Token) -> Value {
 fn read_token(value: &Value) -> Option<Token> {
     let bytes = STANDARD.decode(value.as_str()?).ok()?;
     Some(Token::from_be_bytes(bytes.try_into().ok()?))
-}
-
-fn is_extended(object: &Object) -> bool {
-    object.get(EXTENDED).and_then(Value::as_u64).is_some_and(|version| version >= 1)
 }
 
 fn key(value: &Value) -> Option<Key> {

@@ -10,6 +10,7 @@ use crate::machine::{Dht, Operation};
 use crate::maintenance::since_epoch;
 use crate::packet::{Answer, Contact, Reply};
 use crate::search::Search;
+use crate::versions;
 
 impl Dht {
     pub(crate) fn on_reply(&mut self, now: Time, from: SocketAddr, reply: &Reply) {
@@ -44,6 +45,9 @@ impl Dht {
         let answer = Answer::read(&reply.body);
         if let Some(ip) = answer.seen_from.filter(|_| id != self.id) {
             self.on_seen_from(now, from, ip.to_canonical());
+        }
+        if let Some(version) = versions::of_answer(&reply.body) {
+            self.versions.note(from, version);
         }
         if answer.extended {
             self.extended.note(now, from, answer.token);

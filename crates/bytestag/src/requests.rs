@@ -23,6 +23,7 @@ use crate::packet::{
 use crate::streams::Content;
 use crate::value::ValueId;
 use crate::values::{Record, Verdict, lifetime};
+use crate::versions::PROTOCOL_VERSION;
 
 /// Answers to stores that are remembered, to be repeated word by word.
 const REMEMBERED: usize = 1_024;
@@ -94,6 +95,7 @@ impl Dht {
         mut request: Request,
         length: usize,
     ) {
+        request.version = self.versions.of_request(from, &request, length);
         request.token = request.token.filter(|token| self.tokens.is_valid(now, from, *token));
         let has_token = request.token.is_some();
         let bytes = if has_token { MAX_SENT } else { length * MAX_ANSWER };
@@ -121,7 +123,7 @@ impl Dht {
 
     fn answer(&mut self, now: Time, from: SocketAddr, request: Request, budget: &mut Budget) {
         let token = request.token;
-        let extended = request.extended && self.config.extended;
+        let extended = request.version == Some(PROTOCOL_VERSION) && self.config.extended;
         if extended {
             self.informed.note(from);
         }

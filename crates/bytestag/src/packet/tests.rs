@@ -27,8 +27,8 @@ fn is_same(ours: &Value, theirs: &Value) -> bool {
 /// The packet written anew, as a JSON object.
 fn written(packet: Packet, theirs: &Value) -> Value {
     let datagram = match packet {
-        Packet::Request(Request { sender, request_id, extended, ask, .. }) => {
-            assert!(!extended);
+        Packet::Request(Request { sender, request_id, version, ask, .. }) => {
+            assert_eq!(version, None);
             let request_id = request_id.as_str().map(|request_id| request_id.parse().unwrap());
             request(&sender.unwrap(), &ask, request_id.as_ref(), None)
         }

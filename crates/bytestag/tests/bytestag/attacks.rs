@@ -59,8 +59,8 @@ fn a_forged_request_causes_little_traffic() {
     ];
     // The second victim is an rs2p node that this one knows.
     let (stranger, known) = (at("127.0.0.9:53"), address(200));
-    bench.say(known, &joined(findval(200, &ids[0]), json!({ "rs2p": 1 })));
-    for (victim, extension) in [stranger, known].into_iter().zip([json!({}), json!({ "rs2p": 1 })])
+    bench.say(known, &joined(findval(200, &ids[0]), json!({ "rs2p": 2 })));
+    for (victim, extension) in [stranger, known].into_iter().zip([json!({}), json!({ "rs2p": 2 })])
     {
         for request in &requests {
             let request = joined(request.clone(), extension.clone());
@@ -94,7 +94,7 @@ fn forged_requests_take_no_places() {
             );
             let transfer = Key::new([number; 20]).to_base64();
             bench.say_unproven(from, &getval(victim.into(), &id, &transfer));
-            let extended = joined(getval(victim.into(), &id, &transfer), json!({ "rs2p": 1 }));
+            let extended = joined(getval(victim.into(), &id, &transfer), json!({ "rs2p": 2 }));
             bench.say_unproven(from, &extended);
         }
     }
@@ -127,14 +127,14 @@ fn slow_holders_do_not_hold_up_others() {
         let begun = bench.now();
         let request = bench.call(|dht, now| dht.get(now, id.key, Some(id.index), []));
         for sent in bench.sent() {
-            let members = json!({ "vals": [entry(&id, value.len())], "rs2p": 1 });
+            let members = json!({ "vals": [entry(&id, value.len())], "rs2p": 2 });
             bench.answer(&sent, number_of(sent.to), members);
         }
         let mut slow: BTreeMap<SocketAddr, (Key, u16)> = BTreeMap::new();
         for step in 0..300 {
             for sent in bench.sent() {
                 if sent.is("findval") {
-                    let members = json!({ "vals": [entry(&id, value.len())], "rs2p": 1 });
+                    let members = json!({ "vals": [entry(&id, value.len())], "rs2p": 2 });
                     bench.answer(&sent, number_of(sent.to), members);
                 }
                 if !sent.is("getval") {
@@ -178,7 +178,7 @@ fn piece(bench: &mut Bench, from: SocketAddr, transfer: Key, number: u16, value:
 fn description(file: Key, parts: &[u8]) -> (ValueId, Json) {
     let parts = parts.iter().map(|part| Key::new([*part; 20])).collect();
     let info = FileInfo::new(file, parts).unwrap();
-    let members = json!({ "rs2p": 1, "rs2p_value": STANDARD.encode(info.to_bytes()) });
+    let members = json!({ "rs2p": 2, "rs2p_value": STANDARD.encode(info.to_bytes()) });
     let store = store(0, &info.id(), info.to_bytes().len() as i64, BEGIN);
     (info.id(), joined(store, members))
 }
@@ -211,7 +211,7 @@ fn one_peer_fills_few_places_of_a_key() {
     assert!(is_kept && bench.dht().has(&id));
     assert_eq!(bench.dht().status().foreign_values, 64);
     bench.sent();
-    let all = json!({ "key": file.to_base64(), "rs2p": 1 });
+    let all = json!({ "key": file.to_base64(), "rs2p": 2 });
     bench.say(address(2), &call(2, "findval", all));
     let told = bench.sent_one().json["vals"].clone();
     let told = told.as_array().unwrap().iter().filter(|told| told["index"] == id.index.to_base64());
@@ -258,7 +258,7 @@ fn one_machine_does_not_get_all_copies() {
             let token = STANDARD.encode([7; 8]);
             let mut reply =
                 json!({ "netid": "BYTESTAG", "nodeid": id.to_base64(), "nodes": listed });
-            reply = joined(reply, json!({ "reply_id": sent.json["seq_id"], "rs2p": 1 }));
+            reply = joined(reply, json!({ "reply_id": sent.json["seq_id"], "rs2p": 2 }));
             if sent.is("store") {
                 reply["rs2p_kept"] = true.into();
                 kept.insert(sent.to);

@@ -126,7 +126,7 @@ impl Bench {
                 let first =
                     json!({ "rpc": "findnode", "key": key, "seq_id": key, "netid": "BYTESTAG" });
                 let known = self.sent.len();
-                self.say_unproven(from, &joined(first, json!({ "rs2p": 1 })));
+                self.say_unproven(from, &joined(first, json!({ "rs2p": 2 })));
                 self.sent.truncate(known);
             }
             let token = self.tokens.get(&from).cloned().filter(|_| is_request);

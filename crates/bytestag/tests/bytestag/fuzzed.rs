@@ -126,7 +126,7 @@ impl Play {
         };
         // The same name twice in a row, but never after a while: see rule 4.
         let name = ValueId::of(&(self.steps - usize::from(b & 1)).to_be_bytes()).key.to_base64();
-        let ours = if kind & 0x80 == 0 { json!({}) } else { json!({ "rs2p": 1 }) };
+        let ours = if kind & 0x80 == 0 { json!({}) } else { json!({ "rs2p": 2 }) };
         let said = match kind & 0x1f {
             0 => ping(number),
             1 => call(number, "findnode", joined(ours, json!({ "key": id.key.to_base64() }))),
@@ -140,7 +140,7 @@ impl Play {
                 joined(joined(store, ours), request_id)
             }
             7 => {
-                let inline = json!({ "rs2p": 1, "rs2p_value": STANDARD.encode(value(b)) });
+                let inline = json!({ "rs2p": 2, "rs2p_value": STANDARD.encode(value(b)) });
                 let request_id = json!({ "seq_id": format!("{}", self.steps) });
                 joined(joined(store(number, &id, value(a).len() as i64, BEGIN), inline), request_id)
             }

@@ -290,7 +290,7 @@ fn an_answer_is_short_however_many_values_lie_under_a_key() {
         bench.say(address(number), &ping(number));
     }
     bench.sent();
-    let all = json!({ "key": key.to_base64(), "rs2p": 1, "rs2p_nodes": true });
+    let all = json!({ "key": key.to_base64(), "rs2p": 2, "rs2p_nodes": true });
     bench.say(address(0), &call(0, "findval", all));
     // The bench looks at the length of all that is sent.
     let sent = bench.sent();
@@ -475,7 +475,7 @@ fn a_flood_from_one_address_is_cut_and_others_are_served() {
 fn others_fill_no_more_than_the_room_for_them() {
     let store = |bench: &mut Bench, value: &[u8]| {
         let id = ValueId::of(value);
-        let request_id = json!({ "seq_id": id.key.to_base64(), "rs2p": 1 });
+        let request_id = json!({ "seq_id": id.key.to_base64(), "rs2p": 2 });
         let value = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, value);
         let members = joined(request_id, json!({ "rs2p_value": value }));
         let size = 600;

@@ -17,3 +17,4 @@ mod publishing;
 mod recorded;
 mod transcripts;
 mod transfers;
+mod versions;

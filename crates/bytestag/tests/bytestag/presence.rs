@@ -156,7 +156,7 @@ fn a_visitor_that_has_left_is_not_missed() {
 
 /// A question of an rs2p node.
 fn extended(number: u16) -> Json {
-    call(number, "findnode", json!({ "key": peer(1).to_base64(), "rs2p": 1 }))
+    call(number, "findnode", json!({ "key": peer(1).to_base64(), "rs2p": 2 }))
 }
 
 /// What a legacy peer ignores, since it is of another network.
@@ -194,7 +194,7 @@ fn answer_all(bench: &mut Bench, seen_from: &str) {
     for _ in 0..20 {
         for question in bench.sent().iter().filter(|sent| sent.json.get("rpc").is_some()) {
             let number = question.to.port() - 10_000;
-            let members = json!({ "nodes": [listed(number)], "rs2p": 1, "rs2p_from": seen_from });
+            let members = json!({ "nodes": [listed(number)], "rs2p": 2, "rs2p_from": seen_from });
             bench.answer(question, number, members);
         }
     }

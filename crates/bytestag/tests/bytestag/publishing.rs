@@ -159,7 +159,7 @@ fn a_value_goes_to_the_twenty_nearest_to_its_key_that_take_it() {
                 // The nearest two have no room, which a reply without a transfer says.
                 let members = match nearest[..2].contains(&number) {
                     true => json!({}),
-                    false => json!({ "rs2p": 1, "rs2p_kept": true }),
+                    false => json!({ "rs2p": 2, "rs2p_kept": true }),
                 };
                 bench.answer(&sent, number, members);
             }

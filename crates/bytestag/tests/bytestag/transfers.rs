@@ -73,7 +73,7 @@ fn more_than_was_announced_is_not_taken() {
     assert!(!bench.dht().has(&id));
     // The same within a packet of our own kind.
     let id = ValueId::of(b"short");
-    let inline = json!({ "rs2p": 1, "rs2p_value": "c2hvcnQ=" });
+    let inline = json!({ "rs2p": 2, "rs2p_value": "c2hvcnQ=" });
     bench.sent();
     bench.say(address(1), &joined(store(1, &id, 4, BEGIN), inline.clone()));
     assert!(bench.sent_one().json.get("rs2p_kept").is_none());
@@ -285,7 +285,7 @@ fn fetch(value: &[u8], holders: &[Sends]) -> (Bench, Vec<u16>, Result<bytes::Byt
                 let nodes: Vec<_> = (0..holders.len() as u16).map(listed).collect();
                 let mut members = json!({ "vals": [entry(&id, value.len())], "nodes": nodes });
                 if what == Sends::WrongInline {
-                    members["rs2p"] = 1.into();
+                    members["rs2p"] = 2.into();
                     members["rs2p_value"] = "d3Jvbmc=".into();
                 }
                 bench.answer(&sent, number, members);
@@ -411,10 +411,10 @@ fn an_old_node_is_sent_nothing_of_the_extension_that_it_could_stumble_over() {
         assert!(reply.get("vals").is_none() || reply.get("nodes").is_none(), "{reply}");
     }
     // Who says that it knows the extension is answered with it.
-    bench.say(address(1), &joined(findval(1, &ValueId::of(b"short")), json!({ "rs2p": 1 })));
+    bench.say(address(1), &joined(findval(1, &ValueId::of(b"short")), json!({ "rs2p": 2 })));
     let sent = bench.sent();
     let reply = sent.iter().find(|sent| sent.json.get("vals").is_some()).unwrap();
     assert_eq!(reply.json["rs2p_value"], "c2hvcnQ=");
-    bench.say(address(1), &joined(getval(1, &ValueId::of(&long), &name), json!({ "rs2p": 1 })));
+    bench.say(address(1), &joined(getval(1, &ValueId::of(&long), &name), json!({ "rs2p": 2 })));
     assert!(bench.sent().iter().any(Sent::is_binary));
 }
