@@ -20,7 +20,7 @@ use crate::machine::Dht;
 use crate::node::{Boxed, DhtNode, blocking};
 #[cfg(feature = "upnp")]
 use crate::port_mapping::{PortMapping, PortMappingConfig};
-use crate::sharing::Shares;
+use crate::shares::Shares;
 
 /// Options of a node that is about to be started.
 #[derive(Clone, Debug, Default)]

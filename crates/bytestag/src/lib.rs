@@ -101,6 +101,8 @@ mod schedule;
 mod search;
 mod share;
 #[cfg(feature = "net")]
+mod shares;
+#[cfg(feature = "net")]
 mod sharing;
 mod status;
 mod streams;
@@ -138,7 +140,9 @@ pub use share::{
     ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument, TorrentError, safe_path, safe_paths,
 };
 #[cfg(feature = "net")]
-pub use sharing::{ShareError, Shared};
+pub use shares::ShareSummary;
+#[cfg(feature = "net")]
+pub use sharing::{ShareError, SharePreview, Shared};
 pub use status::{Counts, DhtStatus};
 pub use value::ValueId;
 pub use values::Record;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,7 +25,7 @@ use crate::machine::Dht;
 use crate::packet::Contact;
 #[cfg(feature = "upnp")]
 use crate::port_mapping::PortMapping;
-use crate::sharing::Shares;
+use crate::shares::Shares;
 use crate::status::DhtStatus;
 use crate::value::ValueId;
 
@@ -260,6 +261,14 @@ impl DhtNode {
         Ok(self.node.call(nodes)?)
     }
 
+    /// The contacts that have another version of the protocol: see [`Dht::other_versions`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, DhtError> {
+        Ok(self.node.call(|dht, _| dht.other_versions())?)
+    }
+
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. What this node publishes and shares is kept meanwhile, and written as soon as
     /// possible; values of other nodes are refused.
@@ -269,6 +278,24 @@ impl DhtNode {
             Some(writer) => writer.problems(),
             None => watch::channel(None).1,
         }
+    }
+
+    /// The size of the node's file in bytes; `None` for a node without one.
+    #[must_use]
+    pub fn store_size(&self) -> Option<u64> {
+        self.writer.as_ref()?.file_size()
+    }
+
+    /// Copies the node's file while the node runs, and returns the size of the copy. The copy is a
+    /// [store](DhtNodeBuilder::store) with the node's id, values, contacts and list of shared files, but
+    /// not with the content of these files. Cancel safe: a copy that has begun is completed.
+    ///
+    /// # Errors
+    /// The node has no file, something exists at `path`, or the copy cannot be written.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
+        let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
+        KnownNodes::default().save(&self.node, writer);
+        writer.backup(path).await.map_err(DhtError::Backup)
     }
 
     /// How the node is.
@@ -382,4 +409,10 @@ pub enum DhtError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// A backup was requested of a node without a file.
+    #[error("the node has no store to copy: it keeps its values in memory")]
+    NoStore,
+    /// A backup cannot be written. The node's own file is unchanged.
+    #[error("no backup was made: {0}")]
+    Backup(Arc<StoreError>),
 }

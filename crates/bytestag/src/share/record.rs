@@ -9,7 +9,8 @@ use rs2p_kad::Key;
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use super::canonical::Object;
+use super::canonical::{Object, push_text};
+use super::info::FileInfo;
 use super::parts::HashedFile;
 use super::shared_file::{Mark, Modified, SharedFile, Timestamps};
 
@@ -18,8 +19,8 @@ impl SharedFile {
     /// reads it.
     ///
     /// Nothing if the path cannot be written down: one that is no Unicode, on a system where paths
-    /// are no bytes. Nothing either for files of more than about 140 GiB. Such files are hashed
-    /// again after a restart.
+    /// are no bytes. Nothing either for files of more than about 140 GiB. Such files have to be
+    /// shared again after a restart.
     #[must_use]
     pub fn to_record(&self) -> Option<String> {
         let mut out = String::new();
@@ -34,9 +35,17 @@ impl SharedFile {
             object.text("mark", mark_name(mark));
         }
         object.number("nanos", u64::from(modified.nanos));
-        let parts: Vec<u8> = self.parts().iter().flat_map(|key| *key.as_bytes()).collect();
-        object.text("part_hashes", &BASE64_STANDARD.encode(parts));
+        // Every release reads a list, so a rollback keeps the file shared. The compact form is for
+        // files that the first release cannot share.
+        let is_list = self.parts().len() <= FileInfo::MAX_PARTS;
+        if !is_list {
+            let parts: Vec<u8> = self.parts().iter().flat_map(|key| *key.as_bytes()).collect();
+            object.text("part_hashes", &BASE64_STANDARD.encode(parts));
+        }
         object.number("part_size", u64::from(self.part_size().get()));
+        if is_list {
+            object.list("parts", self.parts(), |out, part| push_text(out, &part.to_base64()));
+        }
         match self.path().to_str() {
             Some(path) => object.text("path", path),
             None => object.text("path_hex", &path_to_hex(self.path())?),
@@ -66,7 +75,6 @@ impl SharedFile {
         let small =
             |member| number(member).and_then(|n| u32::try_from(n).map_err(|_| wrong(member)));
         let parts = match members.get("parts").and_then(Value::as_array) {
-            // Earlier versions wrote a list.
             Some(parts) => {
                 let key = |part: &Value| part.as_str().and_then(|part| part.parse().ok());
                 parts.iter().map(key).collect::<Option<Vec<Key>>>().ok_or(wrong("parts"))?
@@ -103,7 +111,8 @@ impl SharedFile {
         let hash = text("hash")?.parse().map_err(|_| wrong("hash"))?;
         let hashed = HashedFile { hash, parts, size: number("size")? };
         let times = Timestamps { modified, changed };
-        Self::new(path, times, part_size, hashed, mark).ok_or(wrong("part_hashes"))
+        let member = if members.contains_key("parts") { "parts" } else { "part_hashes" };
+        Self::new(path, times, part_size, hashed, mark).ok_or(wrong(member))
     }
 }
 
@@ -215,14 +224,21 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_an_earlier_version_is_read() {
+    fn the_hashes_are_written_as_the_first_release_reads_them_and_read_in_both_forms() {
         let file = file("p".into(), b"abc", 1, None);
         let part = file.key().to_base64();
+        let (record, list) = (file.to_record().unwrap(), format!("\"parts\":[\"{part}\"]"));
+        assert!(record.contains(&list), "{record}");
+        let compact = record.replace(&list, &format!("\"part_hashes\":\"{part}\""));
+        assert_eq!(SharedFile::from_record(&compact), Ok(file));
+    }
+
+    #[test]
+    fn a_file_with_too_many_parts_for_a_list_is_read_back() {
+        let file = file("p".into(), &vec![7; FileInfo::MAX_PARTS * 4 + 1], 1, None);
         let record = file.to_record().unwrap();
-        let (start, end) = record.split_once("\"part_hashes\":").unwrap();
-        let end = end.split_once(',').unwrap().1;
-        let earlier = format!("{start}\"parts\":[\"{part}\"],{end}");
-        assert_eq!(SharedFile::from_record(&earlier), Ok(file));
+        assert!(record.contains("\"part_hashes\""));
+        assert_eq!(SharedFile::from_record(&record), Ok(file));
     }
 
     #[cfg(unix)]
@@ -244,7 +260,7 @@ mod tests {
             SharedFile::from_record(&record.replace(from, to)).unwrap_err()
         };
         let wrong = |member| RecordError::Member { member };
-        assert_eq!(read("\"size\":6", "\"size\":9"), wrong("part_hashes"));
+        assert_eq!(read("\"size\":6", "\"size\":9"), wrong("parts"));
         assert_eq!(read("\"size\":6", "\"size\":-6"), wrong("size"));
         assert_eq!(read("\"part_size\":4", "\"part_size\":0"), wrong("part_size"));
         assert_eq!(read("\"path\"", "\"pathos\""), wrong("path"));

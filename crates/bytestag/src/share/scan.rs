@@ -1,6 +1,6 @@
 //! The scan of shared directories.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::num::NonZeroU32;
@@ -141,6 +141,9 @@ pub enum SkipReason {
     /// It cannot be read.
     #[error("{0}")]
     Unreadable(String),
+    /// It is not in the preview that the user was shown.
+    #[error("created after the files were listed")]
+    Unlisted,
 }
 
 impl SkipReason {
@@ -159,6 +162,7 @@ impl SkipReason {
             Self::TooDeep { .. } => "too_deep",
             Self::TooMany { .. } => "too_many",
             Self::Unreadable(_) => "unreadable",
+            Self::Unlisted => "unlisted",
         }
     }
 }
@@ -171,6 +175,8 @@ pub struct ScanPreview {
     pub files: u64,
     /// Their bytes.
     pub size: u64,
+    /// Their absolute paths, in the order in which they were found.
+    pub paths: Vec<PathBuf>,
     /// What is not shared, and why: the first [`ScanConfig::max_notes`].
     pub notes: Vec<ScanNote>,
     /// How many notes there were beyond those.
@@ -203,6 +209,7 @@ impl Scan {
         ScanPreview {
             files: found.len() as u64,
             size: found.iter().map(|candidate| candidate.size).sum(),
+            paths: found.into_iter().map(|candidate| candidate.path).collect(),
             notes: notes.notes,
             notes_left_out: notes.left_out,
         }
@@ -222,6 +229,17 @@ impl Scan {
         roots: &[ScanRoot],
         known: &Known,
         config: &ScanConfig,
+        on_progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()>,
+    ) -> Self {
+        Self::run_listed(roots, None, known, config, on_progress)
+    }
+
+    /// As [`run`](Self::run), but skips the files that are not `listed`, if there is a list.
+    pub(crate) fn run_listed(
+        roots: &[ScanRoot],
+        listed: Option<Vec<PathBuf>>,
+        known: &Known,
+        config: &ScanConfig,
         mut on_progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()>,
     ) -> Self {
         let mut notes = Notes::new(config.max_notes);
@@ -230,9 +248,14 @@ impl Scan {
             on_progress(ScanProgress { path, files, files_done: 0, bytes: 0, bytes_done: 0 })
                 .is_continue()
         };
-        let Some(candidates) = Walk::new(config, &mut notes).files(roots, on_directory) else {
+        let Some(mut candidates) = Walk::new(config, &mut notes).files(roots, on_directory) else {
             return notes.into_scan(Vec::new(), false);
         };
+        if let Some(listed) = listed.map(BTreeSet::from_iter) {
+            for candidate in candidates.extract_if(.., |it| !listed.contains(&it.path)) {
+                notes.add(candidate.path, SkipReason::Unlisted);
+            }
+        }
         let same = |candidate: &Candidate| {
             known.get(&candidate.path).filter(|file| {
                 let known = (file.size(), file.times(), file.part_size());

@@ -69,6 +69,12 @@ impl SharedFile {
         Some(Self { path, times, part_size, size, info, id, listed, mark, outdated })
     }
 
+    /// The same file under another spelling of its path.
+    #[cfg(feature = "net")]
+    pub(crate) fn moved_to(self, path: PathBuf) -> Self {
+        Self { path, ..self }
+    }
+
     /// Where it lies.
     #[must_use]
     pub fn path(&self) -> &Path {

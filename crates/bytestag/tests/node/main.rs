@@ -7,6 +7,7 @@ mod addresses;
 mod disk;
 mod files;
 mod lives;
+mod shares;
 
 use std::time::Duration;
 

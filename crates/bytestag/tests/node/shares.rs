@@ -1,0 +1,127 @@
+//! A node publishes only the files that its user has selected, and can list all of them.
+
+use std::fs;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use rs2p_bytestag::{
+    DhtNode, DiskContents, Known, Scan, ScanConfig, ScanProgress, ScanRoot, SkipReason,
+};
+use rs2p_store::{Changes, Store};
+use tempfile::TempDir;
+
+use crate::within;
+
+/// A directory with these files, each of which contains its name, and its real path.
+fn directory(names: &[&str]) -> (TempDir, PathBuf) {
+    let directory = tempfile::tempdir().unwrap();
+    let top = dunce::canonicalize(directory.path()).unwrap();
+    names.iter().for_each(|name| write(&top, name));
+    (directory, top)
+}
+
+fn write(top: &Path, name: &str) {
+    fs::create_dir_all(top.join(name).parent().unwrap()).unwrap();
+    fs::write(top.join(name), name).unwrap();
+}
+
+fn go_on(_: ScanProgress<'_>) -> ControlFlow<()> {
+    ControlFlow::Continue(())
+}
+
+async fn start(top: &Path) -> DhtNode {
+    within(DhtNode::builder().store(top.join("node.store")).start()).await.unwrap()
+}
+
+#[track_caller]
+fn assert_shared(node: &DhtNode, top: &Path, names: &[&str]) {
+    let shared: Vec<_> = node.shared().iter().map(|(file, _)| file.path().to_owned()).collect();
+    assert_eq!(shared, names.iter().map(|name| top.join(name)).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_files_of_a_shared_directory_are_published_only_when_it_is_shared_again() {
+    let (_directory, top) = directory(&["a/one", "a/sub/two", "b"]);
+    let node = start(&top).await;
+    within(node.share(top.join("a"), go_on)).await.unwrap();
+    write(&top, "a/later");
+    within(node.close()).await.unwrap();
+
+    let node = start(&top).await;
+    for other in ["b", "a/sub"] {
+        within(node.share(top.join(other), go_on)).await.unwrap();
+    }
+    assert_shared(&node, &top, &["a/one", "a/sub/two", "b"]);
+    assert!(within(node.unshare(top.join("b"))).await.unwrap());
+    within(node.unshare(top.join("a/sub"))).await.unwrap_err();
+    assert_shared(&node, &top, &["a/one", "a/sub/two"]);
+    within(node.share(top.join("a"), go_on)).await.unwrap();
+    assert_shared(&node, &top, &["a/later", "a/one", "a/sub/two"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_is_away_stays_shared_while_others_change() {
+    let (_directory, top) = directory(&["a/one", "b"]);
+    let node = start(&top).await;
+    within(node.share(top.join("a"), go_on)).await.unwrap();
+    fs::rename(top.join("a"), top.join("unmounted")).unwrap();
+    within(node.share(top.join("b"), go_on)).await.unwrap();
+    assert_shared(&node, &top, &["a/one", "b"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_files_of_an_inner_directory_end_with_its_own_share() {
+    let (_directory, top) = directory(&["a/one", "a/sub/.env"]);
+    let node = start(&top).await;
+    within(node.share(ScanRoot { path: top.join("a/sub"), hidden: true }, go_on)).await.unwrap();
+    within(node.share(top.join("a"), go_on)).await.unwrap();
+    assert_shared(&node, &top, &["a/one", "a/sub/.env"]);
+    assert!(within(node.unshare(top.join("a/sub"))).await.unwrap());
+    assert_shared(&node, &top, &["a/one"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_appears_after_the_preview_is_skipped() {
+    let (_directory, top) = directory(&["a/one"]);
+    let node = start(&top).await;
+    let preview = within(node.preview(top.join("a"))).await.unwrap();
+    write(&top, "a/later");
+    let shared = within(node.share_previewed(preview, go_on)).await.unwrap();
+    assert_eq!(shared.notes[0].reason, SkipReason::Unlisted);
+    assert_shared(&node, &top, &["a/one"]);
+    assert_eq!(within(node.preview(top.join("a"))).await.unwrap().new, [top.join("a/later")]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_stored_file_is_listed_and_can_be_unshared_whatever_wrote_its_entry() {
+    let (_directory, top) = directory(&["a/one", "b/two", "c/three", "orphan"]);
+    let name = |kind: &str, path: &Path| format!("{kind}{}", path.display());
+    let mut changes = Changes::new();
+    // The first release kept a path as it was typed, and wrote no root for a path that is no Unicode.
+    let (typed, b) = (top.join("c").join("..").join("a"), top.join("b"));
+    let roots = [typed.clone().into(), top.join("orphan").into()];
+    for file in Scan::run(&roots, &Known::new(), &ScanConfig::default(), go_on).files {
+        changes.put(name("s", file.path()), file.to_record().unwrap());
+    }
+    changes.put(name("s", &b.join("two")), "a record of a later release");
+    for root in [&typed, &b] {
+        changes.put(name("d", root), root.to_str().unwrap());
+    }
+    Store::open(top.join("node.store"), DiskContents::KIND).unwrap().write(&changes).unwrap();
+
+    let listed = |node: &DhtNode| {
+        node.shares().into_iter().map(|it| (it.path, it.files, it.lost)).collect::<Vec<_>>()
+    };
+    let all = [(top.join("a"), 1, 0), (b.clone(), 0, 1), (top.join("orphan"), 1, 0)];
+    let node = start(&top).await;
+    assert_eq!(listed(&node), all);
+    assert!(within(node.unshare(top.join("orphan"))).await.unwrap());
+    within(node.close()).await.unwrap();
+
+    let node = start(&top).await;
+    assert_eq!(listed(&node), all[..2]);
+    assert!(within(node.unshare(top.join("a"))).await.unwrap());
+    within(node.share(&b, go_on)).await.unwrap();
+    within(node.close()).await.unwrap();
+    assert_eq!(listed(&start(&top).await), [(b, 1, 0)]);
+}
