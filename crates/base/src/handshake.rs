@@ -64,7 +64,8 @@ pub struct Handshake {
     pub protocol: Arc<str>,
     /// Where it wants to be dialled; nothing for a node that cannot be.
     pub address: Option<Endpoint>,
-    /// Compression methods it can decode, by number, in its order; unknown ones included.
+    /// Compression methods it can decode, by number, in its order; unknown ones included, and so are
+    /// the numbers that announce [versions](crate::ProtocolVersion).
     pub methods: Arc<[u64]>,
     /// What it can do beyond the originals.
     pub capabilities: Arc<[Capability]>,

@@ -83,6 +83,7 @@ pub mod noise;
 mod out_frame;
 mod revocation;
 mod vec_map;
+mod version;
 mod window;
 
 pub use authentication::Authentication;
@@ -105,3 +106,4 @@ pub use out_frame::{COMPRESS_FROM, Fanout, OutFrame};
 pub use revocation::RevocationList;
 pub use rs2p_machine::{Deadlines, DialId, LinkId, Machine, Origin, RequestId, Time};
 pub use vec_map::VecMap;
+pub use version::{ProtocolVersion, VersionMismatch};

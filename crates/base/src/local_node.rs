@@ -9,6 +9,7 @@ use crate::endpoint::Endpoint;
 use crate::handshake::{Capability, Handshake};
 use crate::network_id::{NetworkId, ProtocolId};
 use crate::node_id::NodeId;
+use crate::version::ProtocolVersion;
 
 /// How a node treats its links.
 #[derive(Clone, Debug)]
@@ -74,11 +75,15 @@ pub struct LocalNode {
     advertised: Option<Endpoint>,
     methods: Arc<[u64]>,
     capabilities: Arc<[Capability]>,
+    versions: Box<[ProtocolVersion]>,
     instance: Option<u32>,
     config: LinkConfig,
 }
 
 impl LocalNode {
+    /// Peers read 64 numbers of a handshake's list, which also holds methods and capabilities.
+    const MAX_VERSIONS: usize = 32;
+
     /// A node of this network and id. Peers are told to dial `advertised`, or that they cannot.
     #[must_use]
     pub fn new(
@@ -100,6 +105,7 @@ impl LocalNode {
             advertised,
             methods: config.compression.iter().map(|method| method.code()).collect(),
             capabilities: [Capability::RS2P].into(),
+            versions: Box::default(),
             instance: None,
             config,
         }
@@ -128,6 +134,23 @@ impl LocalNode {
             self.capabilities = known.chain([capability]).collect();
         }
         self
+    }
+
+    /// Announces the version of a protocol from the next handshake on, and refuses peers that do not
+    /// speak it. Only the first 32 protocols of a node have versions.
+    #[must_use]
+    pub fn with_version(mut self, version: ProtocolVersion) -> Self {
+        if self.versions.len() < Self::MAX_VERSIONS && !self.methods.contains(&version.code()) {
+            self.methods = self.methods.iter().copied().chain([version.code()]).collect();
+            self.versions = self.versions.iter().copied().chain([version]).collect();
+        }
+        self
+    }
+
+    /// The versions of its protocols.
+    #[must_use]
+    pub fn versions(&self) -> &[ProtocolVersion] {
+        &self.versions
     }
 
     /// Its id.

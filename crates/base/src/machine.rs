@@ -13,6 +13,7 @@ use thiserror::Error;
 use crate::endpoint::Endpoint;
 use crate::handshake::HandshakeError;
 use crate::out_frame::OutFrame;
+use crate::version::VersionMismatch;
 
 /// What a driver reports to a machine.
 pub type Input = rs2p_machine::Input<OutFrame>;
@@ -138,6 +139,9 @@ pub enum CloseReason {
         /// The peer's protocol id.
         theirs: Arc<str>,
     },
+    /// The peer runs a protocol of this node in a version that this node does not speak.
+    #[error("{0}")]
+    OtherVersion(Box<VersionMismatch>),
     /// The peer is this node itself, dialled by way of one of its own addresses.
     #[error("connected to self")]
     Itself,

@@ -57,6 +57,14 @@ impl<P: Protocol> Context<'_, P> {
         self.mesh.peers()
     }
 
+    /// The highest version of this protocol that both this node and a peer speak; `None` if the node is
+    /// no peer, or does not run the protocol.
+    #[must_use]
+    pub fn version_with(&self, peer: NodeId) -> Option<u8> {
+        let theirs = self.mesh.peer_versions(peer).into_iter().find(|it| it.name() == P::NAME)?;
+        Some(theirs.version().min(P::VERSION))
+    }
+
     /// The mesh itself, for what this context does not offer.
     pub fn mesh(&mut self) -> &mut Mesh {
         self.mesh

@@ -3,6 +3,8 @@
 #[cfg(feature = "net")]
 use rs2p_base::EndpointError;
 #[cfg(feature = "net")]
+use rs2p_base::VersionMismatch;
+#[cfg(feature = "net")]
 use rs2p_base::net::Stopped;
 use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull};
 use rs2p_wire::{EncodeError, MessageError};
@@ -133,6 +135,17 @@ impl MeshError {
     #[must_use]
     pub fn is_other_network(&self) -> bool {
         matches!(self, Self::Connect(ConnectError::Closed(CloseReason::OtherNetwork { .. })))
+    }
+
+    /// Both versions, if a connection failed because the node there speaks another one.
+    #[must_use]
+    pub fn version_mismatch(&self) -> Option<&VersionMismatch> {
+        match self {
+            Self::Connect(ConnectError::Closed(CloseReason::OtherVersion(mismatch))) => {
+                Some(mismatch)
+            }
+            _ => None,
+        }
     }
 
     /// The failed dial, if that is what it was.

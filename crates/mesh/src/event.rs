@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{CloseReason, Endpoint, Handshake, Link, LinkId, NodeId, RequestId};
+use rs2p_base::{
+    CloseReason, Endpoint, Handshake, Link, LinkId, NodeId, RequestId, VersionMismatch,
+};
 use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};
 
 use crate::custom_messages::PeerKind;
@@ -50,6 +52,9 @@ pub enum MeshEvent {
         /// Where the other one is found, as far as is known.
         other: Option<Endpoint>,
     },
+    /// A node was refused for the version of a protocol. Reported once for each node that enters
+    /// [`incompatible_nodes`](crate::Mesh::incompatible_nodes) while that list has room.
+    Incompatible(Box<VersionMismatch>),
     /// This node has had no peer for five seconds, although it had some before or knows where others
     /// should be. It tries again, and [`Reconnected`](Self::Reconnected) follows.
     Isolated,

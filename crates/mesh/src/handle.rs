@@ -3,10 +3,11 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use rs2p_base::RequestId;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_base::{CloseReason, RequestId};
 
 use crate::context::Context;
+use crate::error::{ConnectError, MeshError};
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::Protocol;
 use crate::protocols::{AnyEvent, Protocols};
@@ -79,6 +80,23 @@ impl<P: Protocol> Handle<P> {
     /// The node has stopped.
     pub async fn wait_for<R>(&self, mut look: impl FnMut(&P) -> Option<R>) -> Result<R, Stopped> {
         self.mesh.node().wait_for(|node, _| look(node.get::<P>()?)).await
+    }
+
+    /// As [`wait_for`](Self::wait_for), for what takes peers. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has no peers, because those that it dials speak
+    /// [another version](MeshError::version_mismatch); or it has stopped.
+    pub async fn try_wait_for<R>(
+        &self,
+        mut look: impl FnMut(&P) -> Option<R>,
+    ) -> Result<R, MeshError> {
+        let look = |node: &mut MeshNode<Protocols>, now| match look(node.get::<P>()?) {
+            Some(found) => Some(Ok(found)),
+            None => node.mesh().check_versions(now).err().map(Err),
+        };
+        let found = self.mesh.node().wait_for(look).await?;
+        found.map_err(|mismatch| ConnectError::Closed(CloseReason::OtherVersion(mismatch)).into())
     }
 
     /// Calls an operation that returns a [`RequestId`], and waits for the event that

@@ -86,6 +86,7 @@ mod status;
 mod topics;
 #[cfg(feature = "serde")]
 mod typed;
+mod versions;
 
 #[cfg(feature = "net")]
 pub use builder::{MeshBuilder, StartError};
@@ -113,6 +114,7 @@ pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
 pub use typed::{ConvertError, from_packet, to_packet};
+pub use versions::IncompatibleNode;
 
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "net")]
@@ -121,8 +123,8 @@ pub use rs2p_base::net::{
     Transport,
 };
 pub use rs2p_base::{
-    Capability, CloseReason, DialError, Endpoint, EndpointError, Identity, LinkConfig, LinkId,
-    NetworkId, NodeId, RequestId, Time,
+    Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, LinkConfig,
+    LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{NetworkKey, NetworkKeyError};

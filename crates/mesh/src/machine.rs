@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
 use rs2p_base::{
     CloseReason, Deadlines, DialId, Endpoint, Identity, Input, Link, LinkId, Links, LocalNode,
-    Machine, NetworkId, NodeId, OutFrame, Output, RequestId, Time, VecMap,
+    Machine, NetworkId, NodeId, OutFrame, Output, ProtocolVersion, RequestId, Time, VecMap,
 };
 use rs2p_wire::{IdEncoding, MessageId, SubFlag, Value};
 
@@ -28,6 +28,7 @@ use crate::scope::Scope;
 use crate::second_link::SecondLinks;
 use crate::seen::SeenCache;
 use crate::status::{MeshCounts, MeshStatus, Problems};
+use crate::versions::IncompatibleNode;
 
 /// A node of a mesh: it keeps peers, passes on broadcasts, and delivers messages.
 ///
@@ -67,6 +68,7 @@ pub struct Mesh {
     pub(crate) greeting: Vec<Value>,
     pub(crate) counts: MeshCounts,
     pub(crate) problems: Problems,
+    pub(crate) incompatible: Vec<IncompatibleNode>,
     pub(crate) rng: Xoshiro256PlusPlus,
     pub(crate) timers: Deadlines<Timer>,
     pub(crate) output: VecDeque<Output<MeshEvent>>,
@@ -155,12 +157,27 @@ impl Mesh {
         config: MeshConfig,
         seed: u64,
     ) -> Self {
+        Self::with_versions(id, protocol, advertised, config, seed, &[])
+    }
+
+    /// As [`new`](Self::new), for a node with protocols of these versions.
+    pub(crate) fn with_versions(
+        id: NodeId,
+        protocol: &NetworkId,
+        advertised: Option<Endpoint>,
+        config: MeshConfig,
+        seed: u64,
+        versions: &[ProtocolVersion],
+    ) -> Self {
         let bounds = Bounds::from(&config);
         let instance = instance(seed, advertised.as_ref());
         let mut local =
             LocalNode::new(id, protocol, advertised, config.link).with_instance(instance);
         for capability in &config.capabilities {
             local = local.with_capability(*capability);
+        }
+        for version in [Self::VERSION].iter().chain(versions) {
+            local = local.with_version(*version);
         }
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let secret = rng.next_u64();
@@ -192,6 +209,7 @@ impl Mesh {
             greeting: Vec::new(),
             counts: MeshCounts::default(),
             problems: Problems::default(),
+            incompatible: Vec::new(),
             rng,
             timers,
             output: VecDeque::new(),
@@ -366,6 +384,8 @@ impl Mesh {
             isolated_since: self.isolated_since(),
             observed: self.observed(),
             reached_from: self.reached_from,
+            versions: self.local().versions().to_vec(),
+            incompatible: self.incompatible_nodes(now).cloned().collect(),
             counts: self.counts,
             recent_errors: self.problems.list(),
         }

@@ -39,8 +39,9 @@ impl<P: Protocol> MeshNode<P> {
     #[must_use]
     pub fn new(mut init: MeshInit, mut protocol: P) -> Self {
         protocol.configure(&mut init);
+        let MeshInit { id, network, advertised, config, seed, .. } = init;
         Self {
-            mesh: init.mesh(),
+            mesh: Mesh::with_versions(id, &network, advertised, config, seed, &protocol.versions()),
             protocol,
             has_started: false,
             timers: Deadlines::new(),

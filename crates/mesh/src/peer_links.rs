@@ -32,6 +32,9 @@ impl Mesh {
                         self.on_refused(now, other.clone());
                     }
                 }
+                if let CloseReason::OtherVersion(mismatch) = &reason {
+                    self.on_other_version(now, origin, mismatch);
+                }
                 let peer = peer.map(|peer| peer.id);
                 self.on_closed(now, link, origin, &remote, peer, reason);
             }
@@ -41,6 +44,7 @@ impl Mesh {
                 self.book.failed(now, &opening.to, self.peers.is_empty(), &mut self.rng);
                 if error.kind == ErrorKind::ConnectionRefused {
                     self.on_nobody_at(&opening.to);
+                    self.forget_incompatible(None, Some(&opening.to));
                 }
                 self.connect_done(opening.calls, &Err(ConnectError::Dial(error)));
                 self.dial_more(now);
@@ -65,6 +69,7 @@ impl Mesh {
         if self.is_second_link(now, id, link) {
             return;
         }
+        self.forget_incompatible(Some(id), handshake.address.as_ref());
         let calls = self.take_opening(now, link, link);
         let is_full = self.peers.len() >= self.bounds.max_peers && !self.peers.contains_key(&id);
         if is_full && !origin.is_outgoing() {
@@ -125,6 +130,7 @@ impl Mesh {
         let Some(Opening { to, calls, .. }) = self.opening.remove(&dial) else { return Vec::new() };
         self.book.met(now, &to, id, kind);
         self.forget_lost(&to);
+        self.forget_incompatible(None, Some(&to));
         if calls.iter().any(|call| call.node.is_none()) {
             self.book.open(&to);
         }
@@ -199,6 +205,7 @@ impl Mesh {
                 | CloseReason::OtherNode
                 // Told as a lasting problem.
                 | CloseReason::DuplicateId { .. }
+                | CloseReason::OtherVersion(_)
         );
         if !expected {
             self.problems.note(now, format_args!("{remote}: {reason}"));

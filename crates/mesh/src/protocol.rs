@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rs2p_base::{NodeId, RequestId};
+use rs2p_base::{NodeId, ProtocolVersion, RequestId};
 use rs2p_wire::{MessageId, SubFlag};
 
 use crate::context::Context;
@@ -69,6 +69,18 @@ pub trait Protocol: Sized + Send + 'static {
     /// Identifies the messages of the protocol. Protocols that share a mesh need different names.
     const NAME: &'static str;
 
+    /// The version of its messages. Raise it when nodes of the previous version would misread or ignore
+    /// them. Nodes that have no version in common do not become peers, and report that as
+    /// [`MeshEvent::Incompatible`].
+    ///
+    /// Only peers are compared: a node that does not run the protocol relays the broadcasts of all its
+    /// versions.
+    const VERSION: u8 = 1;
+
+    /// The lowest version that the protocol still speaks, for rolling upgrades: a node has to understand
+    /// all versions from this one on, and to send what [its peer](Context::version_with) understands.
+    const OLDEST_VERSION: u8 = Self::VERSION;
+
     /// What the protocol reports to the application.
     type Event: Clone + fmt::Debug + Send + Sync + 'static;
 
@@ -114,6 +126,12 @@ pub trait Protocol: Sized + Send + 'static {
     /// The request that an event completes, for operations that return a [`RequestId`].
     fn completes(_event: &Self::Event) -> Option<RequestId> {
         None
+    }
+
+    /// What the node announces for this protocol. Only protocols that consist of several, or that
+    /// [recognise](ProtocolVersion::if_unannounced) peers without announcements, implement this.
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).since(Self::OLDEST_VERSION)]
     }
 
     /// Whether a message belongs to this protocol. Only protocols that mark their messages in another

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use rs2p_base::{Deadlines, NodeId, RequestId, Time};
+use rs2p_base::{Deadlines, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_wire::MessageId;
 
 use crate::context::{Context, Host};
@@ -91,6 +91,7 @@ trait Member: Send {
     fn as_any(&self) -> &dyn Any;
     fn as_any_mut(&mut self) -> &mut dyn Any;
     fn configure(&mut self, init: &mut MeshInit);
+    fn versions(&self) -> Vec<ProtocolVersion>;
     fn accepts(&self, message: &Received) -> bool;
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>);
 }
@@ -143,6 +144,10 @@ impl<P: Protocol> Member for Hosted<P> {
 
     fn configure(&mut self, init: &mut MeshInit) {
         self.protocol.configure(init);
+    }
+
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        self.protocol.versions()
     }
 
     fn accepts(&self, message: &Received) -> bool {
@@ -254,6 +259,10 @@ impl Protocol for Protocols {
 
     fn completes(event: &AnyEvent) -> Option<RequestId> {
         event.request
+    }
+
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        self.members.iter().flat_map(|member| member.versions()).collect()
     }
 
     fn accepts(&self, message: &Received) -> bool {

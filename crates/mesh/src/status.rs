@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::Time;
+use rs2p_base::{ProtocolVersion, Time};
 
 use crate::scope::Scope;
+use crate::versions::IncompatibleNode;
 
 /// How a node is doing.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +41,10 @@ pub struct MeshStatus {
     /// The farthest place from which another node has connected to this one; `None` if none has. Behind a
     /// router that forwards nothing, it is never [`Scope::Public`].
     pub reached_from: Option<Scope>,
+    /// The versions of the mesh and of the protocols on it.
+    pub versions: Vec<ProtocolVersion>,
+    /// Nodes that were refused for their version lately.
+    pub incompatible: Vec<IncompatibleNode>,
     /// What has passed.
     pub counts: MeshCounts,
     /// What went wrong lately, oldest first, then what is wrong at the moment; 16 at the most.

@@ -9,7 +9,7 @@ mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, LinkId, NetworkId, NodeId, Time};
+use rs2p_base::{Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, Time};
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -107,6 +107,7 @@ fn compares(cx: &mut Context<'_, Replica>, link: LinkId) -> bool {
 
 impl Protocol for Replica {
     const NAME: &'static str = "sync";
+    const VERSION: u8 = 2;
     type Event = SyncEvent;
     type Timer = Timer;
 
@@ -126,6 +127,14 @@ impl Protocol for Replica {
         mesh.max_broadcast = mesh.max_broadcast.max(largest);
         mesh.relayed_above.extend([SubFlag::Store, SubFlag::Delta]);
         mesh.relayed_above.extend([STATE, ASK, HASHES].map(SubFlag::Other));
+    }
+
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        // Of the releases that announce no versions, only the later one announces an instance.
+        let version = |peer: &Handshake| {
+            peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
+        };
+        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
     }
 
     fn accepts(&self, message: &Received) -> bool {

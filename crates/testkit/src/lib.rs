@@ -8,6 +8,8 @@
 
 mod bench;
 mod peer;
+mod recording;
 
 pub use bench::PeerBench;
 pub use peer::{Peer, PeerKind, START, address, id};
+pub use recording::Recording;

@@ -64,7 +64,7 @@ impl Peer {
             address: Some(address(number)),
             methods: [].into(),
             capabilities: capabilities.into(),
-            instance: None,
+            instance: (kind == PeerKind::Rs2p).then_some(number.into()),
             encoding: kind.encoding(),
             opening: false,
         };

@@ -8,6 +8,7 @@ use super::{Link, LinkOutput};
 use crate::handshake::{Capability, Handshake};
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
+use crate::version::VersionMismatch;
 use rs2p_machine::Time;
 
 impl Link {
@@ -45,6 +46,11 @@ impl Link {
         if self.peer.as_ref().is_some_and(|peer| peer.id != handshake.id) {
             return self.end(CloseReason::IdentityChanged);
         }
+        if let Some(mismatch) =
+            self.local.versions().iter().find_map(|it| it.agree(&handshake).err())
+        {
+            return self.refuse_version(now, handshake.encoding, mismatch);
+        }
         let opened_to_rs2p = self.origin().is_outgoing() && handshake.can(Capability::RS2P);
         if !self.greeted {
             if opened_to_rs2p {
@@ -75,6 +81,21 @@ impl Link {
         } else {
             self.cold.output.push_back(LinkOutput::Repeated);
         }
+    }
+
+    /// A peer that announces no versions does not compare them either, and would take this node for a
+    /// peer. It is told that this node belongs to another network, whose id it shows to its user.
+    fn refuse_version(&mut self, now: Time, encoding: IdEncoding, mismatch: Box<VersionMismatch>) {
+        if mismatch.release.is_some() {
+            let VersionMismatch { protocol, ours, theirs, .. } = *mismatch;
+            let text =
+                format!("{protocol} version {ours}: upgrade this node from version {theirs}");
+            let handshake =
+                Handshake { protocol: text.into(), ..self.local.handshake(encoding, false) };
+            self.greeted = true;
+            self.send_handshake(now, &handshake, None);
+        }
+        self.refuse_in(now, encoding, CloseReason::OtherVersion(mismatch));
     }
 
     /// Old peers renegotiate only when something has gone wrong between them, and py2p goes on

@@ -128,6 +128,7 @@ fn label(reason: &CloseReason) -> &'static str {
         CloseReason::NoHandshake { .. } => "no_handshake",
         CloseReason::Handshake(_) => "handshake",
         CloseReason::OtherNetwork { .. } => "other_network",
+        CloseReason::OtherVersion(_) => "other_version",
         CloseReason::Itself => "itself",
         CloseReason::DuplicateId { .. } => "duplicate_id",
         CloseReason::OtherNode => "other_node",

@@ -133,8 +133,9 @@ impl Bootstrap {
         enlisted.spawn(enlisting.run(false))
     }
 
-    /// A node of the bootstrap network that stores nothing, with at least one peer there.
-    async fn enter(&self) -> Result<ChordSocket, BootstrapError> {
+    /// A node of the bootstrap network that stores nothing, with at least one peer there. `node`
+    /// reports the seeds that speak another version.
+    async fn enter(&self, node: &MeshSocket) -> Result<ChordSocket, BootstrapError> {
         let builder = ChordSocket::builder().subnet(Self::SUBNET).listen(None).joins(false);
         let builder = match &self.key {
             Some(key) => builder.key(key.clone()),
@@ -147,9 +148,10 @@ impl Bootstrap {
         })?;
         let mut attempts = JoinSet::new();
         for seed in self.seeds.clone() {
-            let entrance = entrance.clone();
+            let (entrance, node) = (entrance.clone(), node.clone());
             attempts.spawn(async move {
                 let result = entrance.connect(seed.clone()).await;
+                report_version(&node, &seed, result.as_ref().err());
                 result.map(drop).map_err(|error| (seed, error))
             });
         }
@@ -167,7 +169,8 @@ impl Bootstrap {
                 Err(_) => return Err(Stopped.into()),
             }
         }
-        let foreign = failures.iter().position(|(_, error)| error.is_other_network());
+        let foreign = failures.iter().position(|(_, error)| error.version_mismatch().is_some());
+        let foreign = foreign.or(failures.iter().position(|(_, error)| error.is_other_network()));
         let count = failures.len();
         match failures.into_iter().nth(foreign.unwrap_or(0)) {
             Some((seed, error)) => {
@@ -252,6 +255,21 @@ pub enum BootstrapError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+/// Lets a node report a seed if a connection to it has failed for its version, and else no longer.
+fn report_version(node: &MeshSocket, seed: &Endpoint, error: Option<&MeshError>) {
+    // A node that has stopped reports nothing.
+    let _ = node.node().call(|node, now| {
+        node.with_mesh(now, |mesh| match error.and_then(MeshError::version_mismatch) {
+            Some(mismatch) => {
+                let mut mismatch = mismatch.clone();
+                mismatch.address = Some(seed.clone());
+                mesh.note_incompatible(now, mismatch);
+            }
+            None => mesh.forget_incompatible(None, Some(seed)),
+        });
+    });
 }
 
 /// How often an entry is renewed.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, Deadlines, Identity, NodeId, RequestId};
+use rs2p_base::{Capability, Deadlines, Handshake, Identity, NodeId, ProtocolVersion, RequestId};
 use rs2p_mesh::{Context, MeshEvent, MeshInit, MeshNode, PeerInfo, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -126,6 +126,7 @@ impl Chord {
 
 impl Protocol for Chord {
     const NAME: &'static str = "chord";
+    const VERSION: u8 = 2;
     type Event = ChordEvent;
     type Timer = ();
 
@@ -156,6 +157,14 @@ impl Protocol for Chord {
                 node.lifecycle.join();
             }
         });
+    }
+
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        // Of the releases that announce no versions, only the later one announces an instance.
+        let version = |peer: &Handshake| {
+            peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
+        };
+        vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
     }
 
     fn accepts(&self, message: &Received) -> bool {

@@ -17,6 +17,7 @@ mod mirrors;
 mod network;
 mod operations;
 mod partitions;
+mod releases;
 mod sequences;
 mod signed;
 mod stale_reads;

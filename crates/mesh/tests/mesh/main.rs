@@ -24,6 +24,7 @@ mod recorded;
 mod reply;
 mod storms;
 mod surplus;
+mod versions;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -18,6 +18,7 @@ mod memory;
 mod network;
 mod nonsense;
 mod recorded;
+mod releases;
 mod shares;
 mod signatures;
 mod writes;

@@ -103,7 +103,7 @@ impl Enlisting {
         let entry = Entry { network, id, address };
         let entrance = match self.presence() {
             Some(presence) => presence.entrance,
-            None => self.bootstrap.enter().await?,
+            None => self.bootstrap.enter(&self.node).await?,
         };
         let presence = Presence { entrance: entrance.clone(), entry: entry.clone() };
         *self.presence.lock().unwrap_or_else(PoisonError::into_inner) = Some(presence);
