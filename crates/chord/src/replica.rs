@@ -6,6 +6,7 @@
 //! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
 //! | `transfer`, `handoff`, `mirrors`, `offers`, `losses`, `tombstones` | records that move, or expire |
+//! | `persist`, `migration` | records on disk |
 //!
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
 
@@ -15,6 +16,7 @@ mod execute;
 mod handoff;
 mod losses;
 mod message;
+mod migration;
 mod mirrors;
 mod offers;
 mod orphans;
@@ -42,6 +44,8 @@ pub(crate) use self::message::REPLICA;
 use self::message::{Outbox, ReplicaMessage, Report};
 use self::orphans::Orphans;
 use self::owner::Owner;
+#[cfg(feature = "net")]
+pub(crate) use self::persist::GROUPS;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 use self::planner::Planner;
 use self::promises::{Group, Promises};
@@ -68,6 +72,8 @@ pub(crate) struct Replica {
     transfers: Transfers,
     handoff: Handoff,
     outbox: Outbox,
+    /// Changes that bring the storage to the current format.
+    migration: StorageChanges,
     /// Whether something has happened on which a claim depends.
     needs_review: bool,
 }
@@ -341,11 +347,19 @@ impl Replica {
         &mut self,
         entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
     ) -> Result<(), RestoreError> {
-        persist::restore(&mut self.store, &mut self.acceptor.promises, entries)
+        self.migration = persist::restore(&mut self.store, &mut self.acceptor.promises, entries)?;
+        Ok(())
     }
 
     pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
-        persist::take_changes(&mut self.store, &mut self.acceptor.promises, all)
+        let mut changes = mem::take(&mut self.migration);
+        changes.extend(persist::take_changes(&mut self.store, &mut self.acceptor.promises, all));
+        changes
+    }
+
+    /// Tracks changes from now on.
+    pub(crate) fn keep_changes(&mut self) {
+        persist::take_changes(&mut self.store, &mut self.acceptor.promises, false);
     }
 
     pub(crate) fn use_disk(&mut self) {

@@ -35,6 +35,19 @@ pub enum StoreError {
         /// What it was opened for.
         expected: String,
     },
+    /// The file was last used with another network key, whose data must not reach this network. Nothing was
+    /// changed.
+    #[error(
+        "{} belongs to a network with {} key: use that key, choose another file, or adopt the store",
+        path.display(),
+        if *has_key { "another" } else { "a" }
+    )]
+    OtherKey {
+        /// Which file.
+        path: PathBuf,
+        /// Whether it was opened with a key.
+        has_key: bool,
+    },
     /// The file was written by a later version of this crate. Nothing was changed.
     #[error("{} has format {found}, this program knows {known}: use a newer one, or choose another file", path.display())]
     NewerFormat {

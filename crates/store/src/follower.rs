@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use rs2p_base::Identity;
 use rs2p_base::net::Stopped;
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
@@ -13,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::changes::{Changes, TooLarge};
 use crate::error::StoreError;
-use crate::node_file::{MEMORY, PEERS, SECRET};
+use crate::node_file::{MEMORY, PEERS};
 use crate::persistent::{Alarm, Persistent, Unsaved};
 use crate::writer::Writer;
 
@@ -33,7 +32,8 @@ pub struct Follower {
 struct Shared {
     node: Box<dyn Persistent>,
     writer: Writer,
-    identity: Identity,
+    /// The identity and the network of the node, which a new file needs again.
+    label: Changes,
     handed_over: Mutex<HandedOver>,
     wake: Arc<Notify>,
     /// Wakes the task when something has changed.
@@ -70,7 +70,7 @@ impl Follower {
     pub(crate) fn start(
         node: Box<dyn Persistent>,
         writer: Writer,
-        identity: Identity,
+        label: Changes,
         known_peers: Option<Vec<u8>>,
     ) -> Result<Self, Stopped> {
         let wake = Arc::new(Notify::new());
@@ -80,7 +80,7 @@ impl Follower {
         let shared = Arc::new(Shared {
             node,
             writer,
-            identity,
+            label,
             handed_over: Mutex::new(HandedOver { known_peers, ..HandedOver::default() }),
             wake: wake.clone(),
             _changes: changes,
@@ -154,7 +154,7 @@ impl Follower {
 
 impl fmt::Debug for Follower {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Follower").field("identity", &self.shared.identity).finish_non_exhaustive()
+        f.debug_struct("Follower").finish_non_exhaustive()
     }
 }
 
@@ -169,7 +169,7 @@ impl Shared {
             let mut changes = Changes::new();
             if is_incomplete {
                 tracing::warn!("the store has lost data, and is written anew from memory");
-                changes.clear().set_meta(SECRET, self.identity.to_secret());
+                changes.clear().append(self.label.clone());
                 handed_over.known_peers = None;
             }
             let unsaved = self.node.take_unsaved(is_incomplete)?;

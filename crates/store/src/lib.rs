@@ -27,7 +27,8 @@
 //! | --- | --- |
 //! | `Writer` | a thread that writes changes in batches, and retries if the disk fails |
 //! | `Persistent` | implemented by the handle to a node whose changes are to be stored |
-//! | `NodeFile` | reads the file of a node when it starts |
+//! | `NodeFile` | reads the file of a node when it starts, and migrates one of an earlier kind |
+//! | `Purpose` | the kind of node and the network key for which a file is opened |
 //! | `Follower` | writes the changes of the running node |
 //!
 //! # Damaged files and limits
@@ -47,10 +48,14 @@ mod file;
 mod follower;
 mod header;
 #[cfg(feature = "follow")]
+mod migration;
+#[cfg(feature = "follow")]
 mod node_file;
 mod opening;
 #[cfg(feature = "follow")]
 mod persistent;
+#[cfg(feature = "follow")]
+mod purpose;
 mod store;
 #[cfg(feature = "follow")]
 mod writer;
@@ -63,6 +68,8 @@ pub use follower::{FollowError, Follower};
 pub use node_file::NodeFile;
 #[cfg(feature = "follow")]
 pub use persistent::{Alarm, Persistent, Unsaved};
+#[cfg(feature = "follow")]
+pub use purpose::Purpose;
 pub use store::Store;
 #[cfg(feature = "follow")]
 pub use writer::{Writer, WriterConfig};

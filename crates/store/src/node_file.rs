@@ -5,41 +5,45 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::Identity;
 use rs2p_base::net::Stopped;
+use rs2p_base::{Identity, NodeId};
 
 use crate::changes::Changes;
 use crate::error::StoreError;
 use crate::follower::{FollowError, Follower};
-use crate::persistent::Persistent;
+use crate::migration;
+use crate::persistent::{Persistent, Unsaved};
+use crate::purpose::Purpose;
 use crate::store::Store;
 use crate::writer::{Writer, WriterConfig};
 
-/// A node's file, open, and what a former life left in it.
+/// The open file of a node, with what its last run has saved.
 ///
 /// A layer gives the records and the memory back to its machine, starts the node with its former identity,
 /// and lets the file [follow](Self::follow) the node.
 pub struct NodeFile {
     store: Arc<Store>,
+    /// The kind to which the file has to be migrated.
+    new_kind: Option<String>,
+    /// The fingerprints of the node's key, and those that the file has.
+    fingerprints: (Vec<u8>, Vec<u8>),
+    /// [`id`](Self::id), as the file has it.
+    saved_id: Option<NodeId>,
     /// Keys and their records, in the order of the keys.
     pub records: Vec<(Bytes, Vec<u8>)>,
     /// What the machine remembered beside its records; `None` if it has never written anything.
     pub memory: Option<Vec<u8>>,
     /// The secret key of the node, from which its id follows.
     pub identity: Option<Identity>,
+    /// An id that does not follow from a secret key, as files of format 1 have it. Set it to `None` if the node
+    /// starts with another id.
+    pub id: Option<NodeId>,
     /// The peers that it knew: see [`Persistent::known_peers`].
     pub known_peers: Option<Vec<u8>>,
 }
 
 impl NodeFile {
-    /// Opens the file, or makes it, and reads all of it: see [`Store::open`], which says what
-    /// `kind` is. It names the layer, its form of records, and the network: in another one, what
-    /// the node knows would be out of place.
-    ///
-    /// If the disk has no room for a new file, the node can start all the same: the file is created as
-    /// soon as possible, and [`Follower::problems`] reports the condition.
-    ///
-    /// Cancel safe: nothing is lost, but the file stays in use until all has been read.
+    /// As [`open_for`](Self::open_for), but it neither checks nor records the key of the network.
     ///
     /// # Errors
     ///
@@ -48,63 +52,94 @@ impl NodeFile {
         path: impl Into<PathBuf>,
         kind: impl Into<String>,
     ) -> Result<Self, StoreError> {
-        let (path, kind) = (path.into(), kind.into());
-        let open = tokio::task::spawn_blocking(move || {
-            let store = Store::open_or_wait(&path, &kind)?;
-            if !store.is_open() {
-                let (records, store) = (Vec::new(), Arc::new(store));
-                return Ok(Self {
-                    store,
-                    records,
-                    memory: None,
-                    identity: None,
-                    known_peers: None,
-                });
-            }
-            let mut records = Vec::new();
-            store.entries(|key, value| {
-                records.push((Bytes::copy_from_slice(key), value.to_vec()));
-            })?;
-            let memory = store.meta(MEMORY)?;
-            let secret = store.meta(SECRET)?.and_then(|secret| secret.try_into().ok());
-            let identity = secret.map(Identity::from_secret);
-            tracing::info!(path = %store.path().display(), records = records.len(), "opened the store");
-            let known_peers = store.meta(PEERS)?;
-            Ok(Self { store: Arc::new(store), records, memory, identity, known_peers })
-        });
-        match open.await {
-            Ok(opened) => opened,
-            Err(error) => match error.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime ends, and nobody waits for this any more.
-                Err(_) => std::future::pending().await,
-            },
-        }
+        let (path, purpose) = (path.into(), Purpose::new(kind, None));
+        unblock(move || Self::read(purpose.open(&path)?.0)).await
     }
 
-    /// Writes the node's identity, if it is another one than before, and from now on all that changes. The
-    /// node must have recorded its changes from the start: what it recorded before this call is written,
-    /// too. A disk that fails is no error here: [`Follower::problems`] reports it.
+    /// Opens the file, or creates it, and reads all of it.
+    ///
+    /// If the disk has no room for a new file, the node can start all the same: the file is created as
+    /// soon as possible, and [`Follower::problems`] reports the condition.
+    ///
+    /// Cancel safe: nothing is lost, but the file stays in use until all has been read.
     ///
     /// # Errors
     ///
-    /// The node has stopped, or the system has no room for a thread.
+    /// [`StoreError::OtherKey`], and those of [`Store::open`]. A damaged file has been set aside then.
+    pub async fn open_for(path: impl Into<PathBuf>, purpose: Purpose) -> Result<Self, StoreError> {
+        let path = path.into();
+        unblock(move || {
+            let (store, is_outdated) = purpose.open(&path)?;
+            let mut file = Self::read(store)?;
+            purpose.check(&path, &file.fingerprints.1)?;
+            file.fingerprints.0 = purpose.fingerprints();
+            file.new_kind = is_outdated.then_some(purpose.kind);
+            Ok(file)
+        })
+        .await
+    }
+
+    /// Migrates the file if it is of an earlier kind, and writes the node's identity and network. From then on
+    /// it writes all that changes. The node must have recorded its changes from the start: what it recorded
+    /// before this call is written, too. A disk that fails is no error unless the file has to be migrated:
+    /// [`Follower::problems`] reports it.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped, the system has no room for a thread, or the migration has failed. The file is
+    /// unchanged then.
     pub async fn follow(
         self,
         node: impl Persistent,
         identity: Identity,
     ) -> Result<Follower, FollowError> {
+        let Self { mut store, new_kind, fingerprints, saved_id, id, known_peers, .. } = self;
+        let has_changed = self.identity.as_ref().map(Identity::id) != Some(identity.id())
+            || fingerprints.0 != fingerprints.1
+            || id != saved_id;
+        let mut label = Changes::new();
+        label.set_meta(SECRET, identity.to_secret()).set_meta(FINGERPRINTS, fingerprints.0);
+        label.set_meta(ID, id.map(|id| id.to_string()).unwrap_or_default());
+        if let Some(kind) = new_kind {
+            let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
+            let replaced = unblock(move || migration::replace(&store, &kind, &content)).await;
+            store = Arc::new(replaced.map_err(Arc::new)?);
+            tracing::info!(path = %store.path().display(), "migrated the store");
+        }
         // One entry for each key is as much as the machine holds itself.
         let config = WriterConfig { queue_bytes: usize::MAX, ..WriterConfig::default() };
-        let writer = Writer::start(self.store, config).map_err(Arc::new)?;
-        if self.identity.as_ref().map(Identity::id) != Some(identity.id()) {
-            let mut changes = Changes::new();
-            changes.set_meta(SECRET, identity.to_secret());
-            let number = writer.write(changes).map_err(|_| Stopped)?;
+        let writer = Writer::start(store, config).map_err(Arc::new)?;
+        if has_changed {
+            let number = writer.write(label.clone()).map_err(|_| Stopped)?;
             // A node that is killed next must not come back as another one.
             let _ = writer.saved(number).await;
         }
-        Ok(Follower::start(Box::new(node), writer, identity, self.known_peers)?)
+        Ok(Follower::start(Box::new(node), writer, label, known_peers)?)
+    }
+
+    fn read(store: Store) -> Result<Self, StoreError> {
+        let meta = |name| if store.is_open() { store.meta(name) } else { Ok(None) };
+        let mut records = Vec::new();
+        if store.is_open() {
+            store.entries(|key, value| {
+                records.push((Bytes::copy_from_slice(key), value.to_vec()));
+            })?;
+            tracing::info!(path = %store.path().display(), records = records.len(), "opened the store");
+        }
+        let secret = meta(SECRET)?.and_then(|secret| secret.try_into().ok());
+        let id = meta(ID)?.filter(|id| !id.is_empty()).and_then(|id| NodeId::from_text(&id).ok());
+        let fingerprints = meta(FINGERPRINTS)?.unwrap_or_default();
+        Ok(Self {
+            new_kind: None,
+            fingerprints: (fingerprints.clone(), fingerprints),
+            saved_id: id,
+            records,
+            memory: meta(MEMORY)?,
+            identity: secret.map(Identity::from_secret),
+            id,
+            known_peers: meta(PEERS)?,
+            store: Arc::new(store),
+        })
     }
 }
 
@@ -119,9 +154,39 @@ impl fmt::Debug for NodeFile {
     }
 }
 
+/// All that a migrated file contains.
+fn content(mut content: Changes, state: Unsaved, known_peers: Option<&[u8]>) -> Changes {
+    content.set_meta(MEMORY, state.memory);
+    if let Some(peers) = known_peers {
+        content.set_meta(PEERS, peers);
+    }
+    for (key, record) in state.records {
+        if let Some(record) = record {
+            content.put(key, record);
+        }
+    }
+    content
+}
+
+/// Runs a call that blocks on a thread of its own.
+async fn unblock<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(call).await {
+        Ok(result) => result,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The runtime ends, and nobody waits for this any more.
+            Err(_) => std::future::pending().await,
+        },
+    }
+}
+
 /// The name beside the entries under which a machine's memory lies.
 pub(crate) const MEMORY: &str = "memory";
 /// The peers that the node knew.
 pub(crate) const PEERS: &str = "peers";
-/// And the node's secret key.
-pub(crate) const SECRET: &str = "secret";
+/// The node's secret key.
+const SECRET: &str = "secret";
+/// The node's id as text, if it does not follow from the secret key.
+const ID: &str = "id";
+/// The fingerprints of the network's key, as text and separated by spaces.
+const FINGERPRINTS: &str = "fingerprints";

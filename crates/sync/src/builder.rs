@@ -21,6 +21,7 @@ pub struct SyncBuilder {
     subnet: String,
     sync: SyncConfig,
     store: Option<PathBuf>,
+    adopts_store: bool,
 }
 
 impl SyncBuilder {
@@ -30,6 +31,7 @@ impl SyncBuilder {
             subnet: "sync".to_owned(),
             sync: SyncConfig::default(),
             store: None,
+            adopts_store: false,
         }
     }
 
@@ -66,10 +68,18 @@ impl SyncBuilder {
 
     /// Keeps the dictionary in a file, which is made if it is not there. The node comes back with
     /// what it held, under the id it had, so that its leases are still its own. A write is
-    /// acknowledged once it is on the disk.
+    /// acknowledged once it is on the disk. A file of an earlier format is migrated.
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
+        self
+    }
+
+    /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
+    /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    #[must_use]
+    pub fn adopt_store(mut self, adopts: bool) -> Self {
+        self.adopts_store = adopts;
         self
     }
 
@@ -86,16 +96,19 @@ impl SyncBuilder {
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
         Box::pin(async move {
-            let Self { mut mesh, subnet, sync, store } = self;
+            let Self { mut mesh, subnet, sync, store, adopts_store } = self;
             let subnet = format!("{subnet}{}", u8::from(sync.leasing));
             let mut sync = Replica::new(sync);
             let mut file = match store {
-                Some(path) => Some(NodeFile::open(path, disk::kind(&subnet, mesh.signs())).await?),
+                Some(path) => Some(
+                    NodeFile::open_for(path, disk::purpose(&subnet, &mesh, adopts_store)).await?,
+                ),
                 None => None,
             };
             if let Some(file) = &mut file {
                 sync.keep_changes();
                 sync.restore(file.memory.as_deref(), std::mem::take(&mut file.records))?;
+                file.id.take_if(|id| !mesh.keep_id(*id));
             }
             let kept = file.as_ref().and_then(|file| file.identity.clone());
             let identity = mesh.settle_identity(kept)?;
@@ -109,6 +122,7 @@ impl SyncBuilder {
                         let now = cx.now();
                         cx.mesh().remember(now, known);
                     };
+                    sync.with(Replica::sign_restored).map_err(StartError::from)?;
                     sync.with(remember).map_err(StartError::from)?;
                     Some(file.follow(disk::Running(sync.clone()), identity).await?)
                 }
@@ -129,7 +143,7 @@ pub enum SyncStartError {
     /// Its file cannot be used, or was damaged and has been set aside.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its id cannot be written into the file.
+    /// Its file cannot be migrated, or its id cannot be written.
     #[error(transparent)]
     Id(Arc<StoreError>),
     /// The file is whole, but holds what this version does not understand.

@@ -1,7 +1,9 @@
 //! What is written into the file of a node, and what the file is for.
 
-use rs2p_mesh::{AnyEvent, Handle, KnownPeer, MeshEvent, NodeEvent, Stopped, StreamConfig};
-use rs2p_store::{Alarm, Persistent, Unsaved};
+use rs2p_mesh::{
+    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Stopped, StreamConfig,
+};
+use rs2p_store::{Alarm, Persistent, Purpose, Unsaved};
 
 use crate::event::SyncEvent;
 use crate::key::position;
@@ -53,14 +55,24 @@ impl Persistent for Running {
     }
 }
 
-/// What the file is for: the dictionary of one network, in this form. With the name of another one
-/// the node would carry its keys there. In networks that sign, all records are signed.
-pub(crate) fn kind(network: &str, signs: bool) -> String {
+/// What the file is for: the dictionary of one network. In networks that sign, all records are signed. A file
+/// without signatures can join such a network. The reverse needs `adopts`: the file may be from before stores
+/// recorded their key, and its data would be sent in plain text.
+pub(crate) fn purpose(network: &str, mesh: &MeshBuilder, adopts: bool) -> Purpose {
     /// Names in full up to here; longer ones by their digest.
     const LONGEST: usize = 200;
-    let signs = if signs { " signed" } else { "" };
-    if network.len() <= LONGEST {
-        return format!("rs2p-sync 2{signs}: {network}");
-    }
-    format!("rs2p-sync 2{signs}: network {:016x}", position(network.as_bytes()))
+    let kind = |format: &str| {
+        if network.len() <= LONGEST {
+            return format!("rs2p-sync {format}: {network}");
+        }
+        format!("rs2p-sync {format}: network {:016x}", position(network.as_bytes()))
+    };
+    let (plain, signed) = (kind("2"), kind("2 signed"));
+    let key = mesh.network_key();
+    let purpose = match (mesh.signs(), adopts) {
+        (true, _) => Purpose::new(signed, key).migrates(plain),
+        (false, true) => Purpose::new(plain, key).migrates(signed),
+        (false, false) => Purpose::new(plain, key),
+    };
+    purpose.migrates(kind("1")).adopts(adopts)
 }

@@ -68,6 +68,7 @@ mod legacy;
 mod lock;
 mod merkle;
 mod messages;
+mod migration;
 mod options;
 mod owner;
 mod record;

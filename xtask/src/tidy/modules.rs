@@ -13,7 +13,7 @@ const SYNC: Layers = &[
     &["builder"],
     &["disk"],
     &["replica"],
-    &["leases", "remote"],
+    &["leases", "migration", "remote"],
     &["write"],
     &["compare", "legacy", "clock_repair"],
     &["catch_up"],

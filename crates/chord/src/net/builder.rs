@@ -14,7 +14,7 @@ use crate::config::{ChordConfig, Partition};
 use crate::net::disk;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
-use crate::replica::RestoreError;
+use crate::replica::{GROUPS, RestoreError};
 
 /// Options of a node that is about to be started.
 pub struct ChordBuilder {
@@ -22,6 +22,7 @@ pub struct ChordBuilder {
     subnet: String,
     chord: ChordConfig,
     store: Option<PathBuf>,
+    adopts_store: bool,
 }
 
 impl ChordBuilder {
@@ -31,6 +32,7 @@ impl ChordBuilder {
             subnet: "chord".to_owned(),
             chord: ChordConfig::default(),
             store: None,
+            adopts_store: false,
         }
     }
 
@@ -79,10 +81,18 @@ impl ChordBuilder {
     }
 
     /// Keeps the node's id and records in a file, which is created if necessary. The node
-    /// acknowledges writes only when they are on its disk.
+    /// acknowledges writes only when they are on its disk. A file of an earlier format is migrated.
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
+        self
+    }
+
+    /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
+    /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    #[must_use]
+    pub fn adopt_store(mut self, adopts: bool) -> Self {
+        self.adopts_store = adopts;
         self
     }
 
@@ -99,9 +109,12 @@ impl ChordBuilder {
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
         Box::pin(async move {
-            let Self { mut mesh, subnet, chord, store } = self;
+            let Self { mut mesh, subnet, chord, store, adopts_store } = self;
             let mut file = match store {
-                Some(path) => Some(NodeFile::open(path, disk::kind(&subnet)).await?),
+                Some(path) => Some(
+                    NodeFile::open_for(path, disk::purpose(&subnet, &mesh).adopts(adopts_store))
+                        .await?,
+                ),
                 None => None,
             };
             let known = file.as_ref().and_then(|file| file.known_peers.as_deref());
@@ -110,6 +123,10 @@ impl ChordBuilder {
             let joins = chord.joins;
             let mut chord = Chord::new(ChordConfig { joins: false, ..chord });
             if let Some(file) = &mut file {
+                if file.id.take_if(|id| !mesh.keep_id(*id)).is_some() {
+                    // They name nodes by ids that no longer exist, and would never have a majority again.
+                    file.records.retain(|(name, _)| name != GROUPS);
+                }
                 chord.restore(std::mem::take(&mut file.records))?;
                 chord.acknowledge_saved();
             }
@@ -147,7 +164,7 @@ pub enum ChordStartError {
     /// Its file cannot be used, or was damaged and has been set aside.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Its id cannot be written into the file.
+    /// Its file cannot be migrated, or its id cannot be written.
     #[error(transparent)]
     Id(Arc<StoreError>),
     /// The file contains an entry that this version cannot decode.

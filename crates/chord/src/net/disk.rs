@@ -1,8 +1,10 @@
 //! Connects a running node to its file.
 
 use bytes::Bytes;
-use rs2p_mesh::{AnyEvent, Handle, KnownPeer, MeshEvent, NodeEvent, Stopped, StreamConfig};
-use rs2p_store::{Alarm, Changes, Persistent, Store, StoreError, Unsaved};
+use rs2p_mesh::{
+    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Stopped, StreamConfig,
+};
+use rs2p_store::{Alarm, Changes, Persistent, Purpose, Store, StoreError, Unsaved};
 use sha2::{Digest as _, Sha256};
 
 use crate::event::ChordEvent;
@@ -80,14 +82,19 @@ impl Storage for Store {
     }
 }
 
+/// What the file is for: the records of one network.
+pub(crate) fn purpose(network: &str, mesh: &MeshBuilder) -> Purpose {
+    Purpose::new(kind(2, network), mesh.network_key()).migrates(kind(1, network))
+}
+
 /// The label of the file: the version of its format, and the network.
-pub(crate) fn kind(network: &str) -> String {
+fn kind(format: u8, network: &str) -> String {
     /// Longer names are replaced by their digest.
     const LONGEST: usize = 200;
     if network.len() <= LONGEST {
-        return format!("rs2p-chord 2: {network}");
+        return format!("rs2p-chord {format}: {network}");
     }
     let digest: String =
         Sha256::digest(network).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    format!("rs2p-chord 2: network {digest}")
+    format!("rs2p-chord {format}: network {digest}")
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rs2p_base::{RequestId, Time};
 
+use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::legacy::Legacy;
@@ -103,11 +104,16 @@ impl Lifecycle {
         // A former member first tries to reach its ring, and to join it like any other node.
         let has_no_ring =
             !peers.is_empty() || !cx.mesh.expects_peers() || cx.config.creates == Some(true);
+        // Records without groups come from a migrated store. Its members may all have seeds, and no ring yet.
+        let brings_records =
+            replica.store().len() > 0 && cx.config.partition == Partition::Availability;
         if replica.has_history() && has_no_ring && is_alone() {
             // All members may have restarted. Their rings merge, and leases come from the saved groups.
             member.create(cx);
         } else if !replica.has_history()
-            && (self.may_create || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it))
+            && (self.may_create
+                || (brings_records && has_no_ring)
+                || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it))
             && is_alone()
         {
             member.create(cx);

@@ -206,7 +206,7 @@ impl Chord {
         self.node.replica.store().iter(Range::WHOLE, None)
     }
 
-    /// Loads what an earlier run has saved. Call it before the node starts. The node answers from
+    /// Loads what an earlier run has saved, in any format. Call it before the node starts. The node answers from
     /// these records only after it has obtained a new lease.
     ///
     /// # Errors
@@ -220,7 +220,7 @@ impl Chord {
 
     /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
     pub fn keep_changes(&mut self) {
-        self.node.replica.take_changes(false);
+        self.node.replica.keep_changes();
     }
 
     /// As [`keep_changes`](Self::keep_changes), and acknowledges writes only after

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter};
 use thiserror::Error;
 
+use super::migration::read_format_1;
 use super::promises::Promises;
 use super::store::Store;
 use crate::space::{Range, Record, Slot, UNLIMITED, Wire};
@@ -61,7 +62,7 @@ impl Storage for MemoryStorage {
 /// An entry of a storage cannot be read. Nothing was restored.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "the record {name:x} is corrupt or from another version of rs2p: start with an empty store"
+    "the record {name:x} is corrupt or from a later version of rs2p: use that version, or another store"
 )]
 pub struct RestoreError {
     /// The name of the entry.
@@ -86,25 +87,29 @@ pub(super) fn take_changes(
     if all {
         slots.extend(store.iter(Range::WHOLE, None).map(|(slot, _)| slot));
     }
-    let records = slots
-        .into_iter()
-        .map(|slot| (Bytes::copy_from_slice(&slot.to_bytes()), store.get(slot).and_then(encode)));
+    let records = slots.into_iter().map(|slot| (name_of(slot), store.get(slot).and_then(encode)));
     let groups = (promises.take_changed() || all)
         .then(|| (Bytes::from_static(GROUPS), encode(&promises.report(Range::WHOLE))));
     records.chain(groups).collect()
 }
 
+/// Returns the changes that bring the storage to the current format.
 pub(super) fn restore(
     store: &mut Store,
     promises: &mut Promises,
     entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
-) -> Result<(), RestoreError> {
-    let (mut records, mut groups) = (Vec::new(), Vec::new());
+) -> Result<StorageChanges, RestoreError> {
+    let (mut records, mut groups, mut migration) = (Vec::new(), Vec::new(), Vec::new());
     for (name, bytes) in entries {
         if name == GROUPS {
             groups = decode(&bytes).ok_or(RestoreError { name })?;
+        } else if let Some(record) = Record::from_stored(&name, &bytes) {
+            records.push(record);
+        } else if let Some((slot, record)) = read_format_1(&name, &bytes) {
+            migration.extend([(name, None), (name_of(slot), encode(&record))]);
+            records.push((slot, record));
         } else {
-            records.push(Record::from_stored(&name, &bytes).ok_or(RestoreError { name })?);
+            return Err(RestoreError { name });
         }
     }
     records.into_iter().for_each(|(slot, record)| store.insert(slot, record));
@@ -112,7 +117,11 @@ pub(super) fn restore(
     // They are saved already.
     store.take_unsaved();
     promises.take_changed();
-    Ok(())
+    Ok(migration)
+}
+
+fn name_of(slot: Slot) -> Bytes {
+    Bytes::copy_from_slice(&slot.to_bytes())
 }
 
 /// An entry is a frame without a sender: it has the encoding of messages, and a checksum.
@@ -128,4 +137,5 @@ fn decode<T: Wire>(bytes: &[u8]) -> Option<T> {
     T::read(message.elements(&UNLIMITED).ok()?.next()?)
 }
 
-const GROUPS: &[u8] = b"groups";
+/// The name of the entry with the replica groups.
+pub(crate) const GROUPS: &[u8] = b"groups";

@@ -8,6 +8,8 @@ use rs2p_wire::{
 use thiserror::Error;
 
 use crate::key::to_bytes;
+use crate::migration::term_of_format_1;
+use crate::owner::Owner;
 use crate::record::Record;
 use crate::replica::Replica;
 use crate::shares::Source;
@@ -61,6 +63,14 @@ impl Replica {
         self.store.journal.keep();
     }
 
+    /// Signs the records that were restored without a signature, if the node signs.
+    #[cfg(feature = "net")]
+    pub(crate) fn sign_restored(&mut self, cx: &mut crate::context::Cx<'_>) {
+        if self.store.signs {
+            crate::migration::sign_all(cx, &mut self.store);
+        }
+    }
+
     /// All records have changed: the file was lost.
     #[cfg(feature = "net")]
     pub(crate) fn note_all(&mut self) {
@@ -97,8 +107,9 @@ impl Replica {
         self.store.table.get(key.as_ref()).map(write_record)
     }
 
-    /// Restores what [`take_changes`](Self::take_changes) has returned before the node was restarted. To be called
-    /// before the node starts.
+    /// Restores what [`take_changes`](Self::take_changes) has returned before the node was restarted, in this
+    /// or an earlier format. To be called before the node starts. If the node signs, it signs unsigned records
+    /// as its own.
     ///
     /// # Errors
     /// A record cannot be read. Nothing was restored then.
@@ -120,14 +131,26 @@ impl Replica {
             self.store.table.insert(key[..].into(), record);
         }
         let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
-        if let Some([_, synced, forgotten]) = memory.as_deref() {
+        if let Some([format, synced, forgotten]) = memory.as_deref() {
             self.store.synced = synced.as_u64().unwrap_or(0);
-            self.store.forgotten = forgotten.as_u64().unwrap_or(0);
+            self.store.forgotten = match (format.as_u64(), forgotten.as_u64().unwrap_or(0)) {
+                // It is the time of the deletion there.
+                (Some(1), second @ 1..) => {
+                    let end = second.saturating_mul(1_000).saturating_add(999);
+                    term_of_format_1(end, second, self.store.config.leasing)
+                }
+                (_, term) => term,
+            };
         }
         Ok(())
     }
 
     fn read_record(&mut self, bytes: &[u8]) -> Result<Record, RecordError> {
+        // Its fields are no array, and the first one is the format.
+        if bytes.first() == Some(&1) {
+            let fields = RawValue::from_bytes(&[&[0x98], bytes].concat(), &OWN_FILE)?;
+            return self.parse_format_1(&fields).ok_or(RecordError::Unknown);
+        }
         let bytes = RawValue::from_bytes(bytes, &OWN_FILE)?;
         self.parse_record(&bytes).ok_or(RecordError::Unknown)
     }
@@ -138,10 +161,7 @@ impl Replica {
         if fields.next()?.as_u64()? != FORMAT {
             return None;
         }
-        let value = fields.next()?;
-        let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
-        let owner = fields.next()?;
-        let owner = self.store.owners.intern(owner.text_bytes()?, owner.encoding()?)?;
+        let (value, owner) = self.parse_write(&fields.next()?, &fields.next()?)?;
         let mut number = || fields.next()?.as_u64();
         let (term, start, time) = (number()?, number()?, number()?);
         let mut short = || u32::try_from(number()?).ok();
@@ -155,6 +175,27 @@ impl Replica {
         let Element::Bool(is_expired) = fields.next()? else { return None };
         record.is_expired = is_expired && record.value.is_some();
         Some(record)
+    }
+
+    fn parse_format_1(&mut self, record: &RawValue) -> Option<Record> {
+        let mut fields = record.element().as_array()?.skip(1);
+        let (value, owner) = self.parse_write(&fields.next()?, &fields.next()?)?;
+        let mut number = || fields.next()?.as_u64();
+        let (after, start, time) = (number()?, number()?, number()?);
+        let mut short = || u32::try_from(number()?).ok();
+        let (seq, lease) = (short()?, short()?);
+        let term = term_of_format_1(after, time, self.store.config.leasing);
+        let stamp = Stamp { term, start: start.min(time), owner, time, seq, lease, ttl: 0 };
+        Some(Record::new(value, stamp, Source::OWN))
+    }
+
+    fn parse_write(
+        &mut self,
+        value: &Element<'_>,
+        owner: &Element<'_>,
+    ) -> Option<(Option<RawValue>, Owner)> {
+        let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(value));
+        Some((value, self.store.owners.intern(owner.text_bytes()?, owner.encoding()?)?))
     }
 }
 

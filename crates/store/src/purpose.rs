@@ -1,0 +1,90 @@
+//! What the file of a node is opened for, and whether an existing file serves that.
+
+use std::path::Path;
+
+use rs2p_base::{Fingerprint, NetworkKey};
+
+use crate::error::StoreError;
+use crate::store::Store;
+
+/// The kind of node and the network for which a [`NodeFile`](crate::NodeFile) is opened.
+///
+/// A file records the [fingerprints](NetworkKey::fingerprints) of the key with which its node last ran. It is
+/// refused without a key that [continues](NetworkKey::continues) those, because the node would send its data to
+/// another network. A file without fingerprints accepts any key.
+#[derive(Clone, Debug)]
+pub struct Purpose {
+    pub(crate) kind: String,
+    migrated: Vec<String>,
+    pub(crate) key: Option<NetworkKey>,
+    adopts: bool,
+}
+
+impl Purpose {
+    /// `kind` is the label of [`Store::open`]. If it has the form `NAME FORMAT: NETWORK`, a file of that name
+    /// with a higher format is reported as [`StoreError::NewerFormat`].
+    #[must_use]
+    pub fn new(kind: impl Into<String>, key: Option<&NetworkKey>) -> Self {
+        Self { kind: kind.into(), migrated: Vec::new(), key: key.cloned(), adopts: false }
+    }
+
+    /// Also opens a file of this earlier kind, whose records the node has to be able to read.
+    /// [`NodeFile::follow`](crate::NodeFile::follow) replaces it by a file of the current kind.
+    #[must_use]
+    pub fn migrates(mut self, kind: impl Into<String>) -> Self {
+        self.migrated.push(kind.into());
+        self
+    }
+
+    /// Whether a file that was used with another key is accepted. Its data then moves to this network.
+    #[must_use]
+    pub fn adopts(mut self, adopts: bool) -> Self {
+        self.adopts = adopts;
+        self
+    }
+
+    /// Opens the file. `true`: it has to be migrated.
+    pub(crate) fn open(&self, path: &Path) -> Result<(Store, bool), StoreError> {
+        match Store::open_or_wait(path, &self.kind) {
+            Err(StoreError::OtherKind { found, .. }) if self.migrated.contains(&found) => {
+                Ok((Store::open(path, &found)?, true))
+            }
+            Err(StoreError::OtherKind { path, found, expected }) => {
+                Err(match (format_of(&found), format_of(&expected)) {
+                    (Some((name, found)), Some((own, known))) if name == own && found > known => {
+                        StoreError::NewerFormat { path, found, known }
+                    }
+                    _ => StoreError::OtherKind { path, found, expected },
+                })
+            }
+            opened => Ok((opened?, false)),
+        }
+    }
+
+    /// Checks the key against the [`fingerprints`](Self::fingerprints) that a file has recorded.
+    pub(crate) fn check(&self, path: &Path, recorded: &[u8]) -> Result<(), StoreError> {
+        let text = String::from_utf8_lossy(recorded);
+        let earlier: Vec<_> = text.split(' ').filter_map(Fingerprint::from_text).collect();
+        let continues = self.key.as_ref().is_some_and(|key| key.continues(&earlier));
+        if recorded.is_empty() || continues {
+            Ok(())
+        } else if self.adopts {
+            tracing::warn!("{} had another key: its data moves to this network", path.display());
+            Ok(())
+        } else {
+            Err(StoreError::OtherKey { path: path.to_owned(), has_key: self.key.is_some() })
+        }
+    }
+
+    /// What the file records of the key.
+    pub(crate) fn fingerprints(&self) -> Vec<u8> {
+        let all = self.key.iter().flat_map(NetworkKey::fingerprints);
+        all.map(|it| it.to_string()).collect::<Vec<_>>().join(" ").into()
+    }
+}
+
+/// The name and the number of the format with which a kind begins.
+fn format_of(kind: &str) -> Option<(&str, u8)> {
+    let mut words = kind.split([' ', ':']);
+    Some((words.next()?, words.next()?.parse().ok()?))
+}

@@ -1,0 +1,114 @@
+//! Gives records from before a change of format, or from before the network had a key, a place in today's order.
+//!
+//! Each node converts its own replica, and replicas can differ. Both conversions therefore keep the order of any
+//! two writes of a key, whichever nodes convert them.
+
+use rs2p_wire::RawValue;
+
+use crate::context::{Cx, limits};
+use crate::messages::store_message;
+use crate::owner::Owner;
+use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, first_term};
+use crate::store::Store;
+
+/// The term of a record of format 1. That format ranks a write by `after`: when the previous owner's lease ended,
+/// in milliseconds. Its last digits count the takeovers within a second. `time` is in seconds.
+pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
+    let period = period(leasing);
+    let millis = after.saturating_sub((time - time % period).saturating_mul(1_000));
+    let takeovers =
+        (millis / 1_000).min(period - 1) * PER_SECOND + (millis % 1_000).min(PER_SECOND - 1);
+    first_term(time, leasing).saturating_add(takeovers)
+}
+
+/// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
+/// owner, so this node becomes the owner. The leases of other nodes end.
+pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
+    let keys = store.table.keys_where(|record| record.signature.is_none());
+    if keys.is_empty() {
+        return;
+    }
+    tracing::warn!(
+        records = keys.len(),
+        "the store was written without a key: its records now belong to the network of this key"
+    );
+    let (me, leasing) = (store.me(cx), store.config.leasing);
+    for key in keys {
+        let Some(mut record) = store.table.get(&key).cloned() else { continue };
+        record.stamp = take_over(&record.stamp, record.value.as_ref(), &me, leasing);
+        let message = store_message(&key, &record, &limits(cx));
+        record.signature = message.and_then(|it| cx.mesh().signature_for(&it)).map(Box::new);
+        store.journal.note(&key);
+        store.table.insert(key, record);
+    }
+}
+
+/// Within a term, the owner counts before the time, and each node names itself. So the time moves into `start`,
+/// which counts before both: the lower one wins. The true owner wins over others that have the same write.
+fn take_over(stamp: &Stamp, value: Option<&RawValue>, me: &Owner, leasing: bool) -> Stamp {
+    let is_own = stamp.owner == *me;
+    // A term can be one period ahead of its time.
+    let begin = (stamp.term / TERMS).saturating_sub(1).saturating_mul(period(leasing));
+    let seconds = stamp.time.saturating_sub(begin).min(2 * period(leasing));
+    let recency = seconds * SEQUENCES + u64::from(stamp.seq).min(SEQUENCES - 1);
+    let start = begin.min(stamp.time).saturating_sub(2 * recency + u64::from(is_own));
+    let lease = if leasing && !is_own && value.is_some() { RELEASED } else { stamp.lease };
+    Stamp { start, owner: me.clone(), lease, ..*stamp }
+}
+
+/// Seconds in which terms tick once.
+fn period(leasing: bool) -> u64 {
+    if leasing { LEASE.into() } else { 1 }
+}
+
+/// Terms for each second of a period. Those of an hour are fewer than [`TERMS`].
+const PER_SECOND: u64 = 256;
+/// Writes of one key within a second that stay in order.
+const SEQUENCES: u64 = 1 << 16;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use rs2p_base::NodeId;
+    use rs2p_wire::IdEncoding;
+
+    use super::*;
+    use crate::stamp::{Write, highest_term};
+
+    const NOW: u64 = 1_800_000_000;
+
+    fn owner(number: u8) -> Owner {
+        Owner::new(NodeId::from_bytes([number; NodeId::BYTES]), IdEncoding::Str)
+    }
+
+    proptest! {
+        #[test]
+        fn a_later_write_wins_whichever_nodes_take_over_the_two(
+            writes in prop::collection::vec((1..4u8, prop_oneof![0..2u64, 0..4_000u64]), 2..12),
+            signers in prop::collection::vec(1..5u8, 12),
+            leasing: bool,
+        ) {
+            let (mut time, mut stamps) = (NOW, Vec::<Stamp>::new());
+            for (author, pause) in writes {
+                time += pause;
+                let lease = if leasing { LEASE } else { 0 };
+                let write = Write { owner: &owner(author), time, lease, ttl: 0 };
+                let over = |held: &Stamp| write.over(held, held.lease_end() <= time);
+                stamps.push(stamps.last().map_or_else(|| write.first(), over));
+            }
+            let signed = stamps.iter().zip(signers).map(|(it, by)| take_over(it, None, &owner(by), leasing));
+            let signed: Vec<_> = signed.collect();
+            prop_assert!(signed.is_sorted_by(|one, two| one.cmp(two).is_lt()), "{signed:#?}");
+            prop_assert!(signed.iter().all(|it| it.start <= it.time));
+        }
+
+        #[test]
+        fn a_takeover_of_format_1_gets_a_higher_term(
+            written in NOW..NOW + 8_000, after in 0..8_000u64, later in 0..8_000u64, count in 0..200u64,
+        ) {
+            let first = term_of_format_1((written - after) * 1_000 + count, written, true);
+            let second = term_of_format_1(written * 1_000 + count + 1, written + later, true);
+            prop_assert!(first < second && second < highest_term(written + later, true));
+        }
+    }
+}
