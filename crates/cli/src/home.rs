@@ -2,31 +2,29 @@
 //!
 //! A node has a name: that of its network unless `--name` says otherwise. Below the platform's data
 //! directory a folder of that name holds its store, and in the runtime directory a socket of that
-//! name takes commands. Further nodes of a network on one machine become `NAME-2`, `NAME-3` and so
-//! on; each finds its own folder again when it is started again with the same options.
+//! name takes commands. [`folders`] chooses the name of a node that has none. No folder is ever deleted.
 
-use std::fmt::Write as _;
+mod folders;
+#[cfg(test)]
+mod tests;
+
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use etcetera::base_strategy::{BaseStrategy as _, choose_native_strategy};
-use sha2::{Digest as _, Sha256};
 
 use crate::failure::Failure;
-use crate::settings::node_name;
+use folders::{file_name, is_unused, names};
+
+pub(crate) use folders::Start;
 
 /// What a node asks for when it looks for its place.
 #[derive(Clone, Debug)]
 pub(crate) struct Request<'a> {
     /// `--name`.
     pub(crate) name: Option<&'a str>,
-    /// The network's name.
-    pub(crate) network: &'a str,
-    /// The kind of store: a file of this name, so that no layer opens the file of another.
-    pub(crate) kind: &'a str,
-    /// What sets this node apart from others of its network on this machine: its options.
-    pub(crate) options: String,
+    pub(crate) start: Start<'a>,
     pub(crate) keep: Keep,
 }
 
@@ -47,6 +45,8 @@ pub(crate) struct Home {
     pub(crate) name: String,
     /// The file that keeps identity and data.
     pub(crate) store: Option<PathBuf>,
+    /// The folder that records how the node was started.
+    folder: Option<PathBuf>,
     /// Where commands are taken; nothing where there is no place for it.
     pub(crate) socket: Option<PathBuf>,
     _locks: Vec<File>,
@@ -74,7 +74,7 @@ impl Home {
             tracing::warn!(
                 "other processes cannot command this node ({error}): set XDG_RUNTIME_DIR"
             );
-            let name = request.name.unwrap_or(request.network).to_owned();
+            let name = request.name.unwrap_or(request.start.network).to_owned();
             return places.without_socket(request, name);
         }
         let home = places.claim(request).map_err(|error| {
@@ -83,12 +83,22 @@ impl Home {
             Failure::Failed(text)
         })?;
         home.ok_or_else(|| {
-            let name = request.name.unwrap_or(request.network);
+            let name = request.name.unwrap_or(request.start.network);
             Failure::Failed(format!(
                 "a node named `{name}` is running already: `rs2p -n {name} status` shows it; choose \
                  another --name for this one"
             ))
         })
+    }
+
+    /// Records that the node has started, so that it gets this folder again.
+    pub(crate) fn record(&self, start: &Start<'_>) {
+        if let Some(Err(error)) = self.folder.as_deref().map(|folder| start.record(folder)) {
+            tracing::warn!(
+                "cannot record the options of the node `{}` in its folder: {error}",
+                self.name
+            );
+        }
     }
 }
 
@@ -159,11 +169,11 @@ impl Places {
                     Failure::Failed(text)
                 })?;
                 locks.push(locked);
-                store = Some(folder.join(request.kind));
+                store = Some(folder.join(request.start.kind));
             }
             _ => {}
         }
-        Ok(Home { name, store, socket: None, _locks: locks })
+        Ok(Home { name, store, folder: None, socket: None, _locks: locks })
     }
 
     /// A free place; nothing if the name asked for is taken.
@@ -179,7 +189,7 @@ impl Places {
             }
             let is_free =
                 |name: &String| !self.data.as_ref().is_some_and(|it| it.join(name).exists());
-            for name in names(request.network).filter(is_free) {
+            for name in names(request.start.network).filter(is_free) {
                 if let Some(home) = self.hold(&name, store.clone(), None)? {
                     return Ok(Some(home));
                 }
@@ -189,43 +199,20 @@ impl Places {
         if let Some(name) = request.name {
             return self.settle(data, name, request);
         }
-        // The first node of a network on a machine has its name, whatever the options. Others are
-        // known by their options.
-        let mut names = names(request.network);
-        let first = names.next().filter(|name| suits(&data.join(name), request));
-        if let Some(first) = first
-            && let Some(home) = self.settle(data, &first, request)?
-        {
-            return Ok(Some(home));
-        }
-        let others: Vec<_> = names.take_while(|name| data.join(name).exists()).collect();
-        let is_own = |name: &&String| {
-            let options = fs::read_to_string(data.join(name).join(OPTIONS));
-            options.is_ok_and(|it| it == request.record())
-        };
-        for name in others.iter().filter(is_own) {
+        let choice = request.start.choose(data);
+        for name in &choice.own {
             if let Some(home) = self.settle(data, name, request)? {
                 return Ok(Some(home));
             }
         }
-        if others.len() >= MAX_FOLDERS {
-            // The one that was used last the longest ago makes room.
-            let used = |name: &&String| {
-                let options = fs::metadata(data.join(name).join(OPTIONS));
-                options.and_then(|it| it.modified()).ok()
-            };
-            let mut oldest: Vec<_> = others.iter().collect();
-            oldest.sort_by_key(used);
-            for name in oldest {
-                if let Some(home) = self.settle(data, name, request)? {
-                    empty(&data.join(name))?;
-                    fs::write(data.join(name).join(OPTIONS), request.record())?;
-                    return Ok(Some(home));
-                }
-            }
-        }
-        for name in self::names(request.network).skip(1 + others.len()) {
+        for name in names(request.start.network).filter(|name| is_unused(&data.join(name))) {
             if let Some(home) = self.settle(data, &name, request)? {
+                if let Some(other) = choice.of_other_key {
+                    tracing::warn!(
+                        "the data of the node `{other}` belongs to a network with another key, and stays in its \
+                         folder: this node is `{name}`, and begins without data"
+                    );
+                }
                 return Ok(Some(home));
             }
         }
@@ -237,11 +224,8 @@ impl Places {
         let folder = data.join(name);
         make_private(&folder)?;
         let Some(held) = lock(&folder.join("lock"))? else { return Ok(None) };
-        let home = self.hold(name, Some(folder.join(request.kind)), Some(held))?;
-        if home.is_some() {
-            fs::write(folder.join(OPTIONS), request.record())?;
-        }
-        Ok(home)
+        let home = self.hold(name, Some(folder.join(request.start.kind)), Some(held))?;
+        Ok(home.map(|home| Home { folder: Some(folder), ..home }))
     }
 
     /// This name, unless a running node has it.
@@ -256,58 +240,8 @@ impl Places {
         };
         let locks = folder.into_iter().chain([held]).collect();
         let socket = Some(self.socket(name));
-        Ok(Some(Home { name: name.to_owned(), store, socket, _locks: locks }))
+        Ok(Some(Home { name: name.to_owned(), store, folder: None, socket, _locks: locks }))
     }
-}
-
-/// Removes what a node has left in its folder, which this process has locked.
-fn empty(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_name() != "lock" && entry.file_type()?.is_file() {
-            fs::remove_file(entry.path())?;
-        }
-    }
-    Ok(())
-}
-
-impl Request<'_> {
-    /// What a folder remembers of its node.
-    fn record(&self) -> String {
-        format!("{}\n{}\n", self.kind, self.options)
-    }
-}
-
-/// Whether a folder is new, or belongs to a node of this kind.
-fn suits(folder: &Path, request: &Request<'_>) -> bool {
-    match fs::read_to_string(folder.join(OPTIONS)) {
-        Ok(record) => record.lines().next() == Some(request.kind),
-        Err(_) => true,
-    }
-}
-
-/// `NAME`, `NAME-2`, `NAME-3` and so on.
-fn names(network: &str) -> impl Iterator<Item = String> {
-    let name = file_name(network);
-    (1..=MAX_NODES).map(move |number| match number {
-        1 => name.clone(),
-        number => format!("{name}-{number}"),
-    })
-}
-
-/// A network's name as a file can have it. Networks of different names get different files.
-fn file_name(network: &str) -> String {
-    if let Ok(name) = node_name(network) {
-        return name;
-    }
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_' | '.');
-    let mut name: String = network.chars().filter(|it| is_plain(*it)).take(MAX_NAME - 9).collect();
-    name = name.trim_start_matches('.').to_owned() + "-";
-    for byte in &Sha256::digest(network)[..4] {
-        // Writing to a string cannot fail.
-        let _ = write!(name, "{byte:02x}");
-    }
-    name
 }
 
 /// An exclusive lock on a file, which ends with the process at the latest; nothing if another
@@ -337,96 +271,3 @@ const PROGRAM: &str = "rs2p";
 
 /// Ends the name of the file that a running node locks.
 const LOCK: &str = ".lock";
-
-/// The file that says with which options a node was started.
-const OPTIONS: &str = "options";
-
-/// Characters of a name that is made of another one.
-const MAX_NAME: usize = 48;
-
-/// Folders of further nodes of a network that are kept. Give a node a `--name` to keep its folder for
-/// good.
-const MAX_FOLDERS: usize = 32;
-
-/// Nodes of one network on one machine that get names of their own.
-const MAX_NODES: usize = 10_000;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    struct Machine(tempfile::TempDir);
-
-    impl Machine {
-        fn new() -> Self {
-            Self(tempfile::tempdir().unwrap())
-        }
-
-        fn start(&self, name: Option<&str>, kind: &str, options: &str, keep: Keep) -> Option<Home> {
-            let [data, runtime] = ["data", "run"].map(|name| self.0.path().join(name));
-            fs::create_dir_all(&data).unwrap();
-            fs::create_dir_all(&runtime).unwrap();
-            let places = Places { data: Some(data), runtime };
-            let options = options.to_owned();
-            places.claim(&Request { name, network: "lab", kind, options, keep }).unwrap()
-        }
-
-        fn sync(&self, options: &str) -> Home {
-            let home = self.start(None, "sync", options, Keep::Folder).unwrap();
-            // As the node would.
-            fs::write(home.store.as_ref().unwrap(), "").unwrap();
-            home
-        }
-    }
-
-    #[test]
-    fn nodes_of_one_network_get_folders_of_their_own_and_find_them_again() {
-        let machine = Machine::new();
-        let (one, two, three) = (machine.sync("a"), machine.sync("b"), machine.sync("c"));
-        assert_eq!([&*one.name, &*two.name, &*three.name], ["lab", "lab-2", "lab-3"]);
-        drop((two, three));
-        assert_eq!(machine.sync("c").name, "lab-3");
-        assert_eq!(machine.sync("b").name, "lab-2");
-        assert_eq!(machine.sync("d").name, "lab-4", "another node has another identity");
-        drop(one);
-        assert_eq!(machine.sync("d").name, "lab", "a lone node has one, whatever its options");
-    }
-
-    #[test]
-    fn layers_do_not_take_each_others_folders() {
-        let machine = Machine::new();
-        drop(machine.sync(""));
-        let chord = machine.start(None, "chord", "", Keep::Folder).unwrap();
-        assert_eq!(chord.name, "lab-2");
-        assert_eq!(machine.sync("").name, "lab");
-    }
-
-    #[test]
-    fn a_node_in_memory_leaves_the_names_of_folders_alone() {
-        let machine = Machine::new();
-        drop(machine.sync(""));
-        let fleeting = machine.start(None, "sync", "", Keep::Nothing).unwrap();
-        assert_eq!((&*fleeting.name, fleeting.store.as_ref()), ("lab-2", None));
-        assert_eq!(machine.sync("").name, "lab");
-    }
-
-    #[test]
-    fn a_chosen_name_is_held_by_one_node_at_a_time() {
-        let machine = Machine::new();
-        let one = machine.start(Some("x"), "sync", "", Keep::Folder).unwrap();
-        assert!(machine.start(Some("x"), "sync", "", Keep::Folder).is_none());
-        assert!(machine.start(Some("x"), "sync", "", Keep::Nothing).is_none());
-        drop(one);
-        assert!(machine.start(Some("x"), "sync", "", Keep::Nothing).is_some());
-    }
-
-    #[test]
-    fn any_network_has_a_name_that_a_file_can_have() {
-        assert_eq!(file_name("sync"), "sync");
-        for odd in ["", "../../etc", "a/b", ".hidden", "a b", "a\0b", &"x".repeat(300)] {
-            let name = file_name(odd);
-            assert_eq!(node_name(&name), Ok(name.clone()), "{odd}");
-        }
-        assert_ne!(file_name("a/b"), file_name("a:b"));
-    }
-}

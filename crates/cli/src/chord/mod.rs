@@ -18,12 +18,12 @@ use tokio::time::timeout;
 
 use crate::dictionary;
 use crate::failure::Failure;
-use crate::mesh::{self, MeshPart, mesh_builder, start_failure};
+use crate::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Layer, Output};
 use crate::settings::ChordOptions;
 
 pub(crate) fn run(options: &ChordOptions) -> Result<(), Failure> {
-    let settings = mesh::settings(&options.mesh, "chord", options.store.file.as_deref());
+    let settings = mesh::settings(&options.mesh, "chord", options.store.file.as_deref())?;
     session::run(&settings, |store| ChordNode::start(options, store))
 }
 
@@ -35,8 +35,6 @@ struct ChordNode {
     joins: bool,
     /// Whether it creates the ring if the bootstrap network lists no other node.
     creates_if_first: bool,
-    /// Whether other nodes take its data at the end: a node with a file of its own is expected back.
-    hands_over: bool,
     store: Option<PathBuf>,
 }
 
@@ -53,7 +51,7 @@ impl ChordNode {
         let mut builder =
             builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
         if let Some(path) = &store {
-            builder = builder.store(path);
+            builder = builder.store(path).adopt_store(mesh.adopt_store);
         }
         let socket = builder.start().await.map_err(failure)?;
         let weigh = |event: &AnyEvent| match event.of::<Chord>() {
@@ -62,8 +60,7 @@ impl ChordNode {
         };
         let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
         let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet", weigh)?;
-        let hands_over = options.store.file.is_none();
-        Ok(Self { socket, mesh, joins: !no_join, creates_if_first, hands_over, store })
+        Ok(Self { socket, mesh, joins: !no_join, creates_if_first, store })
     }
 
     async fn bootstrap(&self, call: Call<'_>) -> Result<Output, CommandError> {
@@ -178,10 +175,21 @@ impl Layer for ChordNode {
 
     async fn close(&self) -> Result<(), Failure> {
         self.mesh.leave().await;
-        let others_store = self.socket.status().is_ok_and(|status| status.storing_peers > 0);
-        if self.hands_over && others_store {
-            // Should that take too long, the other replicas still have the records.
-            let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
+        match (self.socket.status(), &self.store) {
+            (Ok(status), None) if status.storing_peers > 0 => {
+                // Should that take too long, the other replicas still have the records.
+                let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
+            }
+            // A node with a store keeps its place, and one of two replicas is no majority.
+            (Ok(status), Some(_))
+                if status.partition == Partition::Consistency && status.replicas.len() == 2 =>
+            {
+                tracing::warn!(
+                    "the other member cannot serve until this node runs again: to leave for good, use \
+                     `unjoin` before stopping"
+                );
+            }
+            _ => {}
         }
         self.socket.close().await.map_err(Failure::failed)
     }
@@ -199,9 +207,7 @@ async fn explain_delay(socket: ChordSocket) {
 fn failure(error: ChordStartError) -> Failure {
     match error {
         ChordStartError::Start(error) => start_failure(&error),
-        ChordStartError::Store(error @ StoreError::OtherKind { .. }) => {
-            Failure::Failed(format!("{error}. Each network (--subnet) has a file of its own"))
-        }
+        ChordStartError::Store(error) => store_failure(&error),
         error => Failure::failed(error),
     }
 }

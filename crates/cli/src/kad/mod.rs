@@ -32,6 +32,8 @@ pub(crate) fn run(options: &KadOptions) -> Result<(), Failure> {
         connect: &options.join,
         bootstrap: &[],
         network: KadNode::NAME,
+        key: None,
+        adopts: false,
         kind: KadNode::NAME,
         store: options.store.file.as_deref(),
     };

@@ -1,79 +1,57 @@
 //! What a mesh node keeps on disk: its secret key, and the peers that it knew.
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::PathBuf;
 
-use rs2p_base::Identity;
-use rs2p_mesh::{KnownPeer, MeshSocket};
-use rs2p_store::{Changes, Store};
-use tokio::time::sleep;
+use rs2p_mesh::{KnownPeer, MeshBuilder, MeshEvent, MeshSocket, NodeEvent, Stopped, StreamConfig};
+use rs2p_store::{Alarm, Follower, NodeFile, Persistent, Purpose, Unsaved};
 
+use super::start::start_failure;
+use super::store_errors::store_failure;
 use crate::failure::Failure;
+use crate::settings::MeshOptions;
 
-/// The file of a mesh node.
-pub(super) struct MeshFile {
-    store: Store,
-    identity: Identity,
-    peers: Vec<u8>,
+/// Starts a node with the identity and the peers that its file has, and lets the file follow it.
+pub(super) async fn start(
+    mut builder: MeshBuilder,
+    options: &MeshOptions,
+    path: PathBuf,
+) -> Result<(MeshSocket, Follower), Failure> {
+    let purpose = Purpose::new(format!("rs2p-mesh 1: {}", options.subnet), builder.network_key());
+    let file = NodeFile::open_for(path, purpose.adopts(options.adopt_store)).await;
+    let file = file.map_err(|error| store_failure(&error))?;
+    let identity = builder.settle_identity(file.identity.clone()).map_err(Failure::failed)?;
+    let socket = builder.start().await.map_err(|error| start_failure(&error))?;
+    // A list of another version is of no use.
+    let known = file.known_peers.as_deref().and_then(|known| KnownPeer::decode(known).ok());
+    socket.remember(known.unwrap_or_default()).map_err(Failure::failed)?;
+    let follower = file.follow(Running(socket.clone()), identity).await;
+    Ok((socket, follower.map_err(Failure::failed)?))
 }
 
-impl MeshFile {
-    /// Opens the file, or makes it. `subnet` is the network: its peers are of no use elsewhere.
-    pub(super) fn open(path: &Path, subnet: &str) -> Result<Self, Failure> {
-        let store =
-            Store::open(path, &format!("rs2p-mesh 1: {subnet}")).map_err(Failure::failed)?;
-        let secret =
-            store.meta(SECRET).map_err(Failure::failed)?.and_then(|secret| secret.try_into().ok());
-        let identity = match secret {
-            Some(secret) => Identity::from_secret(secret),
-            None => {
-                let identity = Identity::generate().map_err(Failure::failed)?;
-                let mut changes = Changes::new();
-                changes.set_meta(SECRET, identity.to_secret());
-                store.write(&changes).map_err(Failure::failed)?;
-                identity
+/// A running node, which has no records.
+struct Running(MeshSocket);
+
+impl Persistent for Running {
+    fn change_count(&self) -> Result<u64, Stopped> {
+        Ok(0)
+    }
+
+    fn take_unsaved(&self, _all: bool) -> Result<Unsaved, Stopped> {
+        Ok(Unsaved::default())
+    }
+
+    fn watch(&self, alarm: Alarm) -> Result<Box<dyn Send + Sync>, Stopped> {
+        let on_event = move |event: &NodeEvent<_>| {
+            if matches!(event, NodeEvent::Mesh(MeshEvent::Connected(_))) {
+                alarm.ring();
             }
+            None::<()>
         };
-        let peers = store.meta(PEERS).map_err(Failure::failed)?.unwrap_or_default();
-        Ok(Self { store, identity, peers })
+        Ok(Box::new(self.0.node().subscribe(StreamConfig::default(), on_event, |()| 0)?))
     }
 
-    /// The identity of the node, the same in each of its lives.
-    pub(super) fn identity(&self) -> Identity {
-        self.identity.clone()
-    }
-
-    /// Lets the node look for its former peers, and writes down those it gets.
-    pub(super) async fn follow(mut self, socket: MeshSocket) {
-        // A list of another version is of no use.
-        let known = KnownPeer::decode(&self.peers).unwrap_or_default();
-        let remembered = socket.remember(known);
-        let node = socket.node().downgrade();
-        drop(socket);
-        if remembered.is_err() {
-            return;
-        }
-        while let Some(peers) =
-            node.upgrade().and_then(|node| node.call(|node, _| node.mesh().known_peers()).ok())
-        {
-            let peers = KnownPeer::encode(&peers);
-            if peers != self.peers {
-                let mut changes = Changes::new();
-                changes.set_meta(PEERS, peers.clone());
-                match self.store.write(&changes) {
-                    Ok(()) => self.peers = peers,
-                    // The next attempt may succeed; nothing that users wrote is at stake.
-                    Err(error) => tracing::debug!(%error, "the node's peers are not saved"),
-                }
-            }
-            sleep(EVERY).await;
-        }
+    fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {
+        let peers = self.0.node().call(|node, _| node.mesh().known_peers())?;
+        Ok((!peers.is_empty()).then(|| KnownPeer::encode(&peers)))
     }
 }
-
-const SECRET: &str = "secret";
-
-const PEERS: &str = "peers";
-
-/// How often to look for new peers.
-const EVERY: Duration = Duration::from_secs(2);

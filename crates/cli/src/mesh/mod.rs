@@ -6,25 +6,26 @@ mod part;
 mod render;
 mod start;
 mod status;
+mod store_errors;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rs2p_base::net::NetProblem;
-use rs2p_store::StoreError;
+use rs2p_store::{Follower, StoreError};
 use tokio::sync::watch;
 
 use crate::failure::Failure;
+use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Layer, Output, Settings};
 use crate::settings::MeshOptions;
 
-use file::MeshFile;
-
 pub(crate) use part::{COMMANDS, MeshPart};
 pub(crate) use start::{listen_failure, mesh_builder, start_failure};
+pub(crate) use store_errors::store_failure;
 
 pub(crate) fn run(options: &MeshOptions) -> Result<(), Failure> {
-    session::run(&settings(options, "mesh", None), |store| PlainMesh::start(options, store))
+    session::run(&settings(options, "mesh", None)?, |store| PlainMesh::start(options, store))
 }
 
 /// What a session needs to know of a node over a mesh.
@@ -32,26 +33,34 @@ pub(crate) fn settings<'a>(
     options: &'a MeshOptions,
     kind: &'a str,
     store: Option<&'a Path>,
-) -> Settings<'a> {
-    let MeshOptions { node, connect, bootstrap, subnet, .. } = options;
-    Settings { node, connect, bootstrap, network: subnet, kind, store }
+) -> Result<Settings<'a>, Failure> {
+    let MeshOptions { node, connect, bootstrap, subnet, key, adopt_store, .. } = options;
+    let key = key.as_deref().map(network::read_key).transpose()?;
+    Ok(Settings {
+        node,
+        connect,
+        bootstrap,
+        network: subnet,
+        key,
+        adopts: *adopt_store,
+        kind,
+        store,
+    })
 }
 
 /// A node that is nothing but a mesh.
-struct PlainMesh(MeshPart);
+struct PlainMesh(MeshPart, Option<Follower>);
 
 impl PlainMesh {
     async fn start(options: &MeshOptions, store: Option<PathBuf>) -> Result<Self, Failure> {
-        let mut builder = mesh_builder(options).await?;
-        let file = store.map(|path| MeshFile::open(&path, &options.subnet)).transpose()?;
-        if let Some(file) = &file {
-            builder = builder.identity(file.identity());
-        }
-        let socket = builder.start().await.map_err(|error| start_failure(&error))?;
-        if let Some(file) = file {
-            tokio::spawn(file.follow(socket.clone()));
-        }
-        MeshPart::new("mesh", options, socket, "--subnet", |_| 0).map(Self)
+        let builder = mesh_builder(options).await?;
+        let (socket, follower) = match store {
+            Some(path) => {
+                file::start(builder, options, path).await.map(|(it, file)| (it, Some(file)))?
+            }
+            None => (builder.start().await.map_err(|error| start_failure(&error))?, None),
+        };
+        Ok(Self(MeshPart::new("mesh", options, socket, "--subnet", |_| 0)?, follower))
     }
 }
 
@@ -92,7 +101,7 @@ impl Layer for PlainMesh {
     }
 
     fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
-        watch::channel(None).1
+        self.1.as_ref().map_or_else(|| watch::channel(None).1, Follower::problems)
     }
 
     async fn next_event(&self) -> Option<Output> {
@@ -108,7 +117,11 @@ impl Layer for PlainMesh {
     }
 
     async fn close(&self) -> Result<(), Failure> {
+        let saved = match &self.1 {
+            Some(follower) => follower.close().await,
+            None => Ok(()),
+        };
         self.0.close().await;
-        Ok(())
+        saved.map_err(Failure::failed)
     }
 }

@@ -24,12 +24,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::Endpoint;
+use rs2p_base::{Endpoint, NetworkKey};
 use tokio::time::timeout;
 
 use crate::control;
 use crate::failure::Failure;
-use crate::home::{Home, Keep, Request};
+use crate::home::{Home, Keep, Request, Start};
 use crate::settings::NodeOptions;
 use client::{Client, End, Kind};
 use host::Entry;
@@ -56,6 +56,10 @@ pub(crate) struct Settings<'a> {
     pub(crate) bootstrap: &'a [Endpoint],
     /// The network's name.
     pub(crate) network: &'a str,
+    /// The network's key.
+    pub(crate) key: Option<NetworkKey>,
+    /// Whether the node accepts a store that was used with another key.
+    pub(crate) adopts: bool,
     /// The kind of data that the node keeps: no kind opens the file of another.
     pub(crate) kind: &'a str,
     /// The file that was chosen for it.
@@ -64,14 +68,18 @@ pub(crate) struct Settings<'a> {
 
 impl Settings<'_> {
     fn request(&self) -> Request<'_> {
-        let Self { node, connect, bootstrap, network, kind, store } = *self;
+        let Self { node, connect, bootstrap, network, ref key, adopts, kind, store } = *self;
         let keep = match store {
             Some(path) => Keep::File(path.to_owned()),
             None if node.memory => Keep::Nothing,
             None => Keep::Folder,
         };
-        let options = format!("{} {connect:?} {bootstrap:?}", node.listen);
-        Request { name: node.name.as_deref(), network, kind, options, keep }
+        // Folders record this text, so its form has to stay.
+        let addresses = format!("{} {connect:?} {bootstrap:?}", node.listen);
+        let arguments =
+            std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
+        let start = Start { network, key: key.as_ref(), adopts, kind, addresses, arguments };
+        Request { name: node.name.as_deref(), start, keep }
     }
 }
 
@@ -102,8 +110,10 @@ where
         };
         let printer = Printer::start(format, above);
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
-        let home = Home::open(&settings.request())?;
+        let request = settings.request();
+        let home = Home::open(&request)?;
         let layer = start(home.store.clone()).await?;
+        home.record(&request.start);
         let host = Arc::new(Host::new(layer, home.name.clone()));
         // A node without one runs all the same.
         let control = control::serve(&home, host.clone());

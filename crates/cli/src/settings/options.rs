@@ -112,6 +112,10 @@ pub(crate) struct MeshOptions {
     #[arg(long, env = "RS2P_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
 
+    /// Use the node's store although it belongs to a network with another key: its data moves to this network
+    #[arg(long, env = "RS2P_ADOPT_STORE")]
+    pub(crate) adopt_store: bool,
+
     /// Find nodes of the same network in the local network; listens on all addresses by default
     #[arg(long, env = "RS2P_LAN")]
     pub(crate) lan: bool,

@@ -15,14 +15,14 @@ use tokio::sync::watch;
 
 use crate::dictionary;
 use crate::failure::Failure;
-use crate::mesh::{self, MeshPart, mesh_builder, start_failure};
+use crate::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::session::{self, Ahead, Call, CommandError, CommandSpec, Completes, Layer, Output};
 use crate::settings::{Lease, SyncOptions};
 
 pub(crate) fn run(options: &SyncOptions) -> Result<(), Failure> {
     // Networks with and without leases are different ones.
     let kind = if options.no_leasing { "sync-no-leasing" } else { "sync" };
-    let settings = mesh::settings(&options.mesh, kind, options.store.file.as_deref());
+    let settings = mesh::settings(&options.mesh, kind, options.store.file.as_deref())?;
     session::run(&settings, |store| SyncNode::start(options, store))
 }
 
@@ -42,7 +42,7 @@ impl SyncNode {
             .subnet(&*options.mesh.subnet);
         let mut builder = builder.sync_config(options.config());
         if let Some(path) = &store {
-            builder = builder.store(path);
+            builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }
         let socket = builder.start().await.map_err(failure)?;
         let network = "--subnet and --no-leasing";
@@ -144,9 +144,7 @@ impl Layer for SyncNode {
 fn failure(error: SyncStartError) -> Failure {
     match error {
         SyncStartError::Start(error) => start_failure(&error),
-        SyncStartError::Store(error @ StoreError::OtherKind { .. }) => Failure::Failed(format!(
-            "{error}. A dictionary without leases (--no-leasing) has another file than one with"
-        )),
+        SyncStartError::Store(error) => store_failure(&error),
         error => Failure::failed(error),
     }
 }

@@ -101,11 +101,12 @@ fn explain_shows_the_route_to_each_of_the_five_places() {
 }
 
 #[test]
-fn what_a_script_sets_is_there_when_it_has_quit() {
+fn what_a_script_without_a_store_sets_is_there_when_it_has_quit() {
     // A takeover must not hide it if a range still needs the vote of a node that has left.
     let mut one = Node::start_chord(&["--partition=consistency"]);
     for number in 0..5 {
-        let mut two = Node::start_chord(&["--partition=consistency", "--connect", &one.address]);
+        let options = ["--memory", "--partition=consistency", "--connect", &one.address];
+        let mut two = Node::start_chord(&options);
         two.say(&format!("set key{number} json:{number}"));
         assert_eq!(two.wait("set", |line| line["reply"] == "set")["key"], format!("key{number}"));
         two.quit();
