@@ -225,12 +225,28 @@ struct Saved {
 impl Saved {
     async fn open(path: PathBuf) -> Result<Self, DhtStartError> {
         blocking(move || {
-            let store = Store::open(path, DiskContents::KIND)?;
+            let store = Store::open(path, DiskContents::KIND).map_err(name_newer_format)?;
             let id = store.meta(ID)?.and_then(|id| Key::try_from(&id[..]).ok());
             let (known, shares) = (KnownNodes::load(&store)?, Shares::load(&store)?);
             Ok(Self { contents: DiskContents::new(store)?, id, known, shares })
         })
         .await
+    }
+}
+
+/// Distinguishes the file of a later release from that of another kind of node.
+fn name_newer_format(error: StoreError) -> StoreError {
+    let format = |kind: &str| kind.strip_prefix("bytestag ")?.split(':').next()?.parse().ok();
+    match error {
+        StoreError::OtherKind { path, found, expected } => {
+            match (format(&found), format(&expected)) {
+                (Some(found), Some(known)) if found > known => {
+                    StoreError::NewerFormat { path, found, known }
+                }
+                _ => StoreError::OtherKind { path, found, expected },
+            }
+        }
+        error => error,
     }
 }
 

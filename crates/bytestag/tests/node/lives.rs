@@ -3,7 +3,8 @@
 use std::fs;
 use std::ops::ControlFlow;
 
-use rs2p_bytestag::DhtNode;
+use rs2p_bytestag::{DhtNode, DhtStartError, StoreError};
+use rs2p_store::Store;
 
 use crate::{nodes, within};
 
@@ -35,6 +36,19 @@ async fn a_node_comes_back_with_its_id_its_values_and_what_it_shares() {
     let part = files_part(&node);
     let got = within(others[0].get(part, Some(part))).await.unwrap();
     assert_eq!(got.value.len(), 262_144);
+}
+
+#[tokio::test]
+async fn a_file_of_a_later_release_is_refused_as_such_and_left_unchanged() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("node.store");
+    drop(Store::open(&path, "bytestag 2").unwrap());
+    let before = fs::read(&path).unwrap();
+    let error = DhtNode::builder().store(&path).start().await.unwrap_err();
+    let DhtStartError::Store(StoreError::NewerFormat { found: 2, known: 1, .. }) = error else {
+        unreachable!("{error}")
+    };
+    assert!(fs::read(&path).unwrap() == before);
 }
 
 fn files_part(node: &DhtNode) -> rs2p_bytestag::Key {
