@@ -100,7 +100,7 @@ pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
 #[cfg(feature = "noise")]
-pub use network_key::{NetworkKey, NetworkKeyError};
+pub use network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 pub use node_id::{NodeId, NodeIdError};
 pub use out_frame::{COMPRESS_FROM, Fanout, OutFrame};
 pub use revocation::RevocationList;

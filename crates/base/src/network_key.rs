@@ -1,5 +1,8 @@
 //! The secret of an encrypted network.
 
+mod rotation;
+
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -10,23 +13,21 @@ use crate::identity::Identity;
 use crate::node_id::NodeId;
 use crate::revocation::RevocationList;
 
+pub use rotation::{RotationError, RotationStep};
+
 /// The secret key of an encrypted network, the same on all nodes. It gives access to the network and to all
 /// of its data.
 ///
 /// As text, it is a line of 64 hexadecimal digits; empty lines and those that begin with `#` are
 /// ignored. There can be several such lines: a node connects with the first one, and accepts peers
-/// with each. So a network can replace its secret while it runs. Each step ends with a restart of all
-/// nodes, one after the other:
-///
-/// 1. Add the new line below the old one.
-/// 2. Move the new line above the old one.
-/// 3. Remove the old line.
+/// with each. So a network can [replace its secret](Self::rotate) while it runs.
 ///
 /// Two other lines can follow. `admin` and the id of an [`Identity`] name the administrator of the network.
 /// `revoked` and hexadecimal digits are a [`RevocationList`] that the administrator has signed.
 ///
 /// A comment of the form `# retired` and a [`Fingerprint`] names a secret that the network had before. Stores
-/// that were last used with that secret, such as old backups, still count as stores of this network.
+/// that were last used with that secret, such as old backups, still count as stores of this network. One of
+/// the form `# rotating to` names the new secret during a rotation.
 ///
 /// ```
 /// use rs2p_base::NetworkKey;
@@ -44,7 +45,9 @@ pub struct NetworkKey {
     others: Vec<Secret>,
     retired: Vec<Fingerprint>,
     admin: Option<NodeId>,
-    revoked: Option<RevocationList>,
+    /// Several if the lines of several files were put together.
+    revoked: Vec<RevocationList>,
+    rotating_to: Option<Fingerprint>,
 }
 
 pub(crate) type Secret = [u8; 32];
@@ -57,13 +60,14 @@ impl NetworkKey {
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut first = Secret::default();
         getrandom::fill(&mut first)?;
-        Ok(Self { first, others: Vec::new(), retired: Vec::new(), admin: None, revoked: None })
+        let (others, retired, revoked) = (Vec::new(), Vec::new(), Vec::new());
+        Ok(Self { first, others, retired, admin: None, revoked, rotating_to: None })
     }
 
     /// The same key for a network with this administrator, who can [revoke](Self::revoke) nodes.
     #[must_use]
     pub fn with_admin(self, admin: NodeId) -> Self {
-        Self { admin: Some(admin), revoked: None, ..self }
+        Self { admin: Some(admin), revoked: Vec::new(), ..self }
     }
 
     /// The administrator of the network.
@@ -87,7 +91,14 @@ impl NetworkKey {
     /// The nodes that have lost access.
     #[must_use]
     pub fn revoked(&self) -> Option<&RevocationList> {
-        self.revoked.as_ref()
+        self.revoked.last()
+    }
+
+    /// All lists of nodes that have lost access, if the text had several. [`revoked`](Self::revoked) is the
+    /// last one.
+    #[must_use]
+    pub fn revocation_lists(&self) -> &[RevocationList] {
+        &self.revoked
     }
 
     /// Adds nodes to those that have lost access. One node that starts with this key is enough: it tells all
@@ -95,7 +106,7 @@ impl NetworkKey {
     /// secret as well.
     ///
     /// # Errors
-    /// [`NetworkKeyError::Admin`].
+    /// [`NetworkKeyError::Admin`], [`NetworkKeyError::TooManyRevoked`]. The key is unchanged then.
     pub fn revoke(
         &mut self,
         admin: &Identity,
@@ -105,20 +116,56 @@ impl NetworkKey {
             return Err(NetworkKeyError::Admin);
         }
         let before = self.revoked.iter().flat_map(RevocationList::nodes);
-        let number = self.revoked.as_ref().map_or(0, RevocationList::number) + 1;
-        self.revoked = Some(RevocationList::sign(admin, number, before.chain(nodes)));
+        let nodes: BTreeSet<NodeId> = before.chain(nodes).collect();
+        if nodes.len() > RevocationList::MAX_NODES {
+            return Err(NetworkKeyError::TooManyRevoked);
+        }
+        let number = self.revoked.iter().map(RevocationList::number).max().unwrap_or(0);
+        self.revoked = vec![RevocationList::sign(admin, number.saturating_add(1), nodes)];
         Ok(())
     }
 
     /// What to write into a file that only this user can read. [`str::parse`] reads it.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let secrets = self.accepted().map(|secret| hex::encode(secret) + "\n");
-        let admin = self.admin.iter().map(|admin| format!("{ADMIN}{admin}\n"));
-        let revoked =
-            self.revoked.iter().map(|it| format!("{REVOKED}{}\n", hex::encode(it.to_bytes())));
-        let retired = self.retired.iter().map(|it| format!("{RETIRED}{it}\n"));
-        secrets.chain(admin).chain(revoked).chain(retired).collect()
+        let mut lines: Vec<String> = self.accepted().map(hex::encode).collect();
+        // A list is verified against the administrator in the lines above it.
+        let mut named = None;
+        let lists = self.revoked.iter().map(|list| (list.signer(), Some(list)));
+        for (admin, list) in lists.chain([(self.admin, None)]) {
+            if std::mem::replace(&mut named, admin) != admin {
+                lines.extend(admin.map(|admin| format!("{ADMIN}{admin}")));
+            }
+            lines.extend(list.map(|list| format!("{REVOKED}{}", hex::encode(list.to_bytes()))));
+        }
+        lines.extend(self.retired.iter().map(|it| format!("{RETIRED}{it}")));
+        lines.extend(self.rotating_to.map(|it| format!("{ROTATING}{it}")));
+        lines.join("\n") + "\n"
+    }
+
+    /// As [`to_text`](Self::to_text), with the comments and empty lines of the text that the key was read
+    /// from. They keep their places, also when secrets change theirs.
+    #[must_use]
+    pub fn update_text(&self, old: &str) -> String {
+        let new = self.to_text();
+        let mut secrets = new.lines().take(self.accepted().count());
+        let mut rest = new.lines().skip(self.accepted().count());
+        let is_named = |line: &str| line.starts_with(ADMIN) || line.starts_with(REVOKED);
+        let is_secret = |line: &str| !line.is_empty() && !line.starts_with('#') && !is_named(line);
+        let mut places = lines(old).filter(|line| is_secret(line)).count();
+        let mut text = Vec::new();
+        for line in lines(old) {
+            if is_named(line) {
+                text.extend(rest.next());
+            } else if is_secret(line) {
+                places -= 1;
+                text.extend(secrets.by_ref().take(if places == 0 { usize::MAX } else { 1 }));
+            } else if note(line, RETIRED).or(note(line, ROTATING)).is_none() {
+                text.push(line);
+            }
+        }
+        text.extend(secrets.chain(rest));
+        text.join("\n") + "\n"
     }
 
     pub(crate) fn current(&self) -> &Secret {
@@ -134,12 +181,13 @@ impl FromStr for NetworkKey {
     type Err = NetworkKeyError;
 
     fn from_str(text: &str) -> Result<Self, NetworkKeyError> {
-        let (mut secrets, mut admin, mut revoked) = (Vec::new(), None, None);
-        let mut retired = Vec::new();
-        for (index, line) in text.lines().map(str::trim).enumerate() {
+        let (mut secrets, mut admin, mut revoked) = (Vec::new(), None, Vec::new());
+        let (mut retired, mut rotating_to) = (Vec::new(), None);
+        for (index, line) in lines(text).enumerate() {
             let wrong = NetworkKeyError::Line(index + 1);
             if line.is_empty() || line.starts_with('#') {
-                retired.extend(line.strip_prefix(RETIRED).and_then(Fingerprint::from_text));
+                retired.extend(note(line, RETIRED));
+                rotating_to = note(line, ROTATING).or(rotating_to);
                 continue;
             }
             if let Some(id) = line.strip_prefix(ADMIN) {
@@ -151,7 +199,7 @@ impl FromStr for NetworkKey {
                 if admin.is_none() || list.signer() != admin {
                     return Err(NetworkKeyError::Signature(index + 1));
                 }
-                revoked = Some(list);
+                revoked.push(list);
             } else {
                 let mut secret = Secret::default();
                 hex::decode_to_slice(line, &mut secret).map_err(|_| wrong)?;
@@ -160,15 +208,26 @@ impl FromStr for NetworkKey {
         }
         let mut secrets = secrets.into_iter();
         let first = secrets.next().ok_or(NetworkKeyError::Empty)?;
-        Ok(Self { first, others: secrets.collect(), retired, admin, revoked })
+        Ok(Self { first, others: secrets.collect(), retired, admin, revoked, rotating_to })
     }
+}
+
+/// The lines of a text, without what editors add: spaces, carriage returns, a byte order mark.
+fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(|line| line.trim_start_matches('\u{feff}').trim())
+}
+
+/// The secret that a comment of this kind names.
+fn note(line: &str, kind: &str) -> Option<Fingerprint> {
+    line.strip_prefix(kind).and_then(Fingerprint::from_text)
 }
 
 /// What the lines about the administrator begin with.
 const ADMIN: &str = "admin ";
 const REVOKED: &str = "revoked ";
-/// A comment, so that all versions read the file.
+/// Comments, so that all versions read the file.
 const RETIRED: &str = "# retired ";
+const ROTATING: &str = "# rotating to ";
 
 /// Hides the secret.
 impl fmt::Debug for NetworkKey {
@@ -193,6 +252,9 @@ pub enum NetworkKeyError {
     /// The identity is not that of the administrator.
     #[error("the network has no administrator, or another one")]
     Admin,
+    /// The list would exceed [`RevocationList::MAX_NODES`].
+    #[error("a key can revoke {} nodes at most: rotate it instead", RevocationList::MAX_NODES)]
+    TooManyRevoked,
 }
 
 #[cfg(test)]
@@ -239,6 +301,27 @@ mod tests {
         let rotated = key(&format!("{two}\n# retired {}", earlier[0]));
         assert!(key(&rotated.to_text()).continues(&earlier));
         assert!(!key(&one).continues(&rotated.fingerprints()));
+    }
+
+    #[test]
+    fn no_revocation_is_left_out() {
+        let admin = Identity::from_secret([1; 32]);
+        let node = |number: usize| {
+            Identity::id_of(&[number.to_le_bytes(); 32].concat()[..32].try_into().unwrap())
+        };
+        let key = NetworkKey::generate().unwrap().with_admin(admin.id());
+        let copies = [0, 1].map(|number| {
+            let mut copy = key.clone();
+            copy.revoke(&admin, [node(number)]).unwrap();
+            copy.to_text()
+        });
+        let both: NetworkKey = copies.concat().parse().unwrap();
+        let mut both: NetworkKey = both.to_text().parse().unwrap();
+        both.revoke(&admin, [node(2)]).unwrap();
+        assert_eq!(both.revoked().unwrap().nodes().count(), 3);
+        both.revoke(&admin, (0..RevocationList::MAX_NODES).map(node)).unwrap();
+        let over = both.revoke(&admin, [node(RevocationList::MAX_NODES)]);
+        assert_eq!(over, Err(NetworkKeyError::TooManyRevoked));
     }
 
     #[test]

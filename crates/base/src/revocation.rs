@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::identity::{Identity, Signature};
 use crate::node_id::NodeId;
 
-/// The nodes that have lost access to a network, signed by its administrator. Of two lists, the one with the
-/// higher number counts.
+/// The nodes that have lost access to a network, signed by its administrator. A node that is on any list of
+/// the administrator stays excluded, whatever other lists say.
 ///
 /// ```
 /// use rs2p_base::{Identity, RevocationList};
@@ -44,7 +44,7 @@ impl RevocationList {
         self.signature.signer(Self::CONTEXT, &body(self.number, &self.nodes))
     }
 
-    /// Its number.
+    /// Its number, which grows with each list that is signed from the same key file.
     #[must_use]
     pub fn number(&self) -> u64 {
         self.number

@@ -85,11 +85,12 @@ pub(crate) enum Command {
     Seed(SeedOptions),
     #[command(flatten)]
     Node(Verb),
-    /// Create the key of an encrypted network, which all its nodes need, or exclude nodes.
+    /// Create the key of an encrypted network, which all its nodes need; replace it, or exclude nodes.
     #[command(after_help = "\
 Example:
   rs2p network new friends.key
   rs2p sync --key friends.key
+  rs2p network rotate friends.key
   rs2p network revoke friends.key 2Mi2nSPn35UGKCMwrGgajAwFszLVsqxiYRrWfvhSgNQWfrTWiqWsmJQJYDLByjiHHs")]
     Network(NetworkArgs),
     /// Find out why nodes do not work or do not connect, and what to do about it.
@@ -134,11 +135,21 @@ pub(crate) struct NetworkArgs {
 pub(crate) enum NetworkCommand {
     /// Create a key in a new file that only this user can read.
     ///
-    /// A second file, with `.admin` at the end of its name, is needed to revoke nodes.
+    /// A second file, with `.admin` at the end of its name, is needed to revoke nodes and to rotate the key.
     New {
         /// Where to write the key.
         file: PathBuf,
     },
+    /// Replace the secret of a running network, in three steps.
+    ///
+    /// Run the steps on one machine. After each, copy the file to all machines and restart all nodes, one
+    /// after the other. A step that is repeated or out of order changes nothing.
+    #[command(after_help = "\
+Example:
+  rs2p network rotate friends.key add       # then copy the file, and restart all nodes
+  rs2p network rotate friends.key switch    # again
+  rs2p network rotate friends.key drop      # again")]
+    Rotate(crate::network::RotateArgs),
     /// Exclude nodes, such as those on a lost machine.
     ///
     /// Writes the list into the key file. Restart one node with this file: it tells all others.

@@ -135,6 +135,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         .map_err(Failure::failed)?;
     let key = args.key.as_deref().map(network::read_key).transpose()?;
     let mut report = Report::default();
+    if let Some(exposure) = args.key.as_deref().and_then(network::exposure) {
+        report.doubtful("key", exposure.problem, exposure.remedy);
+    }
     runtime.block_on(async {
         match &args.target {
             Some(target) => remote::check(&mut report, target, args.subnet.as_deref(), key).await,

@@ -1,8 +1,11 @@
-//! How links are protected: `rs2p network` creates a key, and nodes use it or say that they have none.
+//! How links are protected: `rs2p network` creates and changes a key, and nodes use it or say that they have none.
 
-use std::fs::{self, OpenOptions};
+mod key_file;
+mod rotate;
+
+use std::fs;
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
@@ -14,11 +17,16 @@ use crate::args::NetworkCommand;
 use crate::failure::Failure;
 use crate::settings::{MeshOptions, TransportName};
 use crate::words;
+use key_file::{KeyFile, admin_path, create, read_admin};
+
+pub(crate) use key_file::{Exposure, exposure, read_key};
+pub(crate) use rotate::RotateArgs;
 
 pub(crate) fn run(command: &NetworkCommand) -> Result<(), Failure> {
     let text = match command {
         NetworkCommand::New { file } => new_network(file)?,
         NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
+        NetworkCommand::Rotate(args) => rotate::run(args)?,
     };
     io::stdout().write_all(text.as_bytes()).map_err(Failure::failed)
 }
@@ -26,10 +34,10 @@ pub(crate) fn run(command: &NetworkCommand) -> Result<(), Failure> {
 fn new_network(file: &Path) -> Result<String, Failure> {
     let (key, admin) = (NetworkKey::generate(), Identity::generate());
     let (key, admin) = (key.map_err(Failure::failed)?, admin.map_err(Failure::failed)?);
-    let admin_file = beside(file, ".admin");
+    let admin_file = admin_path(file);
     let created =
         create(file, &key.with_admin(admin.id()).to_text()).map_err(|error| (file, error));
-    let created = created.and_then(|()| {
+    let created = created.and_then(|_| {
         let text = hex::encode(admin.to_secret()) + "\n";
         create(&admin_file, &text).map_err(|error| {
             // Nobody could exclude nodes from a network with this key.
@@ -52,53 +60,35 @@ fn new_network(file: &Path) -> Result<String, Failure> {
     Ok(format!(
         "created the key of a new network: {}\nCopy it to all machines of the network, and start nodes with \
          `rs2p sync --key {name}`. The file gives access to all data of the network.\n{} is only needed to \
-         exclude nodes: keep it in a safe place.\n",
+         exclude nodes and to rotate the key: keep it in a safe place, and off the other machines.\n",
         file.display(),
         admin_file.display()
     ))
 }
 
-/// The path of a file next to that of a key, with a longer name.
-fn beside(key: &Path, suffix: &str) -> PathBuf {
-    let mut name = key.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
-
-fn revoke(file: &Path, nodes: &[NodeId]) -> Result<String, Failure> {
-    let mut key = read_key(file)?;
-    let path = beside(file, ".admin");
+fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Failure> {
+    let mut file = KeyFile::open(path)?;
+    let admin = admin_path(path);
     let failed = |reason: &dyn std::fmt::Display| {
-        Failure::Failed(format!("cannot revoke nodes with {}: {reason}", path.display()))
+        Failure::Failed(format!("cannot revoke nodes with {}: {reason}", admin.display()))
     };
-    let secret = fs::read_to_string(&path).map_err(|error| failed(&error))?;
-    let secret = hex::decode(secret.trim()).ok().and_then(|secret| secret.try_into().ok());
-    let admin = Identity::from_secret(secret.ok_or_else(|| failed(&"it contains no secret key"))?);
-    key.revoke(&admin, nodes.iter().copied()).map_err(|error| failed(&error))?;
-    // A half-written file would lock this machine out.
-    let new = beside(file, ".new");
-    // Left by a run that was interrupted.
-    let _ = fs::remove_file(&new);
-    let written = create(&new, &key.to_text()).and_then(|()| fs::rename(&new, file));
-    written
-        .map_err(|error| Failure::Failed(format!("cannot write {}: {error}", file.display())))?;
-    let count = key.revoked().map_or(0, |list| list.nodes().count());
+    let admin = read_admin(&admin).map_err(|error| failed(&error))?;
+    file.key.revoke(&admin, nodes.iter().copied()).map_err(|error| failed(&error))?;
+    file.save()?;
+    let count = file.key.revoked().map_or(0, |list| list.nodes().count());
+    let name = path.display().to_string();
     Ok(format!(
-        "{} now excludes {count} nodes. Restart a node with this file: it tells all others.\nWhoever has \
-         the key can still join as a new node: replace the key soon.\n",
-        file.display()
+        "{name} now excludes {count} {}. Restart a node with this file: it tells all others.\nWhoever has \
+         the key can still join as a new node: replace the key soon, with `rs2p network rotate {}`.\n",
+        if count == 1 { "node" } else { "nodes" },
+        words::quote(&name)
     ))
 }
 
-/// Writes a new file that only this user can read.
-fn create(path: &Path, text: &str) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
+/// Tells the steps of a rotation apart, without showing a secret.
+pub(crate) fn describe(key: &NetworkKey) -> String {
+    let short: Vec<String> = key.fingerprints().iter().map(|it| format!("{it:.8}")).collect();
+    short.join(", also accepts ")
 }
 
 /// What carries the links of a node, before they are encrypted with a key.
@@ -171,16 +161,4 @@ fn exposed(address: &str) -> Failure {
          network. Create a key with `rs2p network new FILE` and start all nodes with --key FILE, or accept \
          the risk with --insecure"
     ))
-}
-
-/// Reads the file of `--key`.
-pub(crate) fn read_key(path: &Path) -> Result<NetworkKey, Failure> {
-    let failed = |reason: &dyn std::fmt::Display| {
-        let path = path.display();
-        Failure::Usage(format!(
-            "cannot use the network key {path}: {reason}. `rs2p network new FILE` creates one"
-        ))
-    };
-    let text = fs::read_to_string(path).map_err(|error| failed(&error))?;
-    text.parse().map_err(|error| failed(&error))
 }

@@ -301,7 +301,7 @@ impl MeshBuilder {
                 advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
             let seed = u64::from_le_bytes(seed);
             #[cfg(feature = "lan")]
-            let label = self.lan.then(|| lan::label(&network, self.key.as_ref()));
+            let labels = self.lan.then(|| lan::labels(&network, self.key.as_ref()));
             let init = MeshInit { id, network, advertised, config: self.mesh, seed };
             let node = builder.start(MeshNode::new(init, self.protocols));
             if let Some(outside) = outside {
@@ -309,8 +309,8 @@ impl MeshBuilder {
             }
             let socket = MeshSocket::new(node, id, address, addresses, self.inbox)?;
             #[cfg(feature = "lan")]
-            if let Some(label) = label {
-                lan::start(&socket, &label).map_err(StartError::Lan)?;
+            if let Some(labels) = labels {
+                lan::start(&socket, labels).map_err(StartError::Lan)?;
             }
             Ok(socket)
         })

@@ -16,40 +16,44 @@ use crate::socket::{Hosting, MeshSocket};
 
 /// The type of the service, as DNS-SD (RFC 6763) has it.
 const SERVICE: &str = "_rs2p._tcp.local.";
-/// The property that tells networks apart.
-const NETWORK: &str = "network";
+/// The properties that tell networks apart: one for each secret of the key, in their order. Nodes that know
+/// no rotation only read the first.
+const NETWORK: [&str; 4] = ["network", "network2", "network3", "network4"];
 
-/// What nodes of a network look for. Whoever listens learns neither the name nor the key of the network.
-pub(crate) fn label(network: &NetworkId, key: Option<&NetworkKey>) -> String {
-    let mut hash = Sha256::new_with_prefix(network.protocol_id().to_string());
-    if let Some(key) = key {
-        // While keys are replaced, nodes with both do not find those that have only the new one.
-        hash.update(key.to_text().lines().next().unwrap_or_default());
-    }
-    hash.finalize()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+/// What nodes of a network look for: a label for each secret of the key. Whoever listens learns neither the
+/// name nor the key of the network.
+pub(crate) fn labels(network: &NetworkId, key: Option<&NetworkKey>) -> Vec<String> {
+    let label = |secret: &str| {
+        let hash = Sha256::new_with_prefix(network.protocol_id().to_string()).chain_update(secret);
+        hash.finalize()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    };
+    let Some(key) = key else { return vec![label("")] };
+    // The text begins with the secrets.
+    key.to_text().lines().take(key.fingerprints().len()).map(label).collect()
 }
 
-/// Announces a node, and has it dial others with the same label, for as long as it runs.
-pub(crate) fn start(node: &MeshSocket, label: &str) -> io::Result<()> {
+/// Announces a node, and has it dial others that share a label with it, for as long as it runs.
+pub(crate) fn start(node: &MeshSocket, labels: Vec<String>) -> io::Result<()> {
     let Some(address) = node.address().filter(|address| !address.ip().is_loopback()) else {
         let text = "nodes on other machines are only found by one that listens on an address of the local \
                     network, such as 0.0.0.0";
         return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
     };
     let daemon = ServiceDaemon::new().map_err(io::Error::other)?;
-    let service = describe(node.id(), address, label).map_err(io::Error::other)?;
+    let service = describe(node.id(), address, &labels).map_err(io::Error::other)?;
     daemon.register(service).map_err(io::Error::other)?;
     let found = daemon.browse(SERVICE).map_err(io::Error::other)?;
-    let search = Search { daemon, found, label: label.to_owned() };
+    let search = Search { daemon, found, labels };
     tokio::spawn(search.run(node.id(), node.node().downgrade()));
     Ok(())
 }
 
-fn describe(id: NodeId, address: SocketAddr, label: &str) -> mdns_sd::Result<ServiceInfo> {
+fn describe(id: NodeId, address: SocketAddr, labels: &[String]) -> mdns_sd::Result<ServiceInfo> {
     let id = id.to_string();
     // A label of DNS has up to 63 bytes.
     let name = &id[..id.len().min(32)];
-    let properties = [(NETWORK, label), (ID, &id)];
+    let labels = NETWORK.into_iter().zip(labels);
+    let properties: Vec<_> = labels.chain([(ID, &id)]).collect();
     let host = format!("rs2p-{name}.local.");
     if address.ip().is_unspecified() {
         let service = ServiceInfo::new(SERVICE, name, &host, "", address.port(), &properties[..]);
@@ -61,7 +65,7 @@ fn describe(id: NodeId, address: SocketAddr, label: &str) -> mdns_sd::Result<Ser
 struct Search {
     daemon: ServiceDaemon,
     found: Receiver<ServiceEvent>,
-    label: String,
+    labels: Vec<String>,
 }
 
 impl Search {
@@ -91,7 +95,8 @@ impl Search {
     /// The addresses of another node, if it belongs to the same network.
     fn peers(&self, service: &ResolvedService, own: NodeId) -> Vec<KnownPeer> {
         let id = service.get_property_val_str(ID).and_then(|id| id.parse().ok());
-        let is_same = service.get_property_val_str(NETWORK) == Some(&*self.label);
+        let mut theirs = NETWORK.iter().filter_map(|name| service.get_property_val_str(name));
+        let is_same = theirs.any(|label| self.labels.iter().any(|own| own == label));
         let Some(id) = id.filter(|id| is_same && *id != own) else { return Vec::new() };
         let addresses: BTreeSet<IpAddr> =
             service.get_addresses().iter().map(ScopedIp::to_ip_addr).collect();
@@ -114,13 +119,14 @@ mod tests {
     fn networks_and_keys_have_labels_of_their_own() {
         let key = |digit: &str| digit.repeat(64).parse::<NetworkKey>().unwrap();
         let (one, other) = (NetworkId::new("a", "noise"), NetworkId::new("b", "noise"));
-        let labels = [
-            label(&one, None),
-            label(&other, None),
-            label(&one, Some(&key("1"))),
-            label(&one, Some(&key("2"))),
+        let all = [
+            labels(&one, None),
+            labels(&other, None),
+            labels(&one, Some(&key("1"))),
+            labels(&one, Some(&key("2"))),
         ];
-        assert_eq!(labels.iter().collect::<BTreeSet<_>>().len(), 4);
-        assert_eq!(labels[2], label(&one, Some(&key("1"))));
+        assert_eq!(all.iter().flatten().collect::<BTreeSet<_>>().len(), 4);
+        let both = format!("{}\n{}\nadmin 2sei", "2".repeat(64), "1".repeat(64)).parse().unwrap();
+        assert_eq!(labels(&one, Some(&both)), [&*all[3][0], &*all[2][0]]);
     }
 }

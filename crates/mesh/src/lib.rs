@@ -127,5 +127,5 @@ pub use rs2p_base::{
     LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
-pub use rs2p_base::{NetworkKey, NetworkKeyError};
+pub use rs2p_base::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};

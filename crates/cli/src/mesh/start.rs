@@ -25,6 +25,9 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
     }
     if let Some(path) = &options.key {
         builder = builder.key(network::read_key(path)?);
+        if let Some(network::Exposure { problem, remedy }) = network::exposure(path) {
+            tracing::warn!("{problem}: {remedy}");
+        }
     }
     if let Some(address) = &options.advertise {
         builder = builder.advertise(address.clone());

@@ -11,6 +11,7 @@ mod control;
 mod fleet;
 mod inspect;
 mod kad;
+mod key_files;
 mod network;
 mod node;
 mod options;

@@ -116,7 +116,7 @@ fn a_file_without_a_key_is_refused_with_the_reason() {
         let error = String::from_utf8(refused.stderr).unwrap();
         assert_eq!(refused.status.code(), Some(2), "{error}");
         assert!(error.contains(reason) && error.contains(name), "{error}");
-        assert!(!error.contains("secret"), "{error}");
+        assert!(!error.contains("secret") && !error.contains("network new"), "{error}");
     }
 }
 
