@@ -2,13 +2,10 @@
 
 use std::fs::{self, OpenOptions};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use redb::Database;
-
+use crate::database::Database;
 use crate::error::StoreError;
-use crate::file::StoreFile;
-use crate::header::{self, HEADER_BYTES, Judgement};
 use crate::opening;
 
 /// Copies `original` to a new file at `path`, and returns its size.
@@ -16,7 +13,7 @@ pub(crate) fn write(path: &Path, kind: &str, original: &Database) -> Result<u64,
     if fs::symlink_metadata(path).is_ok() {
         return Err(StoreError::AlreadyExists { path: path.to_owned() });
     }
-    let partial = free_partial_name(path)?;
+    let partial = opening::free_partial_name(path)?;
     // The file stays locked until it has its name.
     let (_file, database) = opening::create_copy(&partial, kind, original)?;
     let closed = database.close().map_err(|error| StoreError::database(path, error));
@@ -35,24 +32,6 @@ pub(crate) fn write(path: &Path, kind: &str, original: &Database) -> Result<u64,
         let _ = fs::remove_file(path);
         StoreError::io(path, error)
     })
-}
-
-/// The name under which the file for `path` is written. Removes what a killed process left there.
-fn free_partial_name(path: &Path) -> Result<PathBuf, StoreError> {
-    let mut partial = path.as_os_str().to_owned();
-    partial.push(".partial");
-    let partial = PathBuf::from(partial);
-    let Ok(found) = fs::symlink_metadata(&partial) else { return Ok(partial) };
-    if found.is_file() {
-        let io = |error| StoreError::io(&partial, error);
-        let file = StoreFile::open(&partial)?;
-        let (length, first) = file.beginning(HEADER_BYTES).map_err(io)?;
-        if header::judge(&first, length) != Judgement::Foreign {
-            fs::remove_file(&partial).map_err(io)?;
-            return Ok(partial);
-        }
-    }
-    Err(StoreError::AlreadyExists { path: partial })
 }
 
 fn rename_without_replacing(from: &Path, to: &Path) -> io::Result<()> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use redb::backends::FileBackend;
-use redb::{BackendError, DatabaseError, StorageBackend};
+use redb::{BackendError, StorageBackend};
 
 use crate::header::HEADER_BYTES;
 
@@ -16,6 +16,11 @@ use crate::header::HEADER_BYTES;
 pub(crate) struct Body {
     file: FileBackend,
     is_cut_off: Arc<AtomicBool>,
+    skips_syncs: bool,
+    /// The last operation has extended the file.
+    has_grown: AtomicBool,
+    /// The length of the file is not on the disk yet.
+    owes_sync: AtomicBool,
     #[cfg(test)]
     disk: Arc<faulty::Disk>,
 }
@@ -26,43 +31,77 @@ impl Body {
         file: File,
         is_cut_off: Arc<AtomicBool>,
         #[cfg(test)] disk: Arc<faulty::Disk>,
-    ) -> Result<Self, DatabaseError> {
-        let file = FileBackend::new(file)?;
-        Ok(Self {
-            file,
+    ) -> Self {
+        Self {
+            file: FileBackend::new(file),
             is_cut_off,
+            skips_syncs: false,
+            has_grown: AtomicBool::new(false),
+            owes_sync: AtomicBool::new(false),
             #[cfg(test)]
             disk,
-        })
+        }
+    }
+
+    /// For a file that counts as empty until a later step has synced it.
+    pub(crate) const fn without_syncs(mut self) -> Self {
+        self.skips_syncs = true;
+        self
     }
 
     fn check_access(&self) -> io::Result<()> {
         let is_cut_off = self.is_cut_off.load(Ordering::Acquire);
         if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
     }
+
+    fn sync(&self) -> Result<(), BackendError> {
+        #[cfg(test)]
+        self.disk.before_sync()?;
+        if !self.skips_syncs {
+            self.file.sync_data()?;
+        }
+        self.owes_sync.store(false, Ordering::Release);
+        Ok(())
+    }
 }
 
 impl StorageBackend for Body {
-    fn len(&self) -> Result<u64, io::Error> {
-        Ok(self.file.len()?.saturating_sub(START))
+    /// Whole pages only. The database rejects any other length, which a program of format 1 leaves
+    /// if it is killed while it tests the disk for room.
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.file.len()?.saturating_sub(START) / START * START)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(behind_the_header(offset)?, out)
     }
 
-    fn set_len(&self, len: u64) -> Result<(), io::Error> {
-        self.check_access()?;
-        self.file.set_len(behind_the_header(len)?)
-    }
-
-    fn sync_data(&self) -> Result<(), io::Error> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         #[cfg(test)]
-        self.disk.before_sync();
-        self.file.sync_data()
+        self.disk.before_operation()?;
+        self.check_access()?;
+        let grows = len > self.len()?;
+        self.file.set_len(behind_the_header(len)?)?;
+        self.has_grown.store(grows, Ordering::Release);
+        Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
+    /// The database syncs after each region that it adds, so that its header never states a length
+    /// that is not on the disk. One sync before the header is written does that for all regions of a
+    /// transaction.
+    fn sync_data(&self) -> Result<(), BackendError> {
+        if self.has_grown.swap(false, Ordering::AcqRel) {
+            self.owes_sync.store(true, Ordering::Release);
+            return Ok(());
+        }
+        self.sync()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        self.has_grown.store(false, Ordering::Release);
+        if offset == 0 && self.owes_sync.load(Ordering::Acquire) {
+            self.sync()?;
+        }
         #[cfg(test)]
         self.disk.before_write(behind_the_header(offset)?)?;
         self.check_access()?;
@@ -89,87 +128,5 @@ fn behind_the_header(offset: u64) -> Result<u64, io::Error> {
 
 const START: u64 = HEADER_BYTES as u64;
 
-/// A disk that fails or stands still when a test says so.
 #[cfg(test)]
-pub(crate) mod faulty {
-    use std::cell::RefCell;
-    use std::io;
-    use std::sync::{Arc, Condvar, Mutex};
-
-    use super::{HEADER_BYTES, START};
-
-    #[derive(Debug, Default)]
-    pub(crate) struct Disk {
-        state: Mutex<State>,
-        changed: Condvar,
-    }
-
-    #[derive(Debug, Default)]
-    struct State {
-        full: bool,
-        panics: bool,
-        stands_still: bool,
-        stood_still: u64,
-    }
-
-    thread_local! {
-        static DISK: RefCell<Arc<Disk>> = RefCell::default();
-    }
-
-    impl Disk {
-        /// The disk below each store that this thread opens.
-        pub(crate) fn of_this_thread() -> Arc<Self> {
-            DISK.with_borrow(Arc::clone)
-        }
-
-        /// From now on nothing can be written, but where something is already: the headers.
-        pub(crate) fn fill(&self) {
-            self.state.lock().unwrap().full = true;
-        }
-
-        /// From now on writing panics, as a bug in the database might.
-        pub(crate) fn panic(&self) {
-            self.state.lock().unwrap().panics = true;
-        }
-
-        /// From now on everything works again.
-        pub(crate) fn recover(&self) {
-            let mut state = self.state.lock().unwrap();
-            (state.full, state.panics) = (false, false);
-        }
-
-        /// From now on nothing gets onto the disk.
-        pub(crate) fn stand_still(&self) {
-            self.state.lock().unwrap().stands_still = true;
-        }
-
-        /// Waits until something wants to get onto a disk that stands still.
-        pub(crate) fn until_someone_waits(&self) {
-            let state = self.state.lock().unwrap();
-            drop(self.changed.wait_while(state, |state| state.stood_still == 0).unwrap());
-        }
-
-        pub(crate) fn go_on(&self) {
-            self.state.lock().unwrap().stands_still = false;
-            self.changed.notify_all();
-        }
-
-        pub(crate) fn before_write(&self, offset: u64) -> io::Result<()> {
-            let state = self.state.lock().unwrap();
-            let (full, panics) = (state.full, state.panics);
-            drop(state);
-            assert!(!panics, "a test says so");
-            let is_new = offset >= START + HEADER_BYTES as u64;
-            if full && is_new { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
-        }
-
-        pub(super) fn before_sync(&self) {
-            let mut state = self.state.lock().unwrap();
-            if state.stands_still {
-                state.stood_still += 1;
-                self.changed.notify_all();
-                drop(self.changed.wait_while(state, |state| state.stands_still).unwrap());
-            }
-        }
-    }
-}
+pub(crate) mod faulty;

@@ -58,6 +58,16 @@ pub enum StoreError {
         /// The format that this version writes.
         known: u8,
     },
+    /// The database in the file has a format that this version cannot read. Nothing was changed.
+    #[error("the database in {} has format {found}, this program knows {known}: use the version that wrote it, or a newer one", path.display())]
+    OtherDatabase {
+        /// Which file.
+        path: PathBuf,
+        /// The format of the database.
+        found: u8,
+        /// The format that this version reads.
+        known: u8,
+    },
     /// The file is a store, and damaged. It was renamed; opening again begins a new one.
     #[error("{} is damaged ({why}); it was kept as {}, and opening again begins a new one", path.display(), set_aside.display())]
     Damaged {
@@ -189,6 +199,9 @@ impl StoreError {
     pub(crate) fn database(path: &Path, error: impl Into<redb::Error>) -> Self {
         match error.into() {
             redb::Error::Io(source) => Self::io(path, source),
+            redb::Error::UpgradeRequired(found) => {
+                Self::OtherDatabase { path: path.to_owned(), found, known: crate::database::FORMAT }
+            }
             redb::Error::PreviousIo | redb::Error::LockPoisoned(_) => {
                 Self::Stopped { path: path.to_owned() }
             }

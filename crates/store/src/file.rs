@@ -2,11 +2,9 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-use redb::DatabaseError;
 
 use crate::body::Body;
 #[cfg(test)]
@@ -77,13 +75,13 @@ impl StoreFile {
     }
 
     /// The part of the file that the database has.
-    pub(crate) fn body(&self) -> Result<Body, DatabaseError> {
-        Body::new(
+    pub(crate) fn body(&self) -> io::Result<Body> {
+        Ok(Body::new(
             self.file.try_clone()?,
             Arc::clone(&self.is_cut_off),
             #[cfg(test)]
             Arc::clone(&self.disk),
-        )
+        ))
     }
 
     /// The file has got other contents: a database that is still open must not write into them.
@@ -108,7 +106,24 @@ impl StoreFile {
 
     /// Removes all that is in the file.
     pub(crate) fn clear(&self) -> io::Result<()> {
+        #[cfg(test)]
+        self.disk.before_operation()?;
         self.file.set_len(0)
+    }
+
+    pub(crate) fn len(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    /// Gives the file the permissions of the one that it replaces, and the owner if this user may.
+    pub(crate) fn inherit(&self, from: &Self) -> io::Result<()> {
+        let old = from.file.metadata()?;
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::{MetadataExt as _, fchown};
+            let _ = fchown(&self.file, Some(old.uid()), Some(old.gid()));
+        }
+        self.file.set_permissions(old.permissions())
     }
 
     /// Writes, and waits until it is on the disk.
@@ -118,17 +133,34 @@ impl StoreFile {
         let mut file = &self.file;
         file.seek(SeekFrom::Start(offset))?;
         file.write_all(bytes)?;
+        #[cfg(test)]
+        self.disk.before_operation()?;
         file.sync_all()
     }
 
-    /// Whether the disk takes as many bytes, and a little for the database. They are written behind
-    /// the end of the file, and cut off again, so nobody may write or open the database meanwhile.
-    pub(crate) fn try_room(&self, bytes: usize) -> io::Result<()> {
+    /// Whether the disk of this file, which is at `path`, takes as many bytes and a little for the
+    /// database. They are written to another file, which loses its name at once. If that cannot be
+    /// created for another reason than room, the database has to try.
+    #[cfg_attr(not(test), expect(clippy::unused_self, reason = "tests give it a faulty disk"))]
+    pub(crate) fn try_room(&self, path: &Path, bytes: usize) -> io::Result<()> {
         const AROUND: usize = 64 * 1024;
-        let end = self.file.metadata()?.len();
-        let written = self.write_at(end, &vec![0; bytes + AROUND]);
-        self.file.set_len(end)?;
-        written
+        let Ok(path) = fs::canonicalize(path) else { return Ok(()) };
+        let path = with_suffix(&path, ".probe");
+        // A kill can leave an empty one.
+        if fs::symlink_metadata(&path).is_ok_and(|found| found.is_file() && found.len() == 0) {
+            let _ = fs::remove_file(&path);
+        }
+        let mut probe = match File::create_new(&path) {
+            Ok(probe) => probe,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => return Err(error),
+            Err(_) => return Ok(()),
+        };
+        fs::remove_file(&path)?;
+        #[cfg(test)]
+        self.disk.before_write(u64::MAX)?;
+        let zeros = vec![0; AROUND];
+        (0..=bytes.div_ceil(AROUND)).try_for_each(|_| probe.write_all(&zeros))?;
+        probe.sync_data()
     }
 
     /// Whether the path still leads to this file; `None` if it leads nowhere.
@@ -145,7 +177,7 @@ impl StoreFile {
         }
     }
 
-    /// Whether the path still leads to this file: elsewhere open files cannot be deleted.
+    /// Whether the path still leads to this file. Other systems have no stable way to find out.
     #[cfg(not(unix))]
     pub(crate) fn is_at(&self, _path: &Path) -> io::Result<Option<bool>> {
         Ok(Some(true))
@@ -155,6 +187,13 @@ impl StoreFile {
 /// The length of the file at `path`, if there is one.
 pub(crate) fn size(path: &Path) -> Option<u64> {
     fs::metadata(path).ok().map(|found| found.len())
+}
+
+/// The name of a file beside the one at `path`.
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
 }
 
 fn open_with(options: &mut OpenOptions, path: &Path) -> Result<File, StoreError> {

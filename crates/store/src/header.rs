@@ -13,6 +13,8 @@ pub(crate) enum Judgement {
     Ready {
         /// What it is for.
         kind: String,
+        /// [`FORMAT`], or an earlier one.
+        format: u8,
     },
     /// A store of a later format.
     Newer {
@@ -36,6 +38,10 @@ pub(crate) fn judge(first: &[u8], file_len: u64) -> Judgement {
     let Some(rest) = first.strip_prefix(MAGIC) else {
         return if file_len == 0 { Judgement::Empty } else { Judgement::Foreign };
     };
+    let format = first.get(FIRST_COPY).copied().unwrap_or(0);
+    if format > FORMAT && first.get(SECOND_COPY) == Some(&format) {
+        return Judgement::Newer { format };
+    }
     // A crash can leave a part of what was written first.
     if rest.first().is_none_or(|state| *state == UNFINISHED) {
         return Judgement::Empty;
@@ -43,21 +49,17 @@ pub(crate) fn judge(first: &[u8], file_len: u64) -> Judgement {
     let Ok(first) = <&[u8; HEADER_BYTES]>::try_from(first) else {
         return Judgement::Damaged { why: "it ends within its first page" };
     };
-    let (format, again) = (first[FIRST_COPY], first[SECOND_COPY]);
-    if format == again && format > FORMAT {
-        return Judgement::Newer { format };
-    }
     let kind_len = usize::from(first[FIRST_COPY + 1]);
     let kind = &first[FIRST_COPY + 2..FIRST_COPY + 2 + kind_len];
     // All of it is written twice or zero, so whatever changed shows.
-    if *first != page(FORMAT, READY, kind) {
+    if format == 0 || *first != page(format, READY, kind) {
         return Judgement::Damaged { why: "its first page has changed" };
     }
     if file_len == HEADER_BYTES as u64 {
         return Judgement::Damaged { why: "it ends after its first page" };
     }
     match String::from_utf8(kind.to_vec()) {
-        Ok(kind) => Judgement::Ready { kind },
+        Ok(kind) => Judgement::Ready { kind, format },
         Err(_) => Judgement::Damaged { why: "its kind is no text" },
     }
 }
@@ -80,7 +82,7 @@ pub(crate) const HEADER_BYTES: usize = 4096;
 /// The longest name for a kind.
 pub(crate) const MAX_KIND_BYTES: usize = 255;
 /// The format that this version writes.
-pub(crate) const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 2;
 /// Where the byte lies that turns from [`UNFINISHED`] to [`READY`]. One byte is written whole or
 /// not at all, and no single flipped bit makes one of the other.
 pub(crate) const STATE_OFFSET: u64 = MAGIC.len() as u64;
@@ -103,7 +105,10 @@ mod tests {
     #[test]
     fn a_finished_page_tells_its_kind() {
         let page = ready("mesh 1");
-        assert_eq!(judge(&page, 5000), Judgement::Ready { kind: "mesh 1".to_owned() });
+        assert_eq!(
+            judge(&page, 5000),
+            Judgement::Ready { kind: "mesh 1".to_owned(), format: FORMAT }
+        );
     }
 
     #[test]
@@ -142,8 +147,10 @@ mod tests {
 
     #[test]
     fn a_later_format_is_named() {
-        let page = page(FORMAT + 1, READY, b"mesh 1");
-        assert_eq!(judge(&page, 9000), Judgement::Newer { format: FORMAT + 1 });
+        for state in [READY, UNFINISHED] {
+            let page = page(FORMAT + 1, state, b"mesh 1");
+            assert_eq!(judge(&page, 9000), Judgement::Newer { format: FORMAT + 1 });
+        }
     }
 
     #[test]

@@ -31,22 +31,30 @@
 //! | `Purpose` | the kind of node and the network key for which a file is opened |
 //! | `Follower` | writes the changes of the running node |
 //!
+//! # Disk use
+//!
+//! The file follows the size of its entries, and shrinks after deletions. [`Store::file_size`] returns
+//! its length. [`Store::backup`] copies a store while it is in use.
+//!
 //! # Damaged files and limits
 //!
 //! - A damaged file is never read in part and never emptied: [`Store::open`] renames it and returns
-//!   an error. The next call creates a new file. Files that are not stores are rejected and left
-//!   unchanged.
+//!   an error. The next call creates a new file. Files that are not stores, and stores of a newer
+//!   format, are rejected and left unchanged. Stores of an earlier format are migrated.
 //! - Calls block: do not use them on the threads of an async runtime.
 //! - Keys have at most [`MAX_KEY_BYTES`], values [`MAX_VALUE_BYTES`].
 
 mod backup;
 mod body;
 mod changes;
+mod compaction;
+mod database;
 mod error;
 mod file;
 #[cfg(feature = "follow")]
 mod follower;
 mod header;
+mod layout;
 #[cfg(feature = "follow")]
 mod migration;
 #[cfg(feature = "follow")]

@@ -1,15 +1,14 @@
-//! From a path to a database that can be trusted: judge, create, check, set aside.
+//! From a path to a database that can be trusted: judge, create, check, migrate, set aside.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use redb::{Builder, Database, ReadableDatabase as _, ReadableTable as _};
-
+use crate::database::{Database, is_damage};
 use crate::error::StoreError;
-use crate::file::StoreFile;
+use crate::file::{self, StoreFile};
 use crate::header::{self, FORMAT, HEADER_BYTES, Judgement, MAX_KIND_BYTES, READY, STATE_OFFSET};
-use crate::store::{ENTRIES, META};
+use crate::layout::Layout;
 
 /// Opens the file, or creates it, and checks every byte that counts. Only a file that begins like a
 /// store, or is empty, is ever changed.
@@ -22,8 +21,12 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         file.beginning(HEADER_BYTES).map_err(|source| StoreError::io(path, source))?;
     let database = match header::judge(&first, length) {
         Judgement::Empty => create(path, &file, kind, None)?,
-        Judgement::Ready { kind: found } if found == kind => check(path, &file)?,
-        Judgement::Ready { kind: found } => {
+        Judgement::Ready { kind: found, format } if found == kind => {
+            let layout = if format == 1 { Layout::Plain } else { Layout::Packed };
+            let database = check(path, &file, layout)?;
+            return update(path, kind, (file, database));
+        }
+        Judgement::Ready { kind: found, .. } => {
             let expected = kind.to_owned();
             return Err(StoreError::OtherKind { path: path.to_owned(), found, expected });
         }
@@ -37,7 +40,56 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
     Ok((file, database))
 }
 
-/// A new file with the same entries, where there is none any more.
+/// Replaces an outdated file by a copy. The file keeps its name until the copy is on the disk, and
+/// stays in use if that fails.
+fn update(
+    path: &Path,
+    kind: &str,
+    old: (StoreFile, Database),
+) -> Result<(StoreFile, Database), StoreError> {
+    if !old.1.is_outdated().map_err(|error| StoreError::database(path, error))? {
+        return Ok(old);
+    }
+    let io = |source| StoreError::io(path, source);
+    // Where the path is a link, the file is what must be replaced.
+    let replaced = fs::canonicalize(path).map_err(io).and_then(|target| {
+        let partial = free_partial_name(&target)?;
+        let new = create_copy(&partial, kind, &old.1)?;
+        let renamed = new.0.inherit(&old.0).and_then(|()| fs::rename(&partial, &target));
+        renamed.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(io)?;
+        Ok(new)
+    });
+    match replaced {
+        Ok(new) => {
+            // Until the new name is durable, a crash can bring the old file back.
+            sync_directory(path).map_err(io)?;
+            tracing::info!(path = %path.display(), format = FORMAT, "rewrote the store");
+            Ok(new)
+        }
+        Err(error) => {
+            tracing::warn!(%error, "the store cannot be rewritten, and uses more disk than necessary until a restart succeeds in that");
+            Ok(old)
+        }
+    }
+}
+
+/// The name under which a file for `path` is written. Removes what a killed process has left there.
+pub(crate) fn free_partial_name(path: &Path) -> Result<PathBuf, StoreError> {
+    let partial = file::with_suffix(path, ".partial");
+    let Ok(found) = fs::symlink_metadata(&partial) else { return Ok(partial) };
+    if found.is_file() {
+        let io = |error| StoreError::io(&partial, error);
+        let file = StoreFile::open(&partial)?;
+        let (length, first) = file.beginning(HEADER_BYTES).map_err(io)?;
+        if matches!(header::judge(&first, length), Judgement::Empty | Judgement::Ready { .. }) {
+            fs::remove_file(&partial).map_err(io)?;
+            return Ok(partial);
+        }
+    }
+    Err(StoreError::AlreadyExists { path: partial })
+}
+
+/// A new file with the same entries, where there is none.
 pub(crate) fn create_copy(
     path: &Path,
     kind: &str,
@@ -65,55 +117,22 @@ fn create(
     let io = |source| StoreError::io(path, source);
     file.clear().map_err(io)?;
     file.write_at(0, &header::encode(kind)).map_err(io)?;
-    let database = create_database(file, original);
+    let database = Database::create(file, original);
     let database = database.map_err(|error| StoreError::database(path, error))?;
     file.write_at(STATE_OFFSET, &[READY]).map_err(io)?;
     sync_directory(path).map_err(io)?;
     Ok(database)
 }
 
-fn create_database(file: &StoreFile, original: Option<&Database>) -> Result<Database, redb::Error> {
-    let database = builder().create_with_backend(file.body()?)?;
-    let mut transaction = database.begin_write()?;
-    transaction.set_two_phase_commit(true);
-    {
-        let mut entries = transaction.open_table(ENTRIES)?;
-        let mut meta = transaction.open_table(META)?;
-        if let Some(original) = original {
-            let original = original.begin_read()?;
-            for entry in original.open_table(ENTRIES)?.iter()? {
-                let (key, value) = entry?;
-                entries.insert(key.value(), value.value())?;
-            }
-            for named in original.open_table(META)?.iter()? {
-                let (name, value) = named?;
-                meta.insert(name.value(), value.value())?;
-            }
-        }
-    }
-    transaction.commit()?;
-    Ok(database)
-}
-
 /// A database that is whole. One that is not is set aside.
-fn check(path: &Path, file: &StoreFile) -> Result<Database, StoreError> {
-    open_database(file).map_err(|error| {
+fn check(path: &Path, file: &StoreFile, layout: Layout) -> Result<Database, StoreError> {
+    Database::open(file, layout).map_err(|error| {
         if is_damage(&error) {
             set_aside(path, error.to_string())
         } else {
             StoreError::database(path, error)
         }
     })
-}
-
-/// Whether bytes are missing or wrong, and not only out of reach.
-pub(crate) fn is_damage(error: &redb::Error) -> bool {
-    use io::ErrorKind::{InvalidData, UnexpectedEof};
-    match error {
-        redb::Error::Io(error) => matches!(error.kind(), InvalidData | UnexpectedEof),
-        redb::Error::PreviousIo => false,
-        _ => true,
-    }
 }
 
 /// Whether the path leads to no store yet, or to one whose creation never ended.
@@ -125,23 +144,6 @@ pub(crate) fn is_new(path: &Path) -> bool {
         Ok(Err(_)) => false,
         Err(_) => !path.exists(),
     }
-}
-
-/// Opens the database in a file, and checks every byte that counts.
-pub(crate) fn open_database(file: &StoreFile) -> Result<Database, redb::Error> {
-    let body = file.body()?;
-    let database = builder().set_check_integrity_on_open(true).create_with_backend(body)?;
-    let transaction = database.begin_read()?;
-    transaction.open_table(ENTRIES)?;
-    transaction.open_table(META)?;
-    transaction.close()?;
-    Ok(database)
-}
-
-fn builder() -> Builder {
-    let mut builder = Builder::new();
-    builder.set_cache_size(CACHE_BYTES);
-    builder
 }
 
 /// Renames the file to a name that nothing has, while its lock is held, and says so.
@@ -179,6 +181,8 @@ fn rename_to_a_free_name(path: &Path) -> io::Result<PathBuf> {
 /// Makes a name in a directory as durable as the file that it names.
 #[cfg(unix)]
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+    #[cfg(test)]
+    crate::body::faulty::Disk::of_this_thread().before_operation()?;
     let path = fs::canonicalize(path)?;
     path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
@@ -188,9 +192,6 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
 pub(crate) fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())
 }
-
-/// What the database may keep in memory. Users keep what they need themselves.
-const CACHE_BYTES: usize = 8 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests;

@@ -4,22 +4,22 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-
-use redb::{
-    Database, ReadTransaction, ReadableDatabase as _, ReadableTable as _,
-    ReadableTableMetadata as _, TableDefinition,
-};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Instant;
 
 use crate::changes::Changes;
+use crate::compaction::{Schedule, Usage};
+use crate::database::{Database, is_damage};
 use crate::error::StoreError;
 use crate::file::{self, StoreFile};
+use crate::layout::{Layout, Snapshot};
 use crate::{backup, opening};
 
 /// A durable map of byte strings, with a few named values beside it, in one file.
 ///
 /// One handle has the file at a time. All calls block, and may be made from several threads:
-/// readers see the last write that succeeded, and do not wait for writers.
+/// readers see the last write that succeeded, and do not wait for writers. The exception is a write
+/// that leaves much of the file free: it compacts the file, and all other calls wait for that.
 ///
 /// An error is not the end of a store: each call after it tries again, with a database that has
 /// been opened and checked anew. So a store works again as soon as the disk does. If the file is
@@ -32,10 +32,16 @@ pub struct Store {
     /// `None` if the file has got other contents, or could not be created yet: the next call opens
     /// what is there then.
     open: RwLock<Option<Open>>,
-    /// One write at a time. Whether the last one failed.
-    last_write_failed: Mutex<bool>,
+    /// One write at a time.
+    writing: Mutex<Writing>,
     /// Whether something that was durable may be missing.
     is_incomplete: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Writing {
+    last_failed: bool,
+    compactions: Schedule,
 }
 
 /// The file, which stays locked, and the database in it.
@@ -43,7 +49,8 @@ pub struct Store {
 struct Open {
     file: StoreFile,
     /// `None` after an error: a database refuses everything from then on, until it is opened again.
-    database: Option<CatchingDatabase>,
+    database: Option<Database>,
+    layout: Layout,
     /// [`StoreFile::fingerprint`] after this store's last write.
     fingerprint: Mutex<Vec<u8>>,
 }
@@ -57,6 +64,9 @@ impl Store {
     /// beyond any check: in a file that a crash left, the one that marks the latest of two writes.
     /// Were it damaged, and nothing else, the last write would be missing.
     ///
+    /// A file of an earlier format is migrated: a copy is written as `PATH.partial`, and replaces the
+    /// file when it is on the disk. Without room for the copy, the file is used as it is.
+    ///
     /// # Errors
     ///
     /// [`StoreError::Damaged`] for a store that is damaged: it has been renamed, and the next call
@@ -66,7 +76,9 @@ impl Store {
     pub fn open(path: impl AsRef<Path>, kind: &str) -> Result<Self, StoreError> {
         let path = path.as_ref();
         let opened = Open::new(path, opening::open(path, kind)?)?;
-        Ok(Self::with(path, kind, Some(opened)))
+        let store = Self::with(path, kind, Some(opened));
+        store.compact(&mut store.writing().compactions, true);
+        Ok(store)
     }
 
     /// As [`open`](Self::open), but if the disk has no room for a new file, that is created later, by
@@ -92,7 +104,7 @@ impl Store {
             path: path.to_owned(),
             kind: kind.to_owned(),
             open: RwLock::new(open),
-            last_write_failed: Mutex::new(false),
+            writing: Mutex::default(),
             is_incomplete: AtomicBool::new(false),
         }
     }
@@ -131,10 +143,7 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.read(|transaction| {
-            let value = transaction.open_table(ENTRIES)?.get(key)?;
-            Ok(value.map(|value| value.value().to_vec()))
-        })
+        self.read(|snapshot| snapshot.get(key))
     }
 
     /// Shows all keys and values, in the order of the keys, as they are at one moment.
@@ -142,18 +151,12 @@ impl Store {
     /// # Errors
     ///
     /// The file cannot be read any more; some entries may have been shown before.
-    pub fn entries(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
-        self.read(|transaction| {
-            for entry in transaction.open_table(ENTRIES)?.iter()? {
-                let (key, value) = entry?;
-                visit(key.value(), value.value());
-            }
-            Ok(())
-        })
+    pub fn entries(&self, visit: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
+        self.entries_of(&[], visit)
     }
 
     /// Shows the keys that begin with these bytes, and their values, in the order of the keys, as
-    /// they are at one moment. Nothing else is read.
+    /// they are at one moment. It reads only that part of the file.
     ///
     /// # Errors
     ///
@@ -163,15 +166,11 @@ impl Store {
         prefix: &[u8],
         mut visit: impl FnMut(&[u8], &[u8]),
     ) -> Result<(), StoreError> {
-        self.read(|transaction| {
-            for entry in transaction.open_table(ENTRIES)?.range(prefix..)? {
-                let (key, value) = entry?;
-                if !key.value().starts_with(prefix) {
-                    break;
-                }
-                visit(key.value(), value.value());
-            }
-            Ok(())
+        self.read(|snapshot| {
+            snapshot.visit(prefix, &mut |key, value| {
+                visit(key, value);
+                Ok(())
+            })
         })
     }
 
@@ -181,7 +180,7 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn len(&self) -> Result<u64, StoreError> {
-        self.read(|transaction| Ok(transaction.open_table(ENTRIES)?.len()?))
+        self.read(|snapshot| snapshot.len())
     }
 
     /// Whether there are no keys.
@@ -199,10 +198,7 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.read(|transaction| {
-            let value = transaction.open_table(META)?.get(name)?;
-            Ok(value.map(|value| value.value().to_vec()))
-        })
+        self.read(|snapshot| snapshot.meta(name))
     }
 
     /// Makes all the changes, in one transaction that is on the disk when this returns. It waits
@@ -216,13 +212,52 @@ impl Store {
         if let Some(too_large) = changes.too_large() {
             return Err(too_large.into());
         }
-        let mut failed = self.last_write_failed.lock().unwrap_or_else(PoisonError::into_inner);
-        let written = self.attempt(changes, *failed);
-        *failed = written.is_err();
-        if *failed {
+        let mut writing = self.writing();
+        let written = self.attempt(changes, writing.last_failed);
+        writing.last_failed = written.is_err();
+        if writing.last_failed {
             self.close_database();
+        } else {
+            self.compact(&mut writing.compactions, false);
         }
         written
+    }
+
+    /// Whether a compaction has been put off, for other writes or for a reader.
+    #[cfg(feature = "follow")]
+    pub(crate) fn is_compaction_pending(&self) -> bool {
+        self.writing().compactions.is_pending()
+    }
+
+    /// For a pause between writes: checks the file, and makes up for a compaction that was put off.
+    #[cfg(feature = "follow")]
+    pub(crate) fn maintain(&self) -> Result<(), StoreError> {
+        let mut writing = self.writing();
+        self.check_file()?;
+        self.compact(&mut writing.compactions, true);
+        Ok(())
+    }
+
+    /// Compacts the file if that is due. A failure loses nothing, so it is only logged.
+    #[expect(clippy::disallowed_methods, reason = "it measures a disk, not a protocol")]
+    fn compact(&self, schedule: &mut Schedule, is_idle: bool) {
+        let began = Instant::now();
+        let usage = self.shared().as_ref().and_then(Open::usage);
+        if !schedule.is_due(usage, is_idle, began) {
+            return;
+        }
+        // To wait for a backup would hold up all writes.
+        let Ok(mut open) = self.open.try_write() else { return };
+        let Some(open) = &mut *open else { return };
+        let compacted = match catch_unwind(AssertUnwindSafe(|| open.compact())) {
+            Ok(compacted) => compacted.map_err(|error| StoreError::database(&self.path, error)),
+            Err(_panic) => Err(self.stopped()),
+        };
+        if let Err(error) = compacted {
+            tracing::warn!(%error, "the store cannot be compacted now");
+            open.database = None;
+        }
+        schedule.on_compacted(open.usage(), began, Instant::now());
     }
 
     /// Whether something that was durable may be missing, because the file was damaged or written over
@@ -240,15 +275,15 @@ impl Store {
 
     fn attempt(&self, changes: &Changes, failed_before: bool) -> Result<(), StoreError> {
         self.check_file()?;
-        if failed_before && let Some(open) = &*self.exclusive() {
+        if failed_before && let Some(open) = &*self.shared() {
             // Opening a large database only to fail again would keep a processor busy for as long
             // as the disk is full.
-            open.file.try_room(changes.bytes()).map_err(|error| self.io(error))?;
+            open.file.try_room(&self.path, changes.bytes()).map_err(|error| self.io(error))?;
         }
         let open = self.opened()?;
         let Some((open, database)) = database_of(&open) else { return Err(self.stopped()) };
         // Whoever waits for the changes must learn of a panic in the database, too.
-        let written = catch_unwind(AssertUnwindSafe(|| write(database, changes)));
+        let written = catch_unwind(AssertUnwindSafe(|| database.write(changes)));
         let written = match written {
             Ok(written) => written.map_err(|error| StoreError::database(&self.path, error)),
             Err(_panic) => Err(self.stopped()),
@@ -262,7 +297,7 @@ impl Store {
     /// # Errors
     ///
     /// [`StoreError::Replaced`] or [`StoreError::Overwritten`], or a new file cannot be made.
-    pub(crate) fn check_file(&self) -> Result<(), StoreError> {
+    fn check_file(&self) -> Result<(), StoreError> {
         let (found, is_ours) = match &*self.shared() {
             None => return Ok(()),
             Some(open) => {
@@ -293,15 +328,14 @@ impl Store {
         Ok(())
     }
 
-    fn read<T>(
+    pub(crate) fn read<T>(
         &self,
-        read: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error>,
+        read: impl FnOnce(&dyn Snapshot) -> Result<T, redb::Error>,
     ) -> Result<T, StoreError> {
         let result = {
             let open = self.opened()?;
             let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
-            let transaction = database.begin_read().map_err(redb::Error::from);
-            transaction.and_then(|transaction| read(&transaction))
+            database.read(read)
         };
         result.map_err(|error| {
             self.close_database();
@@ -322,7 +356,7 @@ impl Store {
                 Some(Open { database: Some(_), .. }) => {}
                 Some(file) => {
                     if let Err(error) = file.open_database() {
-                        if opening::is_damage(&error) {
+                        if is_damage(&error) {
                             // Whatever can be done about it is done when it is opened by its path.
                             *open = None;
                             self.is_incomplete.store(true, Ordering::Release);
@@ -352,6 +386,10 @@ impl Store {
         }
     }
 
+    fn writing(&self) -> MutexGuard<'_, Writing> {
+        self.writing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn shared(&self) -> RwLockReadGuard<'_, Option<Open>> {
         self.open.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -371,15 +409,26 @@ impl Store {
 
 impl Open {
     fn new(path: &Path, (file, database): (StoreFile, Database)) -> Result<Self, StoreError> {
-        let database = Some(CatchingDatabase(Some(database)));
-        let open = Self { file, database, fingerprint: Mutex::default() };
+        let layout = database.layout();
+        let open = Self { file, database: Some(database), layout, fingerprint: Mutex::default() };
         open.take_fingerprint().map_err(|error| StoreError::io(path, error))?;
         Ok(open)
     }
 
     fn open_database(&mut self) -> Result<(), redb::Error> {
-        let database = opening::open_database(&self.file)?;
-        self.database = Some(CatchingDatabase(Some(database)));
+        self.database = Some(Database::open(&self.file, self.layout)?);
+        Ok(self.take_fingerprint()?)
+    }
+
+    /// `None` if the database is closed, or of a format that is not compacted.
+    fn usage(&self) -> Option<Usage> {
+        let database = self.database.as_ref()?;
+        let occupied = database.occupied().ok()??;
+        Some(Usage { length: self.file.len().ok()?, occupied, region: database.region() })
+    }
+
+    fn compact(&mut self) -> Result<(), redb::Error> {
+        self.database.as_mut().map_or(Ok(()), Database::compact)?;
         Ok(self.take_fingerprint()?)
     }
 
@@ -399,50 +448,8 @@ impl Open {
 
 fn database_of(open: &Option<Open>) -> Option<(&Open, &Database)> {
     let open = open.as_ref()?;
-    Some((open, open.database.as_ref()?.0.as_ref()?))
+    Some((open, open.database.as_ref()?))
 }
 
-/// After a panic in one of its calls the database panics again when it is dropped, on its poisoned
-/// locks. What was reported as durable is, and the file is closed either way.
-#[derive(Debug)]
-struct CatchingDatabase(Option<Database>);
-
-impl Drop for CatchingDatabase {
-    fn drop(&mut self) {
-        let database = self.0.take();
-        if catch_unwind(AssertUnwindSafe(|| drop(database))).is_err() {
-            tracing::error!("the database of a store panicked while it was closed");
-        }
-    }
-}
-
-fn write(database: &Database, changes: &Changes) -> Result<(), redb::Error> {
-    if changes.is_empty() {
-        return Ok(());
-    }
-    let mut transaction = database.begin_write()?;
-    // With one phase a damaged latest commit looks like one that never ended: opening would undo
-    // it without a word, though somebody was told that it is durable.
-    transaction.set_two_phase_commit(true);
-    {
-        if changes.clears() {
-            transaction.delete_table(ENTRIES)?;
-        }
-        let mut entries = transaction.open_table(ENTRIES)?;
-        let mut meta = transaction.open_table(META)?;
-        for (key, value) in changes.entries() {
-            match value {
-                Some(value) => drop(entries.insert(key, value)?),
-                None => drop(entries.remove(key)?),
-            }
-        }
-        for (name, value) in changes.meta() {
-            meta.insert(name, value)?;
-        }
-    }
-    transaction.commit()?;
-    Ok(())
-}
-
-pub(crate) const ENTRIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("entries");
-pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+#[cfg(test)]
+mod tests;

@@ -316,11 +316,11 @@ impl Shared {
         let _closed = MarkClosed(self);
         let Some(store) = self.state().store.clone() else { return };
         let mut failing = None;
-        while let Some((changes, number)) = self.next(failing.as_ref()) {
+        while let Some((changes, number)) = self.next(failing.as_ref(), &store) {
             let (written, took) = timed(|| {
                 if changes.is_empty() && failing.is_none() {
                     // Nothing happened for a while.
-                    store.check_file()
+                    store.maintain()
                 } else {
                     store.write(&changes)
                 }
@@ -343,7 +343,8 @@ impl Shared {
     }
 
     /// Waits for something to write; `None` at the end.
-    fn next(&self, failing: Option<&Pause>) -> Option<(Arc<Changes>, u64)> {
+    fn next(&self, failing: Option<&Pause>, store: &Store) -> Option<(Arc<Changes>, u64)> {
+        let idle = if store.is_compaction_pending() { COMPACT_AFTER } else { CHECK_EVERY };
         let wait = |state, time, condition: &dyn Fn(&State) -> bool| {
             let waited = self.work.wait_timeout_while(state, time, |state| condition(state));
             waited.unwrap_or_else(PoisonError::into_inner).0
@@ -356,7 +357,7 @@ impl Shared {
             let rest = pause.most.saturating_sub(pause.least);
             state = wait(state, rest, &|state| is_open(state) && !state.is_awaited);
         } else {
-            state = wait(state, CHECK_EVERY, &|state| is_open(state) && state.waiting.is_empty());
+            state = wait(state, idle, &|state| is_open(state) && state.waiting.is_empty());
         }
         if let Some(since) = state.closing_since {
             let is_late = since.elapsed() >= self.config.close_within;
@@ -479,6 +480,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How often an idle writer looks whether its file is still there.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
+/// After so long without changes, a compaction that was put off probably delays none.
+const COMPACT_AFTER: Duration = Duration::from_millis(250);
 /// For an attempt that is under way when the time to close is over.
 const GRACE: Duration = Duration::from_secs(1);
 /// So many changes may wait before it is worth a look which of them are none.

@@ -26,7 +26,14 @@ impl SmallDisk {
         let directory = tempfile::tempdir().unwrap();
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"]).arg(directory.path());
-        mount.output().is_ok_and(|done| done.status.success()).then_some(Self { directory })
+        if mount.output().is_ok_and(|done| done.status.success()) {
+            return Some(Self { directory });
+        }
+        // The test harness hides what `eprintln!` prints in a test that passes.
+        let test = std::thread::current().name().unwrap_or_default().to_owned();
+        let note = format!("skipped {test}: this user may not mount a file system\n");
+        std::io::stderr().write_all(note.as_bytes()).unwrap();
+        None
     }
 
     fn store(&self) -> PathBuf {
@@ -49,8 +56,6 @@ impl Drop for SmallDisk {
     }
 }
 
-const SKIPPED: &str = "skipped: this user may not mount a file system";
-
 fn large(key: u32) -> Changes {
     let mut changes = Changes::new();
     changes.put(key.to_be_bytes(), vec![7; 100_000]);
@@ -64,7 +69,7 @@ fn start(path: &Path) -> Writer {
 
 #[tokio::test]
 async fn all_that_was_written_on_a_full_disk_is_there_once_there_is_room() {
-    let Some(disk) = SmallDisk::mount() else { return println!("{SKIPPED}") };
+    let Some(disk) = SmallDisk::mount() else { return };
     let writer = start(&disk.store());
     let first = writer.write(large(0)).unwrap();
     writer.saved(first).await.unwrap();
@@ -89,7 +94,7 @@ async fn all_that_was_written_on_a_full_disk_is_there_once_there_is_room() {
 
 #[tokio::test]
 async fn a_node_starts_on_a_full_disk_and_its_file_is_created_when_there_is_room() {
-    let Some(disk) = SmallDisk::mount() else { return println!("{SKIPPED}") };
+    let Some(disk) = SmallDisk::mount() else { return };
     let ballast = disk.fill();
     let file = NodeFile::open(disk.store(), "test 1").await.unwrap();
     assert!(file.records.is_empty());
@@ -122,7 +127,7 @@ impl Persistent for Silent {
 
 #[test]
 fn a_store_opens_on_a_full_disk_with_all_that_was_durable() {
-    let Some(disk) = SmallDisk::mount() else { return println!("{SKIPPED}") };
+    let Some(disk) = SmallDisk::mount() else { return };
     let store = Store::open(disk.store(), "test 1").unwrap();
     let _ballast = disk.fill();
     let mut written = 0;
@@ -136,4 +141,13 @@ fn a_store_opens_on_a_full_disk_with_all_that_was_durable() {
     drop(store);
     let store = Store::open(disk.store(), "test 1").unwrap();
     assert_eq!(store.len().unwrap(), u64::from(written));
+}
+
+#[test]
+fn a_store_of_format_1_opens_on_a_full_disk() {
+    let Some(disk) = SmallDisk::mount() else { return };
+    fs::write(disk.store(), include_bytes!("samples/format-1.store")).unwrap();
+    let _ballast = disk.fill();
+    assert_eq!(Store::open(disk.store(), "sample 1").unwrap().len().unwrap(), 42);
+    assert_eq!(fs::read_dir(disk.directory.path()).unwrap().count(), 2);
 }

@@ -73,9 +73,75 @@ fn a_file_of_a_later_format_is_left_as_it_is() {
     }
     fs::write(&path, &later).unwrap();
     let error = Store::open(&path, "sync 1").unwrap_err();
-    assert!(matches!(error, StoreError::NewerFormat { found: 2, known: 1, .. }), "{error}");
+    assert!(matches!(error, StoreError::NewerFormat { found: 3, known: 2, .. }), "{error}");
     assert_eq!(fs::read(&path).unwrap(), later);
     assert_eq!(names(directory.path()), ["a"]);
+}
+
+#[test]
+fn a_database_of_another_format_is_left_as_it_is() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a");
+    for (sample, format) in SAMPLES.into_iter().flat_map(|sample| [(sample, 2), (sample, 4)]) {
+        let mut other = sample.to_vec();
+        (other[4096 + 64], other[4096 + 192]) = (format, format);
+        fs::write(&path, &other).unwrap();
+        let error = Store::open(&path, "sample 1").unwrap_err();
+        let StoreError::OtherDatabase { found, .. } = error else { unreachable!("{error}") };
+        assert_eq!(found, format);
+        assert!(fs::read(&path).unwrap() == other);
+        assert_eq!(names(directory.path()), ["a"]);
+    }
+}
+
+/// The same entries in each format. Never write them anew.
+const SAMPLES: [&[u8]; 2] =
+    [include_bytes!("samples/format-1.store"), include_bytes!("samples/format-2.store")];
+
+fn assert_is_sample(path: &Path) {
+    let store = Store::open(path, "sample 1").unwrap();
+    let get = |key: &str| store.get(key.as_bytes()).unwrap().unwrap();
+    for number in 0..40 {
+        assert_eq!(get(&format!("key {number}")), vec![number; usize::from(number) * 7]);
+    }
+    assert_eq!((get(""), get("large")), (vec![], vec![b'x'; 9000]));
+    assert_eq!(store.len().unwrap(), 42);
+    assert_eq!(store.meta("id").unwrap().unwrap(), b"a name");
+    assert_eq!(store.meta("long").unwrap().unwrap(), [b'y'; 5000]);
+}
+
+#[test]
+fn a_file_of_each_format_opens_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a");
+    for sample in SAMPLES {
+        // A program of format 1 leaves zeros at the end if it is killed just after a full disk.
+        for zeros in [0, 65_700] {
+            fs::write(&path, [sample, &vec![0; zeros]].concat()).unwrap();
+            assert_is_sample(&path);
+            assert_eq!(fs::read(&path).unwrap()[16], 2);
+            assert_is_sample(&path);
+            assert_eq!(names(directory.path()), ["a"]);
+        }
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_migration_keeps_links_permissions_and_the_lock() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let directory = tempfile::tempdir().unwrap();
+    let (link, target) = (directory.path().join("link"), directory.path().join("target"));
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    fs::write(&target, SAMPLES[0]).unwrap();
+    fs::set_permissions(&target, fs::Permissions::from_mode(0o640)).unwrap();
+    let store = Store::open(&link, "sample 1").unwrap();
+    assert!(matches!(Store::open(&target, "sample 1"), Err(StoreError::InUse { .. })));
+    drop(store);
+    assert!(link.is_symlink());
+    assert_eq!(target.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+    assert_is_sample(&target);
 }
 
 #[test]
@@ -162,7 +228,9 @@ fn a_directory_that_may_not_be_written_is_named_so() {
     let bytes = damaged_store(&damaged);
     fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o555)).unwrap();
     if fs::write(directory.path().join("probe"), "").is_ok() {
-        return; // the system lets this user write anywhere
+        // The test harness hides what `eprintln!` prints in a test that passes.
+        let note = b"skipped the test of a read-only directory: this user may write anywhere\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
     }
     let error = Store::open(directory.path().join("a"), "test 1").unwrap_err();
     assert!(matches!(error, StoreError::NotAllowed { .. }), "{error}");

@@ -218,6 +218,32 @@ async fn the_file_can_be_opened_again_whoever_still_has_a_handle() {
     assert_eq!(store.get(b"a").unwrap().unwrap(), b"1");
 }
 
+#[tokio::test]
+async fn an_idle_writer_makes_up_for_a_compaction_that_a_reader_has_prevented() {
+    let bench = bench();
+    bench.store.write(&one("large", &"x".repeat(2 << 20))).unwrap();
+    bench.store.write(&one("small", "1")).unwrap();
+    let remove = || bench.store.write(Changes::new().remove("large")).unwrap();
+    let while_reading = |_: &[u8], _: &[u8]| std::thread::scope(|scope| drop(scope.spawn(remove)));
+    bench.store.entries_of(b"small", while_reading).unwrap();
+    assert!(bench.store.file_size().unwrap() > 2 << 20);
+    let writer = bench.writer(WriterConfig::default());
+    let mut progress = writer.shared.progress.subscribe();
+    in_time(progress.wait_for(|progress| progress.attempts > 0)).await.unwrap();
+    assert!(writer.file_size().unwrap() < 200_000);
+}
+
+#[tokio::test]
+async fn a_backup_rescues_what_was_saved_from_a_disk_that_fails() {
+    let bench = bench();
+    bench.store.write(&one("saved", "1")).unwrap();
+    let (writer, _) = bench.failing_writer(briefly()).await;
+    // The thread that writes the copy has a disk of its own.
+    let copy = bench.directory.path().join("copy");
+    in_time(writer.backup(&copy)).await.unwrap();
+    assert_eq!(Store::open(copy, "test 1").unwrap().get(b"saved").unwrap().unwrap(), b"1");
+}
+
 #[cfg(unix)]
 #[tokio::test]
 async fn a_file_that_is_deleted_under_the_writer_is_written_again() {
