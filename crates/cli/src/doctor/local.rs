@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::Value as Json;
 
 use super::Report;
+use super::remote::UPGRADE;
 use crate::control::Connection;
 use crate::dictionary::bytes;
 use crate::home::Places;
@@ -96,10 +97,11 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
     let is_local = listen.starts_with("127.") || listen.starts_with("[::1]");
     if is_local {
         let text = format!("only this machine can connect to {listen}");
+        let key = if layer == "kad" { "" } else { " and --key FILE" };
         report.doubtful(
             name,
             text,
-            "for others, start it with --listen 0.0.0.0:PORT and --key FILE",
+            format!("for others, start it with --listen 0.0.0.0:PORT{key}"),
         );
     } else if peers > 0 && !text("encryption").is_empty() {
         check_reach(report, name, listen, text("observed"), text("reached_from"));
@@ -116,8 +118,14 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
         let advice = "data is kept in memory until it can be written";
         report.wrong(name, format!("data is not saved: {problem}"), advice);
     }
+    let refused = status.get("incompatible").and_then(Json::as_array).into_iter().flatten();
+    let refused: Vec<_> = refused.filter_map(|it| it.get("what")?.as_str()).collect();
+    for text in &refused {
+        report.wrong(name, *text, UPGRADE);
+    }
     let problems = status.get("problems").and_then(Json::as_array).into_iter().flatten();
-    if let Some(last) = problems.last().and_then(|it| it.get("what")?.as_str()) {
+    let last = problems.last().and_then(|it| it.get("what")?.as_str());
+    if let Some(last) = last.filter(|last| !refused.contains(last)) {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
     }
 }

@@ -3,9 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Endpoint, NetworkId, NetworkKey};
+use rs2p_base::{CloseReason, Endpoint, NetworkId, NetworkKey, NodeId};
 use rs2p_bytestag::DhtNode;
-use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
+use rs2p_chord::{Chord, ChordConfig};
+use rs2p_mesh::{ConnectError, Mesh, MeshError, MeshSocket, Protocol as _};
+use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
@@ -117,6 +119,10 @@ async fn check_protocol(
             Err(error) => return report.wrong("protocol", error.to_string(), "try again"),
         };
         let connected = node.connect(target.clone()).await;
+        if let Some(mismatch) = connected.as_ref().err().and_then(MeshError::version_mismatch) {
+            report.wrong("version", mismatch.to_string(), UPGRADE);
+            return node.close().await;
+        }
         let MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork { theirs, .. })) =
             (match connected {
                 Ok(id) => {
@@ -127,6 +133,7 @@ async fn check_protocol(
                     } else {
                         report.good("protocol", text);
                     }
+                    check_versions(report, &node, id);
                     check_clock(report, &node);
                     return node.close().await;
                 }
@@ -166,6 +173,30 @@ fn report_silence(report: &mut Report, target: &Endpoint, has_key: bool) {
     report.wrong("protocol", text, advice);
 }
 
+/// Whether a node of this program would accept the peer. `node` runs no protocol, so that the peer does
+/// not take it for a replica.
+fn check_versions(report: &mut Report, node: &MeshSocket, peer: NodeId) {
+    let handshake =
+        node.node().read(|node| node.mesh().link(node.mesh().link_to(peer)?)?.peer().cloned());
+    let Ok(Some(handshake)) = handshake else {
+        let text = "the node closed the link before its versions were compared";
+        return report.doubtful("version", text, "it may have peers enough: try again");
+    };
+    let sync = Replica::new(SyncConfig::default()).versions();
+    let chord = Chord::new(ChordConfig::default()).versions();
+    let mut common = Vec::new();
+    for ours in [Mesh::VERSION].iter().chain(&sync).chain(&chord) {
+        match ours.agree(&handshake) {
+            Ok(version) => common.extend(version.map(|it| format!("{} version {it}", ours.name()))),
+            Err(mismatch) => return report.wrong("version", mismatch.to_string(), UPGRADE),
+        }
+    }
+    if common.is_empty() {
+        return report.good("version", "it is a legacy peer, which every version works with");
+    }
+    report.good("version", format!("it speaks {}, as this program does", common.join(" and ")));
+}
+
 fn check_clock(report: &mut Report, node: &MeshSocket) {
     let peers = node.peers().unwrap_or_default();
     let Some(ahead) = peers.first().and_then(|peer| peer.clock_ahead) else { return };
@@ -194,6 +225,10 @@ const DEFAULT_NETWORKS: &[(&str, &str)] = &[
     ("mesh", "mesh"),
     ("bootstrap", "seed"),
 ];
+
+/// What to do about a node of another version.
+pub(super) const UPGRADE: &str =
+    "these two exchange no data: run the same release of rs2p on all nodes of the network";
 
 /// How long a single step may take.
 const PATIENT: Duration = Duration::from_secs(5);

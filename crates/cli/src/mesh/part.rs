@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use super::errors::{bootstrap_error, connect_error};
 use super::render::{message, place, sent};
-use super::status::{status_fields, status_lines};
+use super::status::{mismatch_fields, status_fields, status_lines, versions_json, versions_text};
 use crate::failure::Failure;
 use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Output, Style, name, row};
@@ -142,6 +142,7 @@ impl MeshPart {
                 | MeshEvent::Disconnected { .. }
                 | MeshEvent::PeerFound { .. }
                 | MeshEvent::DuplicateId { .. }
+                | MeshEvent::Incompatible(_)
                 | MeshEvent::Isolated
                 | MeshEvent::Reconnected { .. }
                 | MeshEvent::Message(_),
@@ -372,15 +373,18 @@ impl MeshPart {
     }
 
     fn peers(&self) -> Result<Output, CommandError> {
-        let peers = self.socket.peers()?;
+        let peers: Vec<_> = self.socket.node().read(|node| {
+            node.mesh().peers().map(|peer| (node.mesh().peer_versions(peer.id), peer)).collect()
+        })?;
         let list: Json = peers
             .iter()
-            .map(|peer| {
+            .map(|(versions, peer)| {
                 json!({
                     "id": peer.id.to_string(),
                     "addr": peer.address.to_string(),
                     "outgoing": peer.outgoing,
                     "encryption": self.encryption,
+                    "versions": versions_json(versions),
                 })
             })
             .collect();
@@ -389,9 +393,10 @@ impl MeshPart {
             let text = "no peers: `connect HOST:PORT` connects to a node";
             return Ok(output.line([(Style::Faint, text.to_owned())]));
         }
-        Ok(peers.iter().fold(output, |output, peer| {
+        Ok(peers.iter().fold(output, |output, (versions, peer)| {
             let id = (Style::Name, peer.id.to_string());
-            output.line([id, (Style::Plain, format!("  {}, {}", place(peer), self.links()))])
+            let text = format!("  {}, {}, {}", place(peer), self.links(), versions_text(versions));
+            output.line([id, (Style::Plain, text)])
         }))
     }
 
@@ -501,6 +506,15 @@ impl MeshPart {
                 );
                 let event = Output::event("duplicate_id").field("addr", address);
                 Some(event.line([(Style::Bad, text)]))
+            }
+            // People read it in the log.
+            MeshEvent::Incompatible(mismatch) => {
+                let fields = mismatch_fields(mismatch).into_iter();
+                Some(
+                    fields.fold(Output::event("incompatible"), |it, (key, value)| {
+                        it.field(key, value)
+                    }),
+                )
             }
             MeshEvent::Isolated => {
                 let text = "no other node is reached; this node goes on trying".to_owned();

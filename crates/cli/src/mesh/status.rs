@@ -2,15 +2,21 @@
 
 use rs2p_base::Time;
 use rs2p_base::net::TrafficCount;
-use rs2p_mesh::{MeshStatus, Scope};
-use serde_json::json;
+use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
+use serde_json::{Value as Json, json};
 
 use crate::session::{Output, Style, row};
 
 /// For programs.
 pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &TrafficCount) -> Output {
     let counts = &status.counts;
+    let incompatible = status.incompatible.iter().map(|node| {
+        let time = ("time", node.time.as_secs().into());
+        mismatch_fields(&node.mismatch).into_iter().chain([time]).collect::<Json>()
+    });
     output
+        .field("versions", versions_json(&status.versions))
+        .field("incompatible", incompatible.collect::<Json>())
         .field("peers", status.peers)
         .field("outgoing", status.outgoing)
         .field("opening", status.opening)
@@ -21,6 +27,8 @@ pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &Traff
         .field("observed", status.observed.map(|ip| ip.to_string()))
         .field("reached_from", status.reached_from.map(scope))
         .field("clock_offset", status.clock_offset)
+        // Its name in earlier releases, as is `unanswered` below.
+        .field("clock_off", status.clock_offset)
         .field("isolated_since", status.isolated_since.map(Time::as_secs))
         .field(
             "counts",
@@ -32,6 +40,7 @@ pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &Traff
                 "expired": counts.expired,
                 "malformed": counts.malformed,
                 "rate_limited": counts.rate_limited,
+                "unanswered": counts.rate_limited,
                 "unrequested": counts.unrequested,
                 "oversized": counts.oversized,
                 "over_rate": counts.over_rate,
@@ -69,6 +78,11 @@ pub(super) fn status_lines(
             status.addresses.saturating_sub(status.peers)
         ),
     ));
+    output = output.line(row("versions", versions_text(&status.versions)));
+    for node in &status.incompatible {
+        let text = format!("{} s ago: {}", now.since(node.time).as_secs(), node.mismatch);
+        output = output.line([(Style::Bad, "refused   ".to_owned()), (Style::Plain, text)]);
+    }
     let seen = status.observed.map(|ip| format!("peers see this node at {ip}; "));
     let reached = match status.reached_from {
         Some(Scope::Public) => "others have connected from the internet",
@@ -94,6 +108,27 @@ pub(super) fn status_lines(
             format!("{} B in, {} B out", traffic.bytes_received, traffic.bytes_sent),
         ));
     output
+}
+
+/// A node of another version, for programs.
+pub(super) fn mismatch_fields(mismatch: &VersionMismatch) -> [(&'static str, Json); 6] {
+    [
+        ("id", mismatch.node.to_string().into()),
+        ("addr", mismatch.address.as_ref().map(ToString::to_string).into()),
+        ("protocol", mismatch.protocol.into()),
+        ("ours", mismatch.ours.into()),
+        ("theirs", mismatch.theirs.into()),
+        ("what", mismatch.to_string().into()),
+    ]
+}
+
+pub(super) fn versions_json(versions: &[ProtocolVersion]) -> Json {
+    versions.iter().map(|it| (it.name(), it.version())).collect()
+}
+
+pub(super) fn versions_text(versions: &[ProtocolVersion]) -> String {
+    let all: Vec<_> = versions.iter().map(|it| format!("{} {}", it.name(), it.version())).collect();
+    if all.is_empty() { "legacy peer".to_owned() } else { all.join(", ") }
 }
 
 fn scope(scope: Scope) -> &'static str {
