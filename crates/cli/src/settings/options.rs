@@ -254,6 +254,10 @@ pub(crate) struct ChordOptions {
     #[arg(long, env = "RS2P_NO_JOIN", help_heading = "DHT")]
     pub(crate) no_join: bool,
 
+    /// Has no effect
+    #[arg(long, env = "RS2P_NO_ANNOUNCE", hide = true)]
+    no_announce: bool,
+
     /// Create the ring if no reachable node has one; use it on one node if all have --connect
     #[arg(long, env = "RS2P_CREATE", help_heading = "DHT")]
     pub(crate) create: bool,
@@ -302,7 +306,7 @@ pub(crate) struct SeedOptions {
 impl From<SeedOptions> for ChordOptions {
     fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
         let ChordConfig { timeout, partition, .. } = ChordConfig::default();
-        Self { mesh, store, no_join: false, create, partition, timeout }
+        Self { mesh, store, no_join: false, no_announce: false, create, partition, timeout }
     }
 }
 
