@@ -21,6 +21,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::transport::{self, Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
 
+/// What a link keeps for a peer that does not read: one record, instead of the four of rustls.
+const UNSENT: Option<usize> = Some(16 << 10);
+
 /// TLS 1.2 or 1.3 over the streams of another transport.
 #[derive(Clone)]
 pub struct Tls {
@@ -79,7 +82,9 @@ impl Transport for Tls {
             }
         };
         let Connection { reader, writer, remote, .. } = self.transport.dial(to, deadline).await?;
-        let opened = self.connector.connect(name, join(reader, writer)).await;
+        let stream = join(reader, writer);
+        let opened = self.connector.connect_with(name, stream, |tls| tls.set_buffer_limit(UNSENT));
+        let opened = opened.await;
         let (reader, writer) = split(opened.map_err(|error| failed("node", error))?);
         Ok(Connection::new(reader, writer, remote))
     }
@@ -101,7 +106,9 @@ impl Listener for TlsListener {
         let acceptor = self.acceptor.clone();
         let opening = async move {
             let Connection { reader, writer, remote, .. } = opening.await?;
-            let opened = acceptor.accept(join(reader, writer)).await;
+            let opened = acceptor
+                .accept_with(join(reader, writer), |tls| tls.set_buffer_limit(UNSENT))
+                .await;
             let (reader, writer) = split(opened.map_err(|error| failed("peer", error))?);
             Ok(Connection::new(reader, writer, remote))
         };

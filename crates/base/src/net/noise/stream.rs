@@ -7,13 +7,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, BufMut as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::super::transport::Connection;
 use crate::noise::{HEADER, MAX_TEXT, Session, TAG};
 
-/// Read at a time.
+/// Read at a time, unless a longer record has begun.
 const CHUNK: usize = 16 << 10;
 
 /// The stream after the handshake.
@@ -44,29 +44,38 @@ struct Decrypt {
 impl Decrypt {
     /// The next record without its length, if all of it has arrived.
     fn next_record(&mut self) -> io::Result<Option<BytesMut>> {
-        let Some(header) = self.records.first_chunk::<HEADER>() else {
-            if self.records.is_empty() {
-                // An idle link needs no memory for records.
-                self.records = BytesMut::new();
-            }
-            return Ok(None);
-        };
-        let length = usize::from(u16::from_be_bytes(*header));
+        let Some(length) = self.announced() else { return Ok(None) };
         if length < TAG {
             return Err(invalid("an encrypted record is too short"));
         }
-        if let Some(missing) = (HEADER + length).checked_sub(self.records.len())
-            && missing > 0
-        {
-            self.records.reserve(missing);
+        if self.records.len() < HEADER + length {
             return Ok(None);
         }
         self.records.advance(HEADER);
-        Ok(Some(self.records.split_to(length)))
+        Ok(Some(take(&mut self.records, length)))
+    }
+
+    /// The length of the next record.
+    fn announced(&self) -> Option<usize> {
+        self.records.first_chunk::<HEADER>().map(|header| u16::from_be_bytes(*header).into())
     }
 
     /// Returns the number of bytes, 0 at the end.
     fn read_more(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if let Some(length) = self.announced()
+            && length > CHUNK
+        {
+            // A long record has memory of its own and of its size, which is freed before its text is
+            // passed on. So a link holds the record or the text, and never both.
+            if self.records.capacity() != HEADER + length {
+                let mut record = BytesMut::with_capacity(HEADER + length);
+                record.extend_from_slice(&self.records);
+                self.records = record;
+            }
+            let missing = HEADER + length - self.records.len();
+            let mut rest = (&mut self.records).limit(missing);
+            return tokio_util::io::poll_read_buf(Pin::new(&mut self.reader), cx, &mut rest);
+        }
         let mut chunk = [MaybeUninit::uninit(); CHUNK];
         let mut chunk = ReadBuf::uninit(&mut chunk);
         ready!(Pin::new(&mut self.reader).poll_read(cx, &mut chunk))?;
@@ -91,7 +100,7 @@ impl AsyncRead for Decrypt {
         loop {
             if !this.text.is_empty() {
                 let length = this.text.len().min(out.remaining());
-                out.put_slice(&this.text.split_to(length));
+                out.put_slice(&take(&mut this.text, length));
                 return Poll::Ready(Ok(()));
             }
             if let Some(record) = this.next_record()? {
@@ -172,6 +181,11 @@ impl AsyncWrite for Encrypt {
         ready!(self.write_record(cx))?;
         Pin::new(&mut self.writer).poll_shutdown(cx)
     }
+}
+
+/// Takes the first bytes of a buffer. An empty buffer keeps no memory, so that an idle link needs none.
+fn take(buffer: &mut BytesMut, length: usize) -> BytesMut {
+    if length == buffer.len() { std::mem::take(buffer) } else { buffer.split_to(length) }
 }
 
 fn invalid(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
