@@ -71,4 +71,4 @@ pub use tcp::Tcp;
 pub use tls::Tls;
 pub use transport::{Connection, Incoming, Listener, Transport};
 #[cfg(feature = "websocket")]
-pub use websocket::WebSocket;
+pub use websocket::{ForeignOrigin, WebOrigin, WebOriginError, WebSocket};

@@ -39,10 +39,14 @@ pub enum NetFault {
     /// This host name cannot be resolved, and was tried at least twice: it is wrong, or no name
     /// server answers.
     Name(Arc<str>),
+    /// A WebSocket has refused a web page within the last 15 minutes, because its origin is not
+    /// allowed. The error names the latest one.
+    ForeignOrigin,
 }
 
 impl NetFault {
-    /// The fault as programs read it: `no_descriptors`, `no_route`, `socket` or `name`.
+    /// The fault as programs read it: `no_descriptors`, `no_route`, `socket`, `name` or
+    /// `foreign_origin`.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
@@ -50,6 +54,7 @@ impl NetFault {
             Self::NoRoute => "no_route",
             Self::Socket => "socket",
             Self::Name(_) => "name",
+            Self::ForeignOrigin => "foreign_origin",
         }
     }
 
@@ -77,6 +82,17 @@ impl NetFault {
         }
     }
 
+    /// The fault that the rejection of a peer shows, if the user may have to act.
+    pub(super) fn of_rejection(error: &io::Error) -> Option<Self> {
+        let cause = error.get_ref()?;
+        #[cfg(feature = "websocket")]
+        if cause.is::<super::websocket::RefusedPage>() {
+            return Some(Self::ForeignOrigin);
+        }
+        let _ = cause;
+        None
+    }
+
     /// The fault that an error shows of a socket that accepts peers or receives datagrams. Such a
     /// socket also reports what happened to single connections and datagrams on their way, which
     /// is no fault of this machine.
@@ -100,6 +116,7 @@ impl fmt::Display for NetFault {
             Self::NoRoute => f.write_str("this machine has no route to the network"),
             Self::Socket => f.write_str("a socket fails"),
             Self::Name(name) => write!(f, "the host name {name} cannot be resolved"),
+            Self::ForeignOrigin => f.write_str("a web page was refused"),
         }
     }
 }
@@ -159,6 +176,10 @@ impl Problems {
             (known.failed, known.works) = (failed, false);
             if !std::mem::replace(&mut known.is_reported, true) {
                 warn!("{}", known.problem);
+                self.publish(&current);
+            } else if fault == NetFault::ForeignOrigin {
+                // The user's own page must not remain hidden behind an earlier one.
+                known.problem.error = error.to_string().into();
                 self.publish(&current);
             }
             return false;

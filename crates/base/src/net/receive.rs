@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tracing::debug;
+use tracing::{debug, info};
 
 use super::driver::Driver;
 use super::observe;
@@ -68,9 +68,15 @@ where
             Some(Ok(Ok(connection))) => {
                 driver.open(Origin::Accepted, connection, Some(slot));
             }
-            Some(Ok(Err(error))) => {
-                driver.rejected(&incoming.remote.into(), &error);
-            }
+            Some(Ok(Err(error))) => match NetFault::of_rejection(&error) {
+                // The start of the problem is the one warning, however many pages follow.
+                Some(fault) => {
+                    observe::link_rejected(driver.transport.encryption());
+                    info!(remote = %incoming.remote, %error, "rejected a connection");
+                    driver.failed(fault, &error);
+                }
+                None => driver.rejected(&incoming.remote.into(), &error),
+            },
             Some(Err(_)) => debug!(remote = %incoming.remote, "not opened in time"),
             None => {}
         }

@@ -146,7 +146,8 @@ impl Connection {
     /// A stream whose bytes arrive and leave in messages, such as those of a WebSocket that a web server has
     /// accepted. Where a message begins and ends has no meaning.
     ///
-    /// Limit the size of a message that can arrive: it is in memory before the node sees it.
+    /// A message is in memory before the node sees it, and no limit of the node covers that memory. Limit the
+    /// size of messages, or use [`from_websocket`](Self::from_websocket), which assembles none.
     #[cfg(feature = "websocket")]
     pub fn from_messages<E, F>(
         stream: impl Stream<Item = Result<Bytes, E>> + Send + 'static,

@@ -1,57 +1,73 @@
 //! WebSocket, the protocol's `ws` and `wss`.
+//!
+//! tungstenite parses requests and the headers of frames. Its sockets are not used: they assemble whole
+//! messages, in memory that no limit of the node covers.
 
-use std::future::ready;
+mod frames;
+mod origin;
+mod upgrade;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use futures_util::{SinkExt as _, StreamExt as _, TryStreamExt as _};
-use tokio::io::join;
+use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::time::Instant;
-use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::error::ProtocolError;
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::tungstenite::{Error, Message};
-use tokio_tungstenite::{accept_async_with_config, client_async_with_config};
+use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::transport::{self, Connection, Incoming, Listener, Transport};
+use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
+
+pub use origin::{ForeignOrigin, WebOrigin, WebOriginError};
+pub(super) use upgrade::RefusedPage;
 
 /// WebSocket ([RFC 6455](https://www.rfc-editor.org/rfc/rfc6455)) over another transport: `ws` over
 /// [`Tcp`](super::Tcp), `wss` over `Tls`.
 ///
-/// js2p can listen and connect over it, and browsers can connect. Any path is accepted.
+/// js2p can listen and connect over it, and browsers can connect. Any path is accepted. A web page can only
+/// connect if it comes from a loopback host, or from an [allowed origin](Self::allow_origins).
+///
+/// The node receives the bytes of a message as they arrive, so the limits of
+/// [`NetConfig`](super::NetConfig) apply as they do over TCP.
 #[derive(Clone)]
 pub struct WebSocket {
     transport: Arc<dyn Transport>,
-    max_message: usize,
+    max_message: u64,
+    origins: Arc<[WebOrigin]>,
 }
 
 impl WebSocket {
     /// WebSocket over the streams of `transport`.
     #[must_use]
     pub fn new(transport: impl Transport) -> Self {
-        Self { transport: Arc::new(transport), max_message: 4 << 20 }
+        Self { transport: Arc::new(transport), max_message: u64::MAX, origins: Arc::default() }
     }
 
-    /// Maximum size of a message that can arrive, in bytes; a peer that sends a larger one is
-    /// disconnected. js2p sends each message of its own as one, which this limits in turn. Default 4 MiB.
+    /// Also accepts web pages of these origins. [`WebOrigin::check`] has the rules.
+    ///
+    /// Other pages get the status 403, and the node reports
+    /// [`NetFault::ForeignOrigin`](super::NetFault::ForeignOrigin).
+    ///
+    /// ```
+    /// use rs2p_base::net::{Tcp, WebSocket};
+    ///
+    /// let transport = WebSocket::new(Tcp).allow_origins(["https://app.example.org".parse()?]);
+    /// # Ok::<(), rs2p_base::net::WebOriginError>(())
+    /// ```
     #[must_use]
-    pub fn max_message(mut self, bytes: usize) -> Self {
-        self.max_message = bytes;
+    pub fn allow_origins(mut self, origins: impl IntoIterator<Item = WebOrigin>) -> Self {
+        self.origins = self.origins.iter().cloned().chain(origins).collect();
         self
     }
 
-    fn config(&self) -> WebSocketConfig {
-        // An idle link keeps its buffer.
-        const BUFFER: usize = 4 << 10;
-        WebSocketConfig::default()
-            .read_buffer_size(BUFFER)
-            .write_buffer_size(0)
-            .max_message_size(Some(self.max_message))
-            .max_frame_size(Some(self.max_message))
+    /// Maximum size of a message that can arrive, in bytes; a peer that announces a larger one is
+    /// disconnected. js2p sends each of its frames as one message. Default: no limit besides that of
+    /// frames, since messages take no memory of their own.
+    #[must_use]
+    pub fn max_message(mut self, bytes: usize) -> Self {
+        self.max_message = bytes as u64;
+        self
     }
 }
 
@@ -63,21 +79,32 @@ impl Transport for WebSocket {
 
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
-        Ok(Box::new(WebSocketListener { listener, config: self.config() }))
+        Ok(Box::new(WebSocketListener { listener, settings: self.clone() }))
     }
 
     async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection> {
-        let Connection { reader, writer, remote, .. } = self.transport.dial(to, deadline).await?;
-        let stream = join(reader, writer);
-        let opened = client_async_with_config(format!("ws://{to}/"), stream, Some(self.config()));
-        let (stream, _) = opened.await.map_err(|error| failed("node", error))?;
-        Ok(connection(stream, remote))
+        let upgraded = upgrade::request(self.transport.dial(to, deadline).await?, to).await?;
+        Ok(frames::payloads(upgraded, Role::Client, self.max_message))
+    }
+}
+
+impl Connection {
+    /// The WebSocket on a stream whose upgrade a web server has answered with the status 101, without
+    /// extensions. The limits of the node apply as they do to [`WebSocket`].
+    ///
+    /// The web server has to [check the origin](WebOrigin::check) before it answers.
+    pub fn from_websocket(
+        upgraded: impl AsyncRead + AsyncWrite + Send + 'static,
+        remote: impl Into<Endpoint>,
+    ) -> Self {
+        let (reader, writer) = split(upgraded);
+        frames::payloads(Self::new(reader, writer, remote), Role::Server, u64::MAX)
     }
 }
 
 struct WebSocketListener {
     listener: Box<dyn Listener>,
-    config: WebSocketConfig,
+    settings: WebSocket,
 }
 
 #[async_trait]
@@ -88,48 +115,11 @@ impl Listener for WebSocketListener {
 
     async fn accept(&mut self) -> io::Result<Incoming> {
         let Incoming { remote, opening } = self.listener.accept().await?;
-        let config = self.config;
+        let WebSocket { max_message, origins, .. } = self.settings.clone();
         let opening = async move {
-            let Connection { reader, writer, remote, .. } = opening.await?;
-            let opened = accept_async_with_config(join(reader, writer), Some(config)).await;
-            Ok(connection(opened.map_err(|error| failed("peer", error))?, remote))
+            let upgraded = upgrade::answer(opening.await?, &origins).await?;
+            Ok(frames::payloads(upgraded, Role::Server, max_message))
         };
         Ok(Incoming { remote, opening: Box::pin(opening) })
-    }
-}
-
-fn connection<S>(stream: WebSocketStream<S>, remote: Endpoint) -> Connection
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static,
-{
-    let (sink, stream) = stream.split();
-    let bytes = |message| match message {
-        Message::Binary(bytes) => Some(bytes),
-        Message::Text(text) => Some(text.into()),
-        _ => None,
-    };
-    let stream = stream.map_err(ended).try_filter_map(move |message| ready(Ok(bytes(message))));
-    let sink = sink.with(|bytes: Bytes| ready(Ok::<_, Error>(Message::Binary(bytes))));
-    Connection::from_messages(stream, sink, remote)
-}
-
-/// Why there is no WebSocket.
-fn failed(who: &str, error: Error) -> io::Error {
-    match error {
-        // Of a web server, or of a proxy that does not reach the node.
-        Error::Http(answer) => io::Error::other(format!("the {who} answers {}", answer.status())),
-        Error::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => error,
-        _ => transport::other_transport(who, "WebSocket"),
-    }
-}
-
-/// An error after the handshake. Many peers leave without a goodbye.
-fn ended(error: Error) -> io::Error {
-    match error {
-        Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => {
-            io::ErrorKind::UnexpectedEof.into()
-        }
-        Error::Io(error) => error,
-        error => io::Error::other(error),
     }
 }
