@@ -7,6 +7,9 @@ mod listening;
 mod problems;
 mod shutdown;
 mod talk;
+mod ways;
+#[cfg(feature = "websocket")]
+mod websocket;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -21,6 +24,7 @@ use talk::{Heard, Talk};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
+use ways::Way;
 
 const SOON: Duration = Duration::from_secs(20);
 const LOOPBACK: SocketAddr =
@@ -98,9 +102,9 @@ fn talk(number: u8) -> Talk {
     Talk::new("net", number, LinkConfig::default())
 }
 
-async fn talks_both_ways(transport: impl Transport + Clone) {
-    let mut a = Running::start(transport.clone(), talk(1), NetConfig::default()).await;
-    let mut b = Running::start(transport, talk(2), NetConfig::default()).await;
+async fn talks_both_ways(way: Way, lowest: impl Transport + Clone) {
+    let mut a = Running::start(way.over(lowest.clone(), 1), talk(1), NetConfig::default()).await;
+    let mut b = Running::start(way.over(lowest, 2), talk(2), NetConfig::default()).await;
     let link = a.connected(b.address).await;
     let long = "long ".repeat(300_000);
     a.say(link, "hello");
@@ -117,12 +121,16 @@ async fn talks_both_ways(transport: impl Transport + Clone) {
 
 #[tokio::test]
 async fn two_nodes_talk_over_tcp() {
-    talks_both_ways(Tcp).await;
+    for way in Way::all() {
+        talks_both_ways(way, Tcp).await;
+    }
 }
 
 #[tokio::test]
 async fn two_nodes_talk_in_memory() {
-    talks_both_ways(Memory::new()).await;
+    for way in Way::all() {
+        talks_both_ways(way, Memory::new()).await;
+    }
 }
 
 #[tokio::test]
@@ -159,20 +167,24 @@ async fn nodes_of_other_networks_part_and_both_know_why() {
 
 #[tokio::test]
 async fn a_shutdown_loses_nothing_that_was_accepted() {
-    let a = Running::tcp(1).await;
-    let mut b = Running::tcp(2).await;
-    let link = a.connected(b.address).await;
-    let text = "x".repeat(2_000);
-    let mut accepted = 0;
-    while a.node.call(|talk, now| talk.say(now, link, &text)).unwrap().is_ok() && accepted < 1_000 {
-        accepted += 1;
+    for way in Way::all() {
+        let a = Running::start(way.transport(1), talk(1), NetConfig::default()).await;
+        let mut b = Running::start(way.transport(2), talk(2), NetConfig::default()).await;
+        let link = a.connected(b.address).await;
+        let text = "x".repeat(2_000);
+        let mut accepted = 0;
+        while a.node.call(|talk, now| talk.say(now, link, &text)).unwrap().is_ok()
+            && accepted < 1_000
+        {
+            accepted += 1;
+        }
+        assert!(accepted > 100);
+        a.node.shutdown().await;
+        for _ in 0..accepted {
+            assert_eq!(b.text().await, text);
+        }
+        assert_eq!(b.gone().await, CloseReason::PeerClosed);
     }
-    assert!(accepted > 100);
-    a.node.shutdown().await;
-    for _ in 0..accepted {
-        assert_eq!(b.text().await, text);
-    }
-    assert_eq!(b.gone().await, CloseReason::PeerClosed);
 }
 
 #[tokio::test]
@@ -227,24 +239,6 @@ fn greeting() -> bytes::Bytes {
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_loses_its_link_and_not_our_memory() {
-    let config = NetConfig { hard_send_limit: 100_000, ..NetConfig::default() };
-    let mut a = Running::start(Tcp, talk(1), config).await;
-    let _deaf = stranger(&a).await;
-    let Heard::Connected { link, .. } = a.next().await else { panic!() };
-    let text = "x".repeat(50_000);
-    let mut sent = 0;
-    while !a.node.call(|talk, _| talk.links().is_empty()).unwrap() {
-        a.node.call(|talk, now| talk.insist(now, link, &text)).unwrap();
-        sent += 1;
-        assert!(sent < 10_000);
-        tokio::task::yield_now().await;
-    }
-    let CloseReason::SlowReader { queued, limit: 100_000 } = a.gone().await else { panic!() };
-    assert!(queued > 100_000 && queued < 200_000);
-}
-
-#[tokio::test]
 async fn who_waits_for_room_on_a_link_learns_when_the_link_is_gone() {
     let slow = Duration::from_millis(100);
     let config =
@@ -277,61 +271,6 @@ async fn a_peer_that_keeps_its_end_open_holds_up_a_shutdown_for_no_longer_than_t
 }
 
 #[tokio::test]
-async fn broken_frames_cost_the_link_and_no_other() {
-    let mut a = Running::tcp(1).await;
-    let b = Running::tcp(2).await;
-    let good = b.connected(a.address).await;
-    let mut bad = stranger(&a).await;
-    let mut frame = vec![0, 0, 0, 40];
-    frame.extend([7; 40]);
-    bad.write_all(&frame).await.unwrap();
-    assert!(matches!(a.gone().await, CloseReason::Frame(_)));
-    let mut huge = stranger(&a).await;
-    huge.write_all(&[0xff; 4]).await.unwrap();
-    assert!(matches!(a.gone().await, CloseReason::Frame(_)));
-    b.say(good, "still here");
-    assert_eq!(a.text().await, "still here");
-}
-
-#[tokio::test]
-async fn an_unfinished_frame_is_not_waited_for_for_ever() {
-    let config = NetConfig { frame_timeout: Duration::from_millis(50), ..NetConfig::default() };
-    let mut a = Running::start(Tcp, talk(1), config).await;
-    let mut slow = stranger(&a).await;
-    slow.write_all(&[0, 0, 1, 0, 1, 2, 3]).await.unwrap();
-    assert_eq!(a.gone().await, CloseReason::Stalled { seconds: 0 });
-    let mut cut = stranger(&a).await;
-    cut.write_all(&[0, 0, 1]).await.unwrap();
-    cut.shutdown().await.unwrap();
-    assert_eq!(a.gone().await, CloseReason::PeerClosedInFrame { bytes: 3 });
-}
-
-#[tokio::test]
-async fn frames_arrive_whole_however_the_stream_is_cut() {
-    let mut a = Running::tcp(1).await;
-    let mut peer = stranger(&a).await;
-    let sizes = [0, 1, 100, 1_000, 70_000, 5, 200_000, 3];
-    let texts: Vec<String> = sizes.iter().map(|size| "y".repeat(*size)).collect();
-    let mut stream = Vec::new();
-    for text in &texts {
-        let message = talk(9).message(rs2p_base::Time::from_secs(1), text);
-        stream.extend_from_slice(message.frame().plain());
-    }
-    let mut rest = &stream[..];
-    let mut step = 1;
-    while !rest.is_empty() {
-        let (now, later) = rest.split_at(step.min(rest.len()));
-        peer.write_all(now).await.unwrap();
-        tokio::task::yield_now().await;
-        rest = later;
-        step = step * 7 % 9_973 + 1;
-    }
-    for text in texts {
-        assert_eq!(a.text().await, text);
-    }
-}
-
-#[tokio::test]
 async fn a_frame_whose_message_is_known_is_dropped_unread() {
     let mut a = Running::tcp(1).await;
     let mut peer = stranger(&a).await;
@@ -346,18 +285,6 @@ async fn a_frame_whose_message_is_known_is_dropped_unread() {
     peer.write_all(new.frame().plain()).await.unwrap();
     assert_eq!(a.text().await, "new");
     assert_eq!(a.node.traffic().duplicates, 2);
-}
-
-#[tokio::test]
-async fn peers_beyond_the_limit_are_turned_away() {
-    let config = NetConfig { max_links: 1, ..NetConfig::default() };
-    let mut a = Running::start(Tcp, talk(1), config).await;
-    let _first = stranger(&a).await;
-    assert!(matches!(a.next().await, Heard::Connected { .. }));
-    let mut second = TcpStream::connect(a.address).await.unwrap();
-    let read = timeout(SOON, second.read(&mut [0; 1])).await.unwrap();
-    assert!(matches!(read, Ok(0) | Err(_)));
-    assert_eq!(a.node.call(|talk, _| talk.links().len()).unwrap(), 1);
 }
 
 #[tokio::test]

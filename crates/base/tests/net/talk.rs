@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use rs2p_base::{
-    CloseReason, DialError, DialId, Endpoint, Fanout, Input, Link, LinkConfig, LinkEvent, LinkId,
-    Links, LocalNode, Machine, NetworkId, NodeId, Origin, OutFrame, Output, QueueFull, RequestId,
-    Time,
+    CloseReason, DialError, DialId, Endpoint, Fanout, Identity, Input, Link, LinkConfig, LinkEvent,
+    LinkId, Links, LocalNode, Machine, NetworkId, NodeId, Origin, OutFrame, Output, QueueFull,
+    RequestId, Time,
 };
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageId, SubFlag, Value};
 
@@ -25,10 +25,15 @@ pub(crate) enum Heard {
     Gone(CloseReason),
 }
 
+/// Of the node with this number.
+pub(crate) fn identity(number: u8) -> Identity {
+    Identity::from_secret([number; Identity::SECRET])
+}
+
 impl Talk {
     pub(crate) fn new(subnet: &str, number: u8, config: LinkConfig) -> Self {
         let protocol = NetworkId::new(subnet, "Plaintext");
-        let id = NodeId::from_bytes([number; 48]);
+        let id = identity(number).id();
         let local = LocalNode::new(id, &protocol, None, config);
         let links = Links::new(Arc::new(local));
         Self { links, output: VecDeque::new(), known: BTreeSet::new() }
