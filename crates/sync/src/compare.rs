@@ -386,6 +386,10 @@ impl Comparisons {
         (exchange.pause, exchange.not_before) = (PAUSE, Time::from_secs(0));
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
+        let root = exchange.theirs;
+        if self.exchanges.values().all(|it| it.theirs == root) {
+            store.counts_when_same = store.counts;
+        }
         store.synced = store.synced.max(clock(cx));
         tracing::debug!(%peer, "the replicas are equal");
         cx.cancel_timer(Timer::Fetch(peer));

@@ -96,6 +96,7 @@ pub use event::{Entry, Meta, SyncEvent};
 pub use lock::{LockError, LockGuard};
 pub use options::WriteOptions;
 pub use owner::Owner;
+pub use replica::export::{Gap, Imported, Page};
 pub use replica::persist::{Changes, RecordError, RestoreError};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "net")]

@@ -1,6 +1,7 @@
 //! The replicated dictionary as a protocol on a mesh: passes messages, timers and the calls of users to the
 //! modules that handle them.
 
+pub(crate) mod export;
 #[cfg(feature = "net")]
 pub(crate) mod locks;
 pub(crate) mod persist;

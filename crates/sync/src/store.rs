@@ -44,6 +44,8 @@ pub(crate) struct Store {
     pub(crate) forgotten: u64,
     pub(crate) journal: Journal,
     pub(crate) counts: SyncCounts,
+    /// The counts when the replica was last equal to those of all peers.
+    pub(crate) counts_when_same: SyncCounts,
 }
 
 /// The latest times of records, in seconds.
@@ -108,6 +110,7 @@ impl Store {
             forgotten: 0,
             journal: Journal::default(),
             counts: SyncCounts::default(),
+            counts_when_same: SyncCounts::default(),
         }
     }
 

@@ -30,6 +30,13 @@ pub(crate) enum Edit<'a> {
     Merge(&'a [(Value, Value)]),
 }
 
+impl Edit<'_> {
+    /// The value that it sets.
+    pub(crate) fn value(&self) -> Option<&RawValue> {
+        if let Self::Set(value) = self { Some(value) } else { None }
+    }
+}
+
 /// Makes writes here, and sends them to all nodes.
 pub(crate) struct Writer<'a> {
     pub(crate) store: &'a mut Store,
@@ -281,7 +288,7 @@ impl Writer<'_> {
 }
 
 /// Setting a value, or deleting the key if it is `nil`.
-fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit<'static>, WriteError> {
+pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit<'static>, WriteError> {
     if value.is_nil() {
         return Ok(Edit::Delete);
     }
