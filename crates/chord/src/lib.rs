@@ -113,7 +113,7 @@ pub use event::{Acknowledgement, ChordEvent, Path};
 #[cfg(feature = "net")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
-    Items, Keys, Values,
+    Items, Keys, Page, Values,
 };
 pub use node::{Chord, ChordNode};
 pub use replica::{MemoryStorage, RestoreError, Storage, StorageChanges};

@@ -4,9 +4,10 @@ mod bootstrap;
 mod builder;
 mod disk;
 mod socket;
+mod transfer;
 mod walk;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};
 pub use socket::{ChordError, ChordSocket};
-pub use walk::{Items, Keys, Values};
+pub use walk::{Items, Keys, Page, Values};

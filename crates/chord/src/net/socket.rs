@@ -541,6 +541,12 @@ pub enum ChordError {
     /// The node was closed while its file could not be written.
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
+    /// A backup needs a store, and the node has none.
+    #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
+    NoStore,
+    /// A backup has failed. The node's store is unchanged.
+    #[error("the backup has failed: {0}")]
+    Backup(Arc<StoreError>),
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),

@@ -4,14 +4,19 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
+use rs2p_mesh::Stopped;
 use rs2p_wire::Value;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::event::ChordEvent;
 use crate::net::socket::{ChordError, ChordSocket};
+use crate::space::{Slot, Table};
 
 /// Concurrent operations of one iteration or bulk write.
 const AT_ONCE: usize = 32;
+
+const PAGE_KEYS: usize = 512;
+const PAGE_BYTES: usize = 256 << 10;
 
 /// All keys, one after the other: see [`ChordSocket::keys`].
 #[derive(Debug)]
@@ -59,7 +64,10 @@ impl Keys {
                     self.next = Next::End;
                     return Some(Err(error.into()));
                 }
-                Ok(_) => return None,
+                Ok(_) => {
+                    self.next = Next::End;
+                    return Some(Err(Stopped.into()));
+                }
                 Err(error) => {
                     self.next = Next::End;
                     return Some(Err(error));
@@ -123,6 +131,66 @@ impl Values {
     pub async fn next(&mut self) -> Option<Result<Value, ChordError>> {
         Some(self.0.next().await?.map(|(_, value)| value))
     }
+}
+
+/// Some keys and values of a ring: see [`ChordSocket::page`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Page {
+    /// Keys and their values. A page can be empty without being the last one.
+    pub items: Vec<(Bytes, Value)>,
+    /// The argument for the next page; `None` after the last one.
+    pub next: Option<Bytes>,
+}
+
+pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<Page, ChordError> {
+    let mut keys = match &after {
+        Some(key) => Keys::starting_at(socket.clone(), Slot::of(Table::HOME, key).point()),
+        None => socket.keys(),
+    };
+    let (mut page, mut count, mut bytes) = (Page { items: Vec::new(), next: None }, 0, 0);
+    while count < PAGE_KEYS && bytes < PAGE_BYTES {
+        // The sizes of values are unknown, so the reads at a time rise only while they are small.
+        let at_once = (count + 2).min(AT_ONCE).min(PAGE_KEYS - count);
+        let (mut reads, mut is_last) = (JoinSet::new(), false);
+        while reads.len() < at_once && !is_last {
+            match keys.next().await.transpose()? {
+                Some(key) if Some(&key) == after.as_ref() => {}
+                Some(key) => {
+                    page.next = Some(key.clone());
+                    let (socket, index) = (socket.clone(), reads.len());
+                    reads.spawn(async move { (index, socket.get(&key).await, key) });
+                }
+                None => is_last = true,
+            }
+        }
+        let mut values = reads.join_all().await;
+        values.sort_by_key(|(index, ..)| *index);
+        for (_, value, key) in values {
+            count += 1;
+            // A key without a value was deleted meanwhile.
+            if let Some(value) = value? {
+                bytes += key.len() + weight(&value);
+                page.items.push((key, value));
+            }
+        }
+        if is_last {
+            return Ok(Page { next: None, ..page });
+        }
+    }
+    Ok(page)
+}
+
+/// The bytes of memory that a value takes, roughly.
+fn weight(value: &Value) -> usize {
+    size_of::<Value>()
+        + match value {
+            Value::String(text) => text.as_bytes().len(),
+            Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),
+            Value::Array(values) => values.iter().map(weight).sum(),
+            Value::Map(pairs) => pairs.iter().map(|(key, value)| weight(key) + weight(value)).sum(),
+            _ => 0,
+        }
 }
 
 /// Returns the lowest number of replicas, or the first error.

@@ -1,0 +1,71 @@
+//! Export, import and backup of a running node.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use rs2p_store::FollowError;
+use rs2p_wire::Value;
+
+use crate::error::{Refusal, WriteError};
+use crate::event::Acknowledgement;
+use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::walk::{self, Page};
+use crate::space::Signed;
+
+impl ChordSocket {
+    /// The keys and values that follow the key `after` on the ring, or the first ones: for callers
+    /// that cannot keep an [`items`](Self::items) iteration between their requests. A page has up to
+    /// 512 items, and fewer if values are large. Cancel safe.
+    ///
+    /// The pages are no snapshot. They contain each key once that exists from the first page to the
+    /// last.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first that fails.
+    pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
+        walk::page(self, after.map(Bytes::copy_from_slice)).await
+    }
+
+    /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,
+    /// whichever node imports it. Returns `None` if the ring has that record, or a later one.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn import(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
+        let key = key.as_ref();
+        let result = self.set(key, value.clone()).await;
+        if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result
+            && let Some(new) = Signed::verify(key, value)
+            && let Some(stored) = self.get(key).await?
+            && Signed::verify(key, &stored).is_some_and(|it| it.sequence >= new.sequence)
+        {
+            return Ok(None);
+        }
+        result.map(Some)
+    }
+
+    /// Copies the node's store to a new file, as it is at one moment, and returns the size of the
+    /// copy. It has all that the node had stored before the call, and the node's secret identity.
+    /// To restore it, start a node with the copy as its store. Cancel safe: a copy that has begun
+    /// is completed.
+    ///
+    /// # Errors
+    /// The node has no store, or has stopped; the file exists, or cannot be written.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, ChordError> {
+        let follower = self.follower.as_ref().ok_or(ChordError::NoStore)?;
+        follower.backup(path).await.map_err(|error| match error {
+            FollowError::Stopped(stopped) => stopped.into(),
+            FollowError::Store(error) => ChordError::Backup(error),
+        })
+    }
+
+    /// The size of the node's store in bytes; `None` without a file.
+    #[must_use]
+    pub fn store_size(&self) -> Option<u64> {
+        self.follower.as_ref()?.file_size()
+    }
+}
