@@ -1,5 +1,6 @@
 //! The commands on keys and values, the same for each layer that holds a dictionary.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,6 +55,9 @@ pub(crate) trait Dictionary: Sync {
     /// All keys and values, in the order of the keys.
     fn items(&self) -> impl Future<Output = Done<Vec<Item>>> + Send;
 
+    /// Why the node may lack records of its network, and what to do about it.
+    fn gap(&self) -> impl Future<Output = Done<Option<String>>> + Send;
+
     /// What to say of a write, such as `set`.
     fn remark(&self, done: &str) -> String {
         done.to_owned()
@@ -106,7 +110,7 @@ pub(crate) async fn run(dictionary: &impl Dictionary, call: Call<'_>) -> Option<
         "ls" => list(dictionary, call.words.first().map_or("", String::as_str)).await,
         "keys" => dictionary.keys().await.map(|keys| key_list("keys", &keys)),
         "len" => count(dictionary).await,
-        "values" | "items" | "copy" => items(dictionary, call.name).await,
+        "values" | "items" | "copy" => whole(dictionary, call).await,
         "update" => update(dictionary, call.words).await,
         "get" | "set" | "del" | "pop" | "delta" => one_key(dictionary, call).await,
         _ => return None,
@@ -172,6 +176,23 @@ async fn count(dictionary: &impl Dictionary) -> Answer {
     let count = dictionary.count().await?;
     Ok(Output::reply("len").field("len", count).line([plain_line(count.to_string())]))
 }
+
+/// All values. The reply counts as a failure if some may be missing.
+async fn whole(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
+    let before = gap(dictionary, call).await?;
+    let output = items(dictionary, call.name).await?;
+    let gap = if before.is_some() { before } else { gap(dictionary, call).await? };
+    let Some(gap) = gap else { return Ok(output) };
+    let text = format!("keys may be missing: {gap}");
+    Ok(output.field("incomplete", &*text).line([remark(text)]).fails(ErrorKind::Failed))
+}
+
+/// Why the node may lack records of its network.
+pub(crate) async fn gap(dictionary: &impl Dictionary, call: Call<'_>) -> Done<Option<String>> {
+    if call.is_cut_off { Ok(Some(CUT_OFF.to_owned())) } else { dictionary.gap().await }
+}
+
+pub(crate) const CUT_OFF: &str = "this node has not reached its network yet";
 
 async fn items(dictionary: &impl Dictionary, name: &str) -> Answer {
     let items = dictionary.items().await?;
@@ -259,6 +280,13 @@ pub(crate) fn duration(duration: Duration) -> String {
 /// A number of bytes for people.
 pub(crate) fn bytes(count: u64) -> String {
     indicatif::BinaryBytes(count).to_string()
+}
+
+/// The store for people: its path and size, and why it cannot be written.
+pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) -> String {
+    let size = size.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
+    let problem = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
+    format!("{}{size}{problem}", path.display())
 }
 
 fn with_value(output: Output, value: &Value) -> Output {

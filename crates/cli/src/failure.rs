@@ -33,6 +33,19 @@ impl Failure {
         Self::Command(kind, text.map(ToOwned::to_owned))
     }
 
+    /// The same failure, with its text in a context.
+    pub(crate) fn map_text(mut self, context: impl FnOnce(&str) -> String) -> Self {
+        if let Self::Failed(text)
+        | Self::Usage(text)
+        | Self::Unreachable(text)
+        | Self::OtherNetwork(text)
+        | Self::Command(_, Some(text)) = &mut self
+        {
+            *text = context(text);
+        }
+        self
+    }
+
     pub(crate) fn status(&self) -> u8 {
         match self {
             Self::Failed(_) => 1,

@@ -5,7 +5,9 @@
 //! lacks: extensions are `{"ext":{"type":N,"data":"<hex>"}}`, and a float that is not a
 //! finite number is `null`.
 
-use rs2p_wire::Value;
+use rs2p_wire::{Limits, Value};
+use serde::Deserialize as _;
+use serde::de::Error as _;
 use serde_json::{Map, Value as Json, json};
 
 /// The only key of an object that stands for binary.
@@ -64,7 +66,59 @@ fn key_text(key: &Value) -> String {
     from_value(key).to_string()
 }
 
-/// The other way: an object whose only key is `bin` is binary, everything else is as it looks.
+/// Parses what a user wrote. Refuses what a value cannot hold before it takes memory.
+pub(crate) fn parse(text: &str) -> Result<Json, serde_json::Error> {
+    check_size(text).map_err(serde_json::Error::custom)?;
+    let mut parser = serde_json::Deserializer::from_str(text);
+    parser.disable_recursion_limit();
+    let json = Json::deserialize(&mut parser)?;
+    parser.end().map(|()| json)
+}
+
+/// Checks depth, number of items and integers. serde_json would turn a large integer into a float.
+fn check_size(text: &str) -> Result<(), String> {
+    let Limits { depth: max_depth, items: max_items, .. } = Limits::default();
+    let (bytes, mut at, mut depth, mut items) = (text.as_bytes(), 0, 0_u16, 0);
+    while let Some(byte) = bytes.get(at) {
+        let start = at;
+        at += 1;
+        match byte {
+            b'"' => {
+                while let Some(byte) = bytes.get(at).filter(|byte| **byte != b'"') {
+                    at += 1 + usize::from(*byte == b'\\');
+                }
+                at += 1;
+            }
+            b'-' | b'0'..=b'9' => {
+                let is_part = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+                at += bytes[at..].iter().take_while(|byte| is_part(byte)).count();
+                let number = &text[start..at];
+                let is_integer =
+                    number.len() > 1 && number.bytes().skip(1).all(|it| it.is_ascii_digit());
+                if is_integer && number.parse::<u64>().is_err() && number.parse::<i64>().is_err() {
+                    return Err(format!(
+                        "the integer {number:.40} does not fit into 64 bits: write it as a string, \
+                         or add .0 for a float"
+                    ));
+                }
+            }
+            b'[' | b'{' => (depth, items) = (depth + 1, items + 1),
+            b']' | b'}' => depth = depth.saturating_sub(1),
+            b',' => items += 1,
+            _ => {}
+        }
+        // In an export, one map can take three levels, and one value up to three items.
+        if depth > 3 * (max_depth + 1) {
+            return Err(format!("the value is nested deeper than {max_depth} levels"));
+        }
+        if items > 3 * max_items {
+            return Err(format!("the value has more than {max_items} items"));
+        }
+    }
+    Ok(())
+}
+
+/// The other way: binary and extensions have the forms above, everything else is as it looks.
 pub(crate) fn to_value(json: &Json) -> Result<Value, String> {
     Ok(match json {
         Json::Null => Value::Nil,
@@ -76,12 +130,8 @@ pub(crate) fn to_value(json: &Json) -> Result<Value, String> {
         },
         Json::String(text) => text.as_str().into(),
         Json::Array(values) => Value::Array(values.iter().map(to_value).collect::<Result<_, _>>()?),
-        Json::Object(map) => match binary(map) {
-            Some(hex) => Value::Binary(hex::decode(hex).map_err(|error| {
-                format!(
-                    "{{\"{BIN}\":\"{hex}\"}} stands for binary, but is not hexadecimal: {error}"
-                )
-            })?),
+        Json::Object(map) => match tagged(map) {
+            Some(value) => value?,
             None => Value::Map(
                 map.iter()
                     .map(|(key, value)| Ok((key.as_str().into(), to_value(value)?)))
@@ -91,9 +141,20 @@ pub(crate) fn to_value(json: &Json) -> Result<Value, String> {
     })
 }
 
-fn binary(map: &Map<String, Json>) -> Option<&str> {
-    match map.iter().next() {
-        Some((key, Json::String(hex))) if map.len() == 1 && key == BIN => Some(hex),
+/// The binary or the extension that an object stands for; `None` if it is an ordinary map.
+pub(crate) fn tagged(map: &Map<String, Json>) -> Option<Result<Value, String>> {
+    match map.iter().next().filter(|_| map.len() == 1)? {
+        (key, Json::String(hex)) if key == BIN => {
+            Some(hex::decode(hex).map(Value::Binary).map_err(|error| {
+                format!(
+                    "{{\"{BIN}\":\"{hex:.64}\"}} stands for binary, but is not hexadecimal: {error}"
+                )
+            }))
+        }
+        (key, Json::Object(fields)) if key == "ext" && fields.len() == 2 => {
+            let kind = fields.get("type")?.as_i64()?.try_into().ok()?;
+            Some(Ok(Value::Ext(kind, hex::decode(fields.get("data")?.as_str()?).ok()?)))
+        }
         _ => None,
     }
 }
@@ -129,6 +190,18 @@ mod tests {
         same(Value::Ext(-1, vec![1, 2]), r#"{"ext":{"type":-1,"data":"0102"}}"#);
         same(Value::F64(f64::NAN), "null");
         same(Value::F32(0.5), "0.5");
+    }
+
+    #[test]
+    fn what_is_parsed_is_kept_exactly_or_refused() {
+        let text = r#"[94.52706955539223,-9223372036854775808,1e+30,"\"18446744073709551616",{"ext":{"type":-1,"data":"01"}}]"#;
+        let value = to_value(&parse(text).unwrap()).unwrap();
+        assert_eq!(value[4], Value::Ext(-1, vec![1]));
+        same(value, text);
+        let refused = |text: &str| parse(text).unwrap_err().to_string();
+        assert!(refused("[-9223372036854775809]").contains("64 bits"));
+        assert!(refused(&"[".repeat(100_000)).contains("deeper"));
+        assert!(refused(&format!("[{}0]", "0,".repeat(3_000_000))).contains("items"));
     }
 
     #[test]

@@ -45,6 +45,11 @@ pub(crate) fn to_text(key: &[u8]) -> String {
     }
 }
 
+/// A key as bytes are typed: a word that cannot be mistaken for an option.
+pub(crate) fn to_hex(key: &[u8]) -> String {
+    format!("{HEX}{}", hex::encode(key))
+}
+
 /// A key as people can type it again.
 pub(crate) fn to_word(key: &[u8]) -> String {
     let text = to_text(key);

@@ -24,6 +24,8 @@ mod pages;
 mod session;
 mod settings;
 mod sync;
+mod text;
+mod transfer;
 mod words;
 
 use std::env;

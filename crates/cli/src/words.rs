@@ -138,7 +138,10 @@ pub(crate) fn entries(word: &str) -> Result<Vec<(Value, Value)>, WordError> {
 }
 
 fn parse(word: &str, text: &str) -> Result<Json, WordError> {
-    serde_json::from_str(text).map_err(|error| WordError::Json { word: beginning(word), error })
+    json::parse(text).map_err(|error| match error.is_data() {
+        true => WordError::Value { reason: error.to_string() },
+        false => WordError::Json { word: beginning(word), error },
+    })
 }
 
 fn to_value(json: &Json) -> Result<Value, WordError> {

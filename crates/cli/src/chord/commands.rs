@@ -145,9 +145,15 @@ impl Dictionary for ChordNode {
         let all = self.socket.copy().await.map_err(refused)?;
         Ok(all.into_iter().collect())
     }
+
+    async fn gap(&self) -> Result<Option<String>, CommandError> {
+        let status = self.socket.status()?;
+        let text = "this node has lost all other members, and has taken over their ranges";
+        Ok((status.counts.forced > 0 && status.storing_peers == 0).then(|| text.to_owned()))
+    }
 }
 
-fn refused(error: ChordError) -> CommandError {
+pub(super) fn refused(error: ChordError) -> CommandError {
     let kind = match error {
         ChordError::Write(WriteError::Absent) => ErrorKind::NotFound,
         ChordError::Write(WriteError::Conflict) => ErrorKind::Conflict,

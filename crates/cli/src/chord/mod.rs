@@ -3,6 +3,7 @@
 mod commands;
 mod place;
 mod render;
+mod transfer;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -84,7 +85,8 @@ impl ChordNode {
 /// All commands of such a node.
 pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     let set = std::iter::once(&dictionary::SET);
-    set.chain(dictionary::COMMANDS).chain(commands::COMMANDS).chain(mesh::COMMANDS).collect()
+    let own = set.chain(dictionary::COMMANDS).chain(commands::COMMANDS);
+    own.chain(crate::transfer::COMMANDS).chain(mesh::COMMANDS).collect()
 }
 
 impl Layer for ChordNode {
@@ -137,7 +139,7 @@ impl Layer for ChordNode {
             "explain" => self.explain(words).await,
             "ring" => self.ring(),
             "status" => self.status().await,
-            _ => match dictionary::run(self, call).await {
+            _ => match crate::transfer::run(self, call).await {
                 Some(answer) => answer,
                 None => self.mesh.run(call).await,
             },

@@ -82,6 +82,7 @@ impl ChordNode {
             "bytes": status.bytes,
             "operations": status.operations,
             "store": self.store.as_ref().map(|path| path.to_string_lossy()),
+            "store_bytes": self.socket.store_size(),
             "store_problem": unsaved,
             "counts": {
                 "served": counts.served,
@@ -118,10 +119,11 @@ impl ChordNode {
                 counts.most_hops
             ),
         };
-        let store = match (&self.store, &unsaved) {
-            (Some(path), Some(problem)) => format!("{}: {problem}", path.display()),
-            (Some(path), None) => path.display().to_string(),
-            (None, _) => "none: records live in memory".to_owned(),
+        let store = match &self.store {
+            Some(path) => {
+                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
+            }
+            None => "none: records live in memory".to_owned(),
         };
         self.mesh.status(|output| {
             Ok(output

@@ -45,8 +45,9 @@ pub(super) async fn watch(target: &Target, words: &[String]) -> Result<(), Failu
             },
             (false, false) => change(&output),
         };
-        if !print(text.as_bytes()) {
-            return Ok(());
+        match write(text.as_bytes()) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+            written => written.map_err(unwritable)?,
         }
     }
     Err(node.ended())
@@ -81,7 +82,7 @@ fn change(output: &Output) -> String {
 pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
     let error = answer.get("error").and_then(Json::as_str);
     if target.json {
-        print(answer.to_json().as_bytes());
+        deliver(answer.to_json().as_bytes())?;
     } else if error.is_none() && !target.quiet {
         let (data, remarks) = answer.to_data();
         let is_terminal = io::stdout().is_terminal();
@@ -90,12 +91,15 @@ pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
             // Values come from the network, and may hold anything.
             let text = String::from_utf8_lossy(&data);
             for line in text.lines() {
-                print((printable(line) + "\n").as_bytes());
+                deliver((printable(line) + "\n").as_bytes())?;
             }
         } else if is_terminal {
-            print(answer.to_text(shows_colours(&io::stdout())).as_bytes());
+            deliver(answer.to_text(shows_colours(&io::stdout())).as_bytes())?;
+        } else if let Some(text) = answer.get("value").and_then(Json::as_str).filter(|_| target.raw)
+        {
+            deliver(text.as_bytes())?;
         } else {
-            print(&data);
+            deliver(&data)?;
         }
         if answer.kind().is_some() {
             // Nobody may read remarks.
@@ -109,8 +113,42 @@ pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
     }
 }
 
+/// Turns a failed command into a failure of this program, without printing anything.
+pub(super) fn check(answer: &Output) -> Result<(), Failure> {
+    let error = answer.get("error").and_then(Json::as_str);
+    answer.kind().map_or(Ok(()), |kind| Err(Failure::command(kind, error)))
+}
+
+/// Prints the summary of a long command. Scripts see its text only if it `is_notable`.
+pub(super) fn report(target: &Target, summary: &Output, is_notable: bool) -> Result<(), Failure> {
+    if target.json {
+        return deliver(summary.to_json().as_bytes());
+    }
+    if !target.quiet && (is_notable || io::stderr().is_terminal()) {
+        // Nobody may read remarks.
+        let _ = io::stderr().write_all(summary.to_text(false).as_bytes());
+    }
+    Ok(())
+}
+
+/// Writes an answer to standard output. A reader such as `head` may stop early.
+fn deliver(data: &[u8]) -> Result<(), Failure> {
+    match write(data) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => written.map_err(unwritable),
+    }
+}
+
+fn unwritable(error: io::Error) -> Failure {
+    Failure::Failed(format!("cannot write to standard output: {error}"))
+}
+
 /// Writes to standard output; `false` when nobody reads it any more.
 pub(super) fn print(data: &[u8]) -> bool {
+    write(data).is_ok()
+}
+
+fn write(data: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    out.write_all(data).and_then(|()| out.flush()).is_ok()
+    out.write_all(data).and_then(|()| out.flush())
 }

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines, Read
 
 use crate::failure::Failure;
 use crate::home::Places;
-use crate::session::{Output, RECORDS};
+use crate::session::{MAX_LINE, Output, RECORDS};
 
 /// Commands go out, output comes in.
 pub(crate) struct Connection {
@@ -79,6 +79,10 @@ impl Connection {
     pub(crate) async fn send(&mut self, words: &[impl AsRef<str>]) -> Result<(), Failure> {
         let words: Vec<_> = words.iter().map(AsRef::as_ref).collect();
         let line = serde_json::json!(words).to_string() + "\n";
+        if line.len() > MAX_LINE {
+            let text = format!("the command is over the limit of {MAX_LINE} bytes");
+            return Err(Failure::Failed(text));
+        }
         self.send_line(&line).await
     }
 
@@ -114,6 +118,20 @@ impl Connection {
             event(&output);
         }
         Err(self.ended())
+    }
+
+    /// Fails unless the node has a command that only dictionaries of this version have.
+    pub(crate) async fn require(&mut self, command: &str) -> Result<(), Failure> {
+        if self.ask(&["help", command], |_| {}).await?.kind().is_none() {
+            return Ok(());
+        }
+        let Self { node, layer, .. } = self;
+        Err(Failure::Usage(match layer.as_str() {
+            "sync" | "chord" => {
+                format!("the node `{node}` runs an older rs2p: restart it with this one")
+            }
+            _ => format!("`{node}` is a {layer} node: this command needs a sync or chord node"),
+        }))
     }
 
     pub(crate) fn ended(&self) -> Failure {

@@ -2,11 +2,15 @@
 //!
 //! A client writes commands, a line each, and reads a JSON object on each line, as over the node's
 //! standard input with `--json`. [`server`] is the node's side; [`ask`] runs one command and ends,
-//! [`lock`] holds a key while a command runs, and [`attach`] is the prompt.
+//! [`lock`] holds a key while a command runs, [`export`] and [`import`] move all records, and
+//! [`attach`] is the prompt.
 
 mod ask;
 mod attach;
+mod batches;
 mod connection;
+mod export;
+mod import;
 mod lock;
 mod progress;
 mod server;

@@ -58,6 +58,48 @@ impl Bar {
     }
 }
 
+/// A bar for work that this process counts itself. It disappears when it is dropped.
+pub(super) struct Meter {
+    bar: ProgressBar,
+    /// With a total, and without.
+    templates: [&'static str; 2],
+}
+
+/// A bar that counts `"bytes"` or `"keys"`. It is invisible where no terminal is.
+pub(super) fn meter(is_shown: bool, doing: &'static str, unit: &str) -> Meter {
+    let bar = if is_shown { ProgressBar::no_length() } else { ProgressBar::hidden() };
+    let templates = if unit == "bytes" { [BYTES, SOME_BYTES] } else { [KEYS, SOME_KEYS] };
+    let meter = Meter { bar: bar.with_prefix(doing), templates };
+    meter.show(0, None);
+    meter
+}
+
+impl Meter {
+    pub(super) fn show(&self, done: u64, total: Option<u64>) {
+        if let Ok(style) =
+            ProgressStyle::with_template(self.templates[usize::from(total.is_none())])
+        {
+            self.bar.set_style(style.progress_chars("=> "));
+        }
+        self.bar.update(|state| {
+            state.set_len(total.unwrap_or(done).max(done));
+            state.set_pos(done);
+        });
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
+
+const KEYS: &str = "{prefix:10} [{bar:24}] {human_pos}/{human_len} keys";
+
+const SOME_KEYS: &str = "{prefix:10} {spinner} {human_pos} keys";
+
+const SOME_BYTES: &str = "{prefix:10} {spinner} {binary_bytes} {binary_bytes_per_sec}";
+
 const BYTES: &str =
     "{prefix:10} [{bar:24}] {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {msg}";
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::{ask, attach, lock};
+use super::{ask, attach, export, import, lock};
 use crate::failure::Failure;
 use crate::settings::{Lease, expiry, node_name, timeout};
+use crate::transfer::Flags;
 
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug, Default)]
@@ -25,6 +26,10 @@ pub(crate) struct Target {
     /// Print nothing: the exit status is the answer
     #[arg(short, long, conflicts_with = "json")]
     pub(crate) quiet: bool,
+
+    /// Whether text is printed without a line ending of this program's.
+    #[arg(skip)]
+    pub(crate) raw: bool,
 }
 
 /// A command to a running node.
@@ -34,7 +39,7 @@ pub(crate) enum Verb {
     #[command(after_help = "\
 Examples:
   rs2p get colour
-  rs2p get photo > photo.jpg
+  rs2p get --raw photo > photo.jpg
   colour=$(rs2p get colour) || echo \"no colour is set\"
 
 Exit status: 0 printed, 3 no node runs, 4 there is no such key.")]
@@ -43,6 +48,9 @@ Exit status: 0 printed, 3 no node runs, 4 there is no such key.")]
         key: String,
         /// On a node of `rs2p kad`: which value of the key
         index: Option<String>,
+        /// Print text exactly as it is stored, without adding a newline
+        #[arg(long, conflicts_with = "json")]
+        raw: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -113,6 +121,61 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
         /// Only keys that begin with this
         #[arg(default_value = "")]
         prefix: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Write all keys and values as JSON Lines (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Types and expiry are kept. FILE is replaced only by a complete export. Keys that are written
+meanwhile may have their old or their new value.
+
+Examples:
+  rs2p export data.jsonl
+  rs2p -n old export | rs2p -n new import -
+
+Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
+    Export {
+        /// The file to write; standard output by default
+        file: Option<PathBuf>,
+        /// Export what the node has, even if it may lack records of its network
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set the keys of a file that `rs2p export` wrote (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
+import stops at the first error, and can be repeated.
+
+Examples:
+  rs2p import data.jsonl
+  jq -c 'to_entries[]' settings.json | rs2p import -
+
+Exit status: 0 imported, 1 the file is invalid or truncated, or a record was refused, 3 no node
+runs, or it ended, 7 another node has the lease of a key.")]
+    Import {
+        /// The file to read; - for standard input
+        file: PathBuf,
+        /// Override the leases of other nodes, also before this node has reached them
+        #[arg(long)]
+        force: bool,
+        /// Store values permanently that would expire; a chord network has no expiry
+        #[arg(long)]
+        drop_expiry: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Copy the store of a running node, as it is at one moment.
+    #[command(after_help = "\
+The copy contains the node's secret identity. To restore it, stop the node, put the file in place of
+its store (`rs2p status` shows the path), and start the node.
+
+Example:
+  rs2p backup node.backup")]
+    Backup {
+        /// The file to create; it must not exist
+        file: PathBuf,
         #[command(flatten)]
         target: Target,
     },
@@ -235,6 +298,9 @@ impl Verb {
             | Self::Cas { target, .. }
             | Self::Del { target, .. }
             | Self::Ls { target, .. }
+            | Self::Export { target, .. }
+            | Self::Import { target, .. }
+            | Self::Backup { target, .. }
             | Self::Watch { target, .. }
             | Self::Send { target, .. }
             | Self::Peers { target }
@@ -250,7 +316,8 @@ impl Verb {
 
 async fn carry_out(verb: Verb) -> Result<(), Failure> {
     let (target, words) = match verb {
-        Verb::Get { key, index, target } => {
+        Verb::Get { key, index, raw, target } => {
+            let target = Target { raw, ..target };
             (target, [Some("get".to_owned()), Some(key), index].into_iter().flatten().collect())
         }
         Verb::Set { key, value, lease, expire, force, target } => {
@@ -268,6 +335,13 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
             (target, ["del".to_owned(), key].into_iter().chain(force).collect())
         }
         Verb::Ls { prefix, target } => (target, vec!["ls".to_owned(), prefix]),
+        Verb::Export { file, force, target } => {
+            return export::run(&target, file.as_deref(), force).await;
+        }
+        Verb::Import { file, force, drop_expiry, target } => {
+            return import::run(&target, &file, Flags { force, drop_expiry }).await;
+        }
+        Verb::Backup { file, target } => (target, vec!["backup".to_owned(), path_word(&file)?]),
         Verb::Watch { prefix, target } => {
             return ask::watch(&target, &["watch".to_owned(), prefix]).await;
         }

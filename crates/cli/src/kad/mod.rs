@@ -144,7 +144,10 @@ impl Layer for KadNode {
 
     async fn caught_up(&self) {}
 
-    async fn run(&self, Call { name, words, progress }: Call<'_>) -> Result<Output, CommandError> {
+    async fn run(
+        &self,
+        Call { name, words, progress, .. }: Call<'_>,
+    ) -> Result<Output, CommandError> {
         match name {
             "ping" => self.ping(words).await,
             "join" => self.join(words).await,

@@ -185,7 +185,9 @@ impl<L: Layer> Client<L> {
             Some(Built::Stop) => {
                 self.finish_background(inputs).await?;
                 self.printer.print(Output::reply("stop")).await;
-                ControlFlow::Break(End::Stop)
+                // For the node's own input, both commands mean the same.
+                let is_process = matches!(self.kind, Kind::Process);
+                ControlFlow::Break(if is_process { End::Stop } else { End::Quit })
             }
             None => self.run(&words, line).await,
         }
@@ -245,7 +247,7 @@ impl<L: Layer> Client<L> {
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
                 let (name, words) = (name.clone(), words.to_vec());
-                let answer = async move { answer(&host.layer, &name, &words, &progress).await };
+                let answer = async move { answer(&host, &name, &words, &progress).await };
                 self.attend(answer).await?
             }
         };
@@ -285,7 +287,8 @@ impl<L: Layer> Client<L> {
             return ControlFlow::Continue(false);
         }
         let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
-        let call = Call { name: spec.name, words, progress: &progress };
+        let call =
+            Call { name: spec.name, words, progress: &progress, is_cut_off: host.is_cut_off() };
         let done = self.attend(async { Ok(host.layer.run_ahead(call).await) }).await?;
         let Ok(Some(done)) = done else { return ControlFlow::Continue(false) };
         let line = line.to_owned();
@@ -306,7 +309,7 @@ impl<L: Layer> Client<L> {
         let (host, line) = (self.host.clone(), line.to_owned());
         let (name, words, given) = (name.to_owned(), words.to_vec(), line.clone());
         self.background.spawn(number, line, async move {
-            let answer = answer(&host.layer, &name, &words, &progress).await;
+            let answer = answer(&host, &name, &words, &progress).await;
             answer.unwrap_or_else(|error| Output::error(&error.text, error.kind, &given))
         });
     }
@@ -472,12 +475,12 @@ async fn ended<L: Layer>(kind: &mut Kind, host: &Host<L>, printer: &Printer) -> 
 }
 
 async fn answer<L: Layer>(
-    layer: &L,
+    host: &Host<L>,
     name: &str,
     words: &[String],
     progress: &Progress,
 ) -> Result<Output, CommandError> {
-    let commands = layer.commands();
+    let commands = host.layer.commands();
     if name == "help" {
         return help::help(&commands, L::NOTE, words);
     }
@@ -487,7 +490,7 @@ async fn answer<L: Layer>(
     if !spec.takes(words.len()) {
         return Err(CommandError::new(ErrorKind::Usage, format!("usage: {}", spec.usage)));
     }
-    layer.run(Call { name: spec.name, words, progress }).await
+    host.layer.run(Call { name: spec.name, words, progress, is_cut_off: host.is_cut_off() }).await
 }
 
 /// After so long a person is told what a command waits for.

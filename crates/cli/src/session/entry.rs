@@ -78,7 +78,10 @@ async fn attempt<L: Layer>(
     let is_first = host.entry() == Entry::First;
     let attempts = targets.iter().map(|(name, words)| async move {
         let progress = Progress::new(printer.clone(), 0);
-        let result = host.layer.run(Call { name, words, progress: &progress }).await;
+        let result = host
+            .layer
+            .run(Call { name, words, progress: &progress, is_cut_off: host.is_cut_off() })
+            .await;
         result.map(drop).map_err(|error| (format!("--{name} {}", words.join(",")), error))
     });
     let mut attempts: FuturesUnordered<_> = attempts.collect();

@@ -55,6 +55,11 @@ impl<L: Layer> Host<L> {
         *self.entry.borrow()
     }
 
+    /// Whether the node was given nodes to connect to, and has reached none.
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.entry() != Entry::Done && self.layer.peer_count() == 0
+    }
+
     /// Waits until the first attempts to connect have ended.
     pub(super) async fn tried(&self) {
         // The sender lives as long as this.

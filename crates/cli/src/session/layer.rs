@@ -193,6 +193,8 @@ pub(crate) struct Call<'a> {
     pub(crate) words: &'a [String],
     /// Where it reports its progress.
     pub(crate) progress: &'a Progress,
+    /// Whether the node was given nodes to connect to, and has reached none.
+    pub(crate) is_cut_off: bool,
 }
 
 /// Why a command failed.

@@ -33,7 +33,6 @@ use crate::home::{Home, Keep, Request, Start};
 use crate::settings::NodeOptions;
 use client::{Client, End, Kind};
 use host::Entry;
-use signals::Signals;
 
 pub(crate) use client::{CANCEL, CANDIDATES, LOCK, RECORDS, WAIT, WATCH};
 pub(crate) use editor::{Editor, Terminal};
@@ -45,6 +44,7 @@ pub(crate) use layer::{
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
+pub(crate) use signals::Signals;
 
 /// What a session needs to know beside its node.
 #[derive(Clone, Debug)]
@@ -185,11 +185,17 @@ impl<L: Layer> Session<'_, L> {
             Err(failure) = entry::enter(&self.host, &self.printer, self.settings) => Err(failure),
             end = client.serve(&mut inputs) => Ok(end),
         };
+        // People see errors, and programs get them as objects. A script has only the exit status.
+        let is_script =
+            !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
+        let failed = self.printer.failure().filter(|_| is_script && matches!(end, Ok(End::Quit)));
         let result = match end {
-            Ok(End::Quit | End::Stop | End::NoInput) => match self.host.never_entered() {
-                Some(failure) => Err(failure),
-                None => Ok(()),
-            },
+            Ok(End::Quit | End::Stop | End::NoInput) => {
+                match self.host.never_entered().or(failed) {
+                    Some(failure) => Err(failure),
+                    None => Ok(()),
+                }
+            }
             Ok(End::Interrupt) => Err(Failure::Interrupted),
             Ok(End::Signal(signal)) => signal.into_result(),
             Ok(End::Unread) => {

@@ -3,14 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
 
 use super::editor::Above;
+use super::layer::ErrorKind;
 use super::output::Output;
+use crate::failure::Failure;
 
 /// A handle to the one who writes; clones are cheap.
 ///
@@ -24,6 +26,8 @@ pub(crate) struct Printer {
     format: Format,
     /// Of a progress bar, where there is an editor to draw it above.
     columns: Option<u16>,
+    /// The first answer that reported a failure.
+    failure: Arc<OnceLock<(ErrorKind, Option<String>)>>,
 }
 
 /// How output is written.
@@ -152,7 +156,7 @@ impl Printer {
         let (queue, lines) = mpsc::channel(QUEUE);
         let (end, ended) = watch::channel(false);
         let queue = Arc::new(Mutex::new(Some(queue)));
-        (Self { queue, ended, format, columns }, lines, end)
+        (Self { queue, ended, format, columns, failure: Arc::default() }, lines, end)
     }
 
     /// The same place, in another format.
@@ -162,11 +166,23 @@ impl Printer {
 
     /// Queues output; `false` when nobody reads any more.
     pub(crate) async fn print(&self, output: Output) -> bool {
+        // Reading an absent key is no failure of a script.
+        let incomplete = output.get("incomplete").and_then(|it| it.as_str());
+        if let Some(kind) = output.kind()
+            && (output.get("error").is_some() || incomplete.is_some())
+        {
+            self.failure.get_or_init(|| (kind, incomplete.map(ToOwned::to_owned)));
+        }
         let Some(queue) = self.queue() else { return false };
         match self.line(&output) {
             Some(line) => queue.send(line).await.is_ok(),
             None => true,
         }
+    }
+
+    /// The first command that has failed.
+    pub(super) fn failure(&self) -> Option<Failure> {
+        self.failure.get().map(|(kind, text)| Failure::command(*kind, text.as_deref()))
     }
 
     /// Queues progress for programs, or drops it when too much waits.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use rs2p_base::Time;
-use rs2p_sync::{SyncError, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::{Gap, SyncError, SyncSocket, WriteError, WriteOptions};
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 
@@ -153,6 +153,7 @@ impl SyncNode {
             "tombstones": status.tombstones,
             "lease": self.lease.map(|Lease(lease)| lease.as_secs()),
             "store": self.store.as_ref().map(|path| path.to_string_lossy()),
+            "store_bytes": self.socket.store_size(),
             "store_problem": unsaved,
             "handing_over": status.handing_over,
             "exchanging": status.exchanging,
@@ -190,10 +191,9 @@ impl SyncNode {
             None => "not compared with a peer yet".to_owned(),
         };
         let store = match &self.store {
-            Some(path) => match &unsaved {
-                Some(problem) => format!("{}: {problem}", path.display()),
-                None => path.display().to_string(),
-            },
+            Some(path) => {
+                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
+            }
             None => "none: the dictionary lives in memory".to_owned(),
         };
         self.mesh.status(|output| {
@@ -205,6 +205,11 @@ impl SyncNode {
                 .line(row("replica", compared))
                 .line(row("store", store)))
         })
+    }
+
+    /// Whether the node has caught up, or does so soon: each new peer interrupts that for a moment.
+    pub(super) async fn catches_up(&self) -> bool {
+        tokio::time::timeout(CATCHING_UP, self.socket.caught_up()).await.is_ok()
     }
 
     fn parse_lease(&self, word: &str) -> Result<Lease, CommandError> {
@@ -230,7 +235,7 @@ impl SyncNode {
     }
 
     /// Why a write was refused, in terms of clocks and command lines.
-    fn refused(&self, error: SyncError) -> CommandError {
+    pub(super) fn refused(&self, error: SyncError) -> CommandError {
         let SyncError::Write(error) = error else { return error.into() };
         match &error {
             WriteError::Leased { key, owner, until } => {
@@ -298,9 +303,22 @@ impl Dictionary for SyncNode {
         Ok(self.socket.items()?)
     }
 
+    async fn gap(&self) -> Result<Option<String>, CommandError> {
+        let is_caught_up = self.catches_up().await;
+        Ok(match self.socket.gap()? {
+            Some(Gap::NotCaughtUp) if is_caught_up => None,
+            Some(gap @ Gap::OverLimit) => {
+                Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
+            }
+            gap => gap.map(|gap| gap.to_string()),
+        })
+    }
+
     fn remark(&self, done: &str) -> String {
         self.leased(done, None)
     }
 }
+
+const CATCHING_UP: Duration = Duration::from_secs(5);
 
 const NO_LEASES: &str = "this network has no leases (--no-leasing): every node may write every key";

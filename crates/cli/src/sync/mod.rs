@@ -2,6 +2,7 @@
 
 mod commands;
 mod render;
+mod transfer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -62,7 +63,12 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     let shared = dictionary::COMMANDS.iter();
     let shared =
         shared.filter(|shared| commands::COMMANDS.iter().all(|own| own.name != shared.name));
-    commands::COMMANDS.iter().chain(shared).chain(mesh::COMMANDS).collect()
+    commands::COMMANDS
+        .iter()
+        .chain(shared)
+        .chain(crate::transfer::COMMANDS)
+        .chain(mesh::COMMANDS)
+        .collect()
 }
 
 impl Layer for SyncNode {
@@ -100,7 +106,7 @@ impl Layer for SyncNode {
             "renew" => self.renew(words).await,
             "release" => self.release(words).await,
             "status" => self.status().await,
-            _ => match dictionary::run(self, call).await {
+            _ => match crate::transfer::run(self, call).await {
                 Some(answer) => answer,
                 None => self.mesh.run(call).await,
             },

@@ -1,5 +1,7 @@
 //! Commands to a node that runs: `rs2p get` and the others.
 
+mod transfer;
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Output, Stdio};

@@ -46,8 +46,8 @@ pub(crate) fn script(args: &[&str], script: &str) -> (String, String) {
         .unwrap();
     child.stdin.take().unwrap().write_all(format!("{script}quit\n").as_bytes()).unwrap();
     let done = child.wait_with_output().unwrap();
-    assert!(done.status.success(), "{done:?}");
     let remarks = String::from_utf8(done.stderr).unwrap();
+    assert_eq!(done.status.success(), !remarks.contains("\nerror: "), "{remarks}");
     assert!(remarks.starts_with("node ") && remarks.contains("listens on"), "{remarks}");
     (String::from_utf8(done.stdout).unwrap(), remarks)
 }

@@ -19,7 +19,8 @@ fn people_get_plain_lines() {
         .output()
         .unwrap();
     let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
-    assert!(done.status.success() && !text.contains('{') && !text.contains('\x1b'), "{text}");
+    assert_ne!(done.status.code(), Some(0), "the last command fails");
+    assert!(!text.contains('{') && !text.contains('\x1b'), "{text}");
     for part in [
         "listens on 127.0.0.1:",
         "aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d\n",

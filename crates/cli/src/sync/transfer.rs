@@ -1,0 +1,56 @@
+//! Export, import and backup of a replicated dictionary.
+
+use std::path::Path;
+
+use rs2p_sync::{Imported, SyncSocket};
+
+use super::SyncNode;
+use crate::session::CommandError;
+use crate::transfer::{FORCE, Flags, Outcome, Page, Record, Transfer};
+
+impl Transfer for SyncNode {
+    async fn page(&self, after: Option<&[u8]>) -> Result<Page, CommandError> {
+        let page = self.socket.page(after)?;
+        let records = page.entries.into_iter().map(|(key, entry)| Record {
+            key,
+            value: entry.value,
+            expiry: entry.meta.expiry,
+        });
+        Ok(Page { records: records.collect(), next: page.next, total: Some(self.socket.len()?) })
+    }
+
+    async fn import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+    ) -> Result<Vec<Result<Outcome, CommandError>>, CommandError> {
+        if !flags.force && !self.catches_up().await {
+            let text = "this node has not received the dictionary from its peers yet, so it does \
+                        not know their leases";
+            return Err(format!("{text}. Wait, or import with {FORCE}").into());
+        }
+        let socket =
+            if flags.force { self.socket.force() } else { SyncSocket::clone(&self.socket) };
+        let mut outcomes = Vec::new();
+        for Record { key, value, expiry } in records {
+            // A record that has expired stays so, with or without the flag.
+            let now = socket.network_time()?;
+            let expiry = expiry.filter(|expiry| !flags.drop_expiry || *expiry <= now);
+            outcomes.push(match socket.import(key, value, expiry).await {
+                Ok(Imported::Unchanged) => Ok(Outcome::Unchanged),
+                Ok(Imported::Expired) => Ok(Outcome::Expired),
+                Ok(_) => Ok(Outcome::Written),
+                Err(error) => Err(self.refused(error)),
+            });
+            if outcomes.last().is_some_and(Result::is_err) {
+                break;
+            }
+        }
+        socket.save().await?;
+        Ok(outcomes)
+    }
+
+    async fn backup(&self, path: &Path) -> Result<u64, CommandError> {
+        Ok(self.socket.backup(path).await?)
+    }
+}
