@@ -21,6 +21,7 @@ use crate::context::Timer;
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
+use crate::migration;
 use crate::remote::Remote;
 use crate::shares::Source;
 use crate::status::SyncStatus;
@@ -136,6 +137,12 @@ impl Protocol for Replica {
             peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
         };
         vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
+    }
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        if self.store.signs {
+            migration::sign_all(cx, &mut self.store);
+        }
     }
 
     fn accepts(&self, message: &Received) -> bool {
