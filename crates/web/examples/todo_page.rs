@@ -10,16 +10,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use axum::Router;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{ConnectInfo, Path, State};
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{any, get};
-use futures_util::{SinkExt as _, StreamExt as _, TryStreamExt as _};
+use hyper_util::rt::TokioIo;
 use rs2p_base::Endpoint;
-use rs2p_base::net::Connection;
+use rs2p_base::net::{Connection, WebOrigin};
 use rs2p_sync::SyncSocket;
 use tokio::net::TcpListener;
+use tungstenite::handshake::server::create_response_with_body;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -47,23 +48,27 @@ pub(crate) async fn serve(
 }
 
 async fn upgrade(
-    upgrade: WebSocketUpgrade,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     State(node): State<SyncSocket>,
+    request: Request,
 ) -> Response {
-    // A message is in memory before the node sees it.
-    let upgrade = upgrade.max_message_size(1 << 20);
-    upgrade.on_upgrade(async move |socket| node.mesh().accept(from, connection(socket, from)))
-}
-
-/// Makes a WebSocket a byte stream.
-fn connection(socket: WebSocket, from: SocketAddr) -> Connection {
-    let (sink, stream) = socket.split();
-    let stream = stream.try_filter_map(async |message| {
-        Ok(if let Message::Binary(bytes) = message { Some(bytes) } else { None })
+    // Pages from a loopback host pass. List the origin of your site here.
+    let allowed: &[WebOrigin] = &[];
+    for origin in request.headers().get_all(header::ORIGIN) {
+        if let Err(foreign) = WebOrigin::check(origin.as_bytes(), allowed) {
+            return (StatusCode::FORBIDDEN, foreign.to_string()).into_response();
+        }
+    }
+    let Ok(response) = create_response_with_body(&request, Body::empty) else {
+        return (StatusCode::BAD_REQUEST, "this is the address of a WebSocket").into_response();
+    };
+    // The node reads the frames itself, so that its limits cover them.
+    tokio::spawn(async move {
+        if let Ok(stream) = hyper::upgrade::on(request).await {
+            node.mesh().accept(from, Connection::from_websocket(TokioIo::new(stream), from));
+        }
     });
-    let sink = sink.with(async |bytes| Ok::<_, axum::Error>(Message::Binary(bytes)));
-    Connection::from_messages(stream, sink, from)
+    response
 }
 // ANCHOR_END: axum
 
@@ -83,19 +88,25 @@ async fn module(Path(name): Path<String>) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::StreamExt as _;
     use tokio::net::TcpStream;
     use tokio_tungstenite::client_async;
+    use tungstenite::ClientRequestBuilder;
 
     use super::*;
 
     #[tokio::test]
-    async fn a_websocket_leads_to_the_node() -> Result<(), Box<dyn Error>> {
+    async fn only_own_pages_reach_the_node() -> Result<(), Box<dyn Error>> {
         let node = SyncSocket::builder().start().await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         tokio::spawn(async move { serve(listener, node, "").await.is_ok() });
-        let stream = TcpStream::connect(address).await?;
-        let (mut socket, _) = client_async(format!("ws://{address}/network"), stream).await?;
+        let request = ClientRequestBuilder::new(format!("ws://{address}/network").parse()?);
+        let foreign = request.clone().with_header("Origin", "https://other.example");
+        let refused = client_async(foreign, TcpStream::connect(address).await?).await;
+        assert!(matches!(refused, Err(tungstenite::Error::Http(it)) if it.status() == 403));
+        let own = request.with_header("Origin", format!("http://{address}"));
+        let (mut socket, _) = client_async(own, TcpStream::connect(address).await?).await?;
         // The node introduces itself: a frame begins with its length.
         let first = socket.next().await.ok_or("it is open")??;
         assert_eq!(first.into_data()[..2], [0, 0]);

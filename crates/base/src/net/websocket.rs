@@ -14,7 +14,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::time::Instant;
-use tokio_tungstenite::tungstenite::protocol::Role;
+use tungstenite::protocol::Role;
 
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;

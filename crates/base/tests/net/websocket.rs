@@ -6,10 +6,10 @@ use rs2p_base::net::{Connection, Memory, NetConfig, NetFault, Transport, WebSock
 use rs2p_base::{CloseReason, Time};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::time::timeout;
-use tokio_tungstenite::tungstenite::protocol::frame::Frame;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket as Reference};
-use tokio_tungstenite::tungstenite::{Error, Message};
+use tungstenite::protocol::frame::Frame;
+use tungstenite::protocol::frame::coding::{Data, OpCode};
+use tungstenite::protocol::{Role, WebSocket as Reference};
+use tungstenite::{Error, Message};
 
 use crate::ways::{Peer, Way};
 use crate::{LOOPBACK, Running, SOON, greeting, talk};

@@ -3,10 +3,10 @@
 use std::io::{self, Cursor};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
-use tokio_tungstenite::tungstenite::handshake::machine::TryParse;
-use tokio_tungstenite::tungstenite::handshake::{client, derive_accept_key, server};
-use tokio_tungstenite::tungstenite::http::{StatusCode, header};
+use tungstenite::client::IntoClientRequest as _;
+use tungstenite::handshake::machine::TryParse;
+use tungstenite::handshake::{client, derive_accept_key, server};
+use tungstenite::http::{StatusCode, header};
 
 use super::super::transport::{self, Connection};
 use super::origin::{ForeignOrigin, WebOrigin};
