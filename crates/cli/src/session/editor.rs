@@ -20,7 +20,10 @@ use super::layer::{CommandSpec, Completes};
 use super::printer::shows_colours;
 
 /// An editor that does not read yet.
-pub(crate) struct Editor(rustyline::Editor<Helper, FileHistory>);
+pub(crate) struct Editor {
+    editor: rustyline::Editor<Helper, FileHistory>,
+    saves_history: bool,
+}
 
 /// Writes above the line that is being edited.
 pub(crate) struct Above {
@@ -52,7 +55,12 @@ impl Editor {
         let mut editor = rustyline::Editor::with_config(config).ok()?;
         let above = editor.create_external_printer().ok()?;
         let columns = editor.dimensions().map_or(80, |(columns, _)| columns);
-        Some((Self(editor), Above { printer: Box::new(above), columns }))
+        Some((Self { editor, saves_history: true }, Above { printer: Box::new(above), columns }))
+    }
+
+    /// Whether lines are written to the history file. They can contain values.
+    pub(crate) fn saving_history(self, saves_history: bool) -> Self {
+        Self { saves_history, ..self }
     }
 
     /// Reads in a thread of its own, which ends with the program. It shows the prompt again once a
@@ -63,14 +71,14 @@ impl Editor {
         candidates: impl Fn(Completes, &str) -> Vec<String> + Send + 'static,
     ) -> Inputs {
         let (queue, typed) = mpsc::channel(1);
-        let Self(mut editor) = self;
+        let Self { mut editor, saves_history } = self;
         editor.set_helper(Some(Helper {
             commands,
             candidates: Box::new(candidates),
             is_blank: Cell::new(true),
             coloured: shows_colours(&io::stdout()),
         }));
-        let history = history_file();
+        let history = saves_history.then(history_file).flatten();
         if let Some(file) = &history {
             // There is none the first time.
             let _ = editor.load_history(file);

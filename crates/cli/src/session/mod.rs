@@ -103,6 +103,7 @@ where
         let signals = Signals::new().map_err(Failure::failed)?;
         let interactive = !options.json && is_interactive();
         let (editor, above) = if interactive { Editor::open() } else { None }.unzip();
+        let editor = editor.map(|editor| editor.saving_history(!options.memory));
         let format = match (options.json, is_terminal()) {
             (true, _) => Format::Json,
             (false, true) => Format::Terminal { coloured: shows_colours(&std::io::stdout()) },

@@ -133,6 +133,18 @@ fn a_message_does_not_tear_the_line_and_history_is_kept() {
 }
 
 #[test]
+fn a_node_that_keeps_nothing_on_disk_writes_no_history() {
+    let mut terminal = Terminal::run(&["sync", "--memory"], &[]);
+    terminal.wait("> ");
+    terminal.press("set password secret\r");
+    terminal.wait("locked for other nodes");
+    terminal.wait("> ");
+    terminal.press("quit\r");
+    assert_eq!(wait_for(&mut terminal.child).code(), Some(0));
+    assert!(!terminal.directory.path().join("rs2p/history").exists());
+}
+
+#[test]
 fn keys_are_completed_and_what_others_write_is_told_above_the_line() {
     let mut other = Node::start_sync(&[]);
     let mut terminal = Terminal::run(&["sync", "--connect", &other.address], &[]);
