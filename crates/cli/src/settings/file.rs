@@ -10,7 +10,7 @@ use clap::{Arg, Command, Error};
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::{CONFIG, Setting, wrong};
+use super::{CONFIG, Setting, Source, wrong};
 
 /// What the file sets for the command `name`: in its own table, and at the top. All else in the file
 /// is checked, too.
@@ -27,12 +27,12 @@ pub(super) fn read(
         if let DeValue::Table(table) = value.get_ref() {
             let command = file.table(key)?;
             for (key, value) in table {
-                let setting = file.setting(command, key, value)?;
+                let setting = file.setting(command, Source::Table, key, value)?;
                 own.extend(Some(setting).filter(|_| command.get_name() == name));
             }
         } else {
             let command = file.common(key, name)?;
-            let setting = file.setting(command, key, value)?;
+            let setting = file.setting(command, Source::Top, key, value)?;
             common.extend(Some(setting).filter(|_| command.get_name() == name));
         }
     }
@@ -90,6 +90,8 @@ impl<'a> File<'a> {
             [] => Ok(self.program.find_subcommand(name).unwrap_or(self.program)),
             // It has the options of all nodes, and no others.
             [first, ..] if commands.iter().any(|it| it.get_name() == "mesh") => Ok(first),
+            // All nodes that keep data have it.
+            [first, ..] if id == "store" => Ok(first),
             [first, ..] => Err(wrong(format!(
                 "{}: `{id}` is not an option of all nodes: move it to a table such as [{}]",
                 self.place(key),
@@ -101,6 +103,7 @@ impl<'a> File<'a> {
     fn setting(
         &self,
         command: &Command,
+        source: Source,
         key: &Key<'_>,
         value: &Spanned<DeValue<'_>>,
     ) -> Result<Setting, Error> {
@@ -113,7 +116,7 @@ impl<'a> File<'a> {
         let values = values.ok_or_else(|| {
             wrong(format!("{place}: expected text, a whole number, true, false, or a list of them"))
         })?;
-        Setting::new(command, arg, values, place)
+        Setting::new(command, arg, values, (source, place))
     }
 
     fn syntax_error(&self, error: &toml::de::Error) -> Error {

@@ -7,6 +7,7 @@
 
 mod file;
 mod options;
+mod protection;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -21,7 +22,7 @@ use clap::{
     Arg, ArgAction, ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _, Id,
 };
 
-use crate::args::Cli;
+use crate::args::{self, Cli};
 
 pub(crate) use options::{
     ChordOptions, KadOptions, MeshOptions, NodeOptions, SeedOptions, SyncOptions, TransportName,
@@ -67,9 +68,18 @@ pub(crate) fn parse(
         Some(path) => file::read(Path::new(path), &command, name)?,
         None => Default::default(),
     };
-    let plain = with_defaults(plain.clone(), flags, [variables, table, common])?;
+    let sources = [variables, table, common];
+    if name == "kad" {
+        protection::check_kad(flags, &sources.iter().flatten())?;
+    }
+    let plain = with_defaults(plain.clone(), flags, &sources)?;
     let matches = command.mut_subcommand(name, |_| plain).try_get_matches_from(words)?;
-    Cli::from_arg_matches(&matches)
+    let mut cli = Cli::from_arg_matches(&matches)?;
+    if let args::Command::Kad(options) = &mut cli.command {
+        options.is_listen_given = flags.value_source("listen") == Some(ValueSource::CommandLine)
+            || sources.iter().flatten().any(|it| it.id == "listen");
+    }
+    Ok(cli)
 }
 
 /// The value of an option in the environment or in the configuration file.
@@ -78,8 +88,19 @@ struct Setting {
     values: Vec<OsString>,
     /// The variable, or the file and the line: errors begin with it.
     origin: String,
+    source: Source,
     /// Whether it is a switch that is off, which excludes no other option.
     is_off: bool,
+}
+
+/// Where a [`Setting`] is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Variable,
+    /// The command's table in the file.
+    Table,
+    /// The top of the file.
+    Top,
 }
 
 impl Setting {
@@ -88,7 +109,7 @@ impl Setting {
         command: &Command,
         arg: &Arg,
         values: Vec<OsString>,
-        origin: String,
+        (source, origin): (Source, String),
     ) -> Result<Self, Error> {
         let id = arg.get_id().clone();
         let flag = arg.get_long().unwrap_or_default();
@@ -107,10 +128,12 @@ impl Setting {
         let matches = command.try_get_matches_from(words).map_err(|error| {
             let text = error.to_string();
             let reason = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-            wrong(format!("{origin}: {reason}"))
+            let needs_nat = !cfg!(feature = "nat") && id == "transport" && values == ["iroh"];
+            let remedy = if needs_nat { ": it needs a build with the feature `nat`" } else { "" };
+            wrong(format!("{origin}: {reason}{remedy}"))
         })?;
         let is_off = is_off(&matches, &id);
-        Ok(Self { id, values, origin, is_off })
+        Ok(Self { id, values, origin, source, is_off })
     }
 }
 
@@ -152,38 +175,48 @@ fn variables(
             _ => vec![value],
         };
         let origin = format!("environment variable {}", name.display());
-        settings.push(Setting::new(plain, arg, values, origin)?);
+        settings.push(Setting::new(plain, arg, values, (Source::Variable, origin))?);
     }
     Ok(settings)
 }
 
 /// Gives each option that no flag sets the value of the first source that has one. An option that
-/// excludes one of a stronger source is left out: `--memory` wins over a `store` in the file.
+/// excludes one of a stronger source is left out: `--memory` wins over a `store` in the file. That
+/// never removes a protection silently.
 fn with_defaults(
     mut command: Command,
     flags: &ArgMatches,
-    sources: [Vec<Setting>; 3],
+    sources: &[Vec<Setting>; 3],
 ) -> Result<Command, Error> {
     let given = command.get_arguments().map(Arg::get_id);
     let given =
         given.filter(|id| flags.value_source(id.as_str()) == Some(ValueSource::CommandLine));
     let mut decided: Vec<Id> = given.cloned().collect();
     let mut effective: Vec<Id> = decided.iter().filter(|id| !is_off(flags, id)).cloned().collect();
+    let mut applied: Vec<&Setting> = Vec::new();
     for source in sources {
         let stronger = effective.clone();
-        for Setting { id, values, origin, is_off } in source {
-            if decided.contains(&id) || excluded(&command, &id, &stronger).is_some() {
+        for setting in source {
+            let Setting { id, values, origin, is_off, .. } = setting;
+            if decided.contains(id) {
+                continue;
+            }
+            if let Some(other) = excluded(&command, id, &stronger) {
+                let cause = applied.iter().find(|it| it.id == *other);
+                protection::check_displaced(setting, other, cause.copied())?;
                 continue;
             }
             if !is_off {
-                if let Some(other) = excluded(&command, &id, &effective) {
+                if let Some(other) = excluded(&command, id, &effective) {
                     return Err(wrong(format!("{origin}: {id} cannot be used with {other}")));
                 }
                 effective.push(id.clone());
             }
-            command = command
-                .mut_arg(&id, |arg| arg.value_delimiter(Resettable::Reset).default_values(values));
-            decided.push(id);
+            command = command.mut_arg(id, |arg| {
+                arg.value_delimiter(Resettable::Reset).default_values(values.clone())
+            });
+            decided.push(id.clone());
+            applied.push(setting);
         }
     }
     Ok(command)

@@ -312,6 +312,7 @@ impl From<SeedOptions> for ChordOptions {
 
 /// Options of a node of a Kademlia DHT.
 #[derive(Args, Clone, Debug)]
+#[command(args = super::protection::refused_by_kad())]
 pub(crate) struct KadOptions {
     #[command(flatten)]
     pub(crate) node: NodeOptions,
@@ -369,6 +370,15 @@ pub(crate) struct KadOptions {
     /// Share hidden files and directories as well, which --share skips otherwise
     #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "DHT")]
     pub(crate) share_hidden: bool,
+
+    /// Start although a key, a subnet or an encrypted transport is set for other nodes, by a variable
+    /// or at the top of the configuration file. This node is public in any case
+    #[arg(long, env = "RS2P_PUBLIC", help_heading = "DHT")]
+    pub(crate) public: bool,
+
+    /// Whether `listen` is the user's choice, and not the default.
+    #[arg(skip)]
+    pub(crate) is_listen_given: bool,
 
     /// Ask the router to forward the node's port (UPnP); listen on 0.0.0.0 for that
     #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "DHT")]

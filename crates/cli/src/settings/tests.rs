@@ -91,7 +91,8 @@ fn a_flag_wins_over_a_variable_that_over_the_table_and_that_over_the_top_of_the_
     assert!(sync.contains("verbose: 2"), "{sync}");
     assert!(options("sync -v", &[("RS2P_VERBOSE", "3")], file).contains("verbose: 1"));
     assert!(options("sync", &[("RS2P_VERBOSE", "3")], file).contains("verbose: 3"));
-    assert!(options("kad", &[], file).contains("join: []"), "nodes over TCP are none over UDP");
+    let kad = options("kad --public", &[], file);
+    assert!(kad.contains("join: []"), "nodes over TCP are none over UDP");
 }
 
 #[test]
@@ -108,6 +109,80 @@ fn an_option_displaces_those_that_it_excludes_where_they_come_from_weaker_source
     let both = parsed("sync", &[("RS2P_MEMORY", "1"), ("RS2P_STORE", "a")], b"").unwrap_err();
     assert!(both.contains("cannot be used with"), "{both}");
     assert!(parsed("sync --memory --store a", &[], b"").is_err());
+}
+
+#[test]
+fn kad_refuses_a_protection_from_every_source_and_names_the_source() {
+    for (id, value) in
+        [("key", "a.key"), ("transport", "tls"), ("transport", "iroh"), ("subnet", "a")]
+    {
+        let variable = format!("RS2P_{}", id.to_uppercase());
+        let variables = [(&*variable, value)];
+        let (top, table) = (format!("{id} = '{value}'\n"), format!("[kad]\n{id} = '{value}'\n"));
+        let refused = |line: &str, variables: &[_], file: &str, origin: &str, remedy: &str| {
+            let error = parsed(line, variables, file.as_bytes()).unwrap_err();
+            let start = format!("error: {origin}: `rs2p kad` cannot honour `{id}`");
+            assert!(error.starts_with(&start) && error.contains(remedy), "{error}");
+        };
+        refused(&format!("kad --public --{id}={value}"), &[], "", &format!("--{id}"), "Remove");
+        refused("kad --public", &[], &table, "FILE:2", "Remove");
+        refused("kad", &variables, "", &format!("environment variable {variable}"), "--public");
+        refused("kad", &[], &top, "FILE:1", "`public = true`");
+        let accepted = format!("{top}[kad]\npublic = true\n");
+        refused("kad --public=false", &[], &accepted, "FILE:1", "`public = true`");
+        options("kad", &variables, &accepted);
+        options("kad --public", &variables, &top);
+    }
+    let harmless = "transport = 'tcp'\ninsecure = true\nlan = true\n[sync]\nkey = 'a.key'\n";
+    options("kad --listen 0.0.0.0:4447", &[("RS2P_KEY", "")], harmless);
+}
+
+#[test]
+fn no_node_drops_a_key_for_insecure() {
+    let (key, insecure) = ([("RS2P_KEY", "a.key")], [("RS2P_INSECURE", "1")]);
+    let top = "key = 'a.key'\n";
+    for node in ["mesh", "sync", "chord", "seed"] {
+        let (flag, table) =
+            (format!("{node} --insecure"), format!("{top}[{node}]\ninsecure = true\n"));
+        for (line, variables, file, origin, cause) in [
+            (&*flag, &key[..], "", "variable RS2P_KEY", "--insecure"),
+            (&flag, &[], top, "FILE:1", "--insecure"),
+            (node, &insecure, top, "FILE:1", "RS2P_INSECURE"),
+            (node, &[], &table, "FILE:1", "FILE:3"),
+        ] {
+            let error = parsed(line, variables, file.as_bytes()).unwrap_err();
+            assert!(error.contains(origin) && error.contains(cause), "{error}");
+        }
+        let stronger = options(node, &key, "insecure = true\n");
+        assert!(stronger.contains("a.key") && stronger.contains("insecure: false"), "{stronger}");
+    }
+}
+
+#[test]
+fn a_variable_does_not_put_a_node_on_disk_that_is_configured_for_memory() {
+    let (store, file) = ([("RS2P_STORE", "a")], "memory = true\n");
+    for node in ["sync", "chord", "seed", "kad"] {
+        let error = parsed(node, &store, file.as_bytes()).unwrap_err();
+        assert!(error.contains("FILE:1: `memory`") && error.contains("RS2P_STORE"), "{error}");
+        assert!(options(&format!("{node} --memory=false"), &store, file).contains("Some(\"a\")"));
+    }
+}
+
+#[test]
+fn a_store_at_the_top_of_a_file_applies_to_the_nodes_that_keep_data() {
+    for node in ["sync", "chord", "seed", "kad"] {
+        assert!(options(node, &[], "store = 'a'\n").contains("file: Some(\"a\")"), "{node}");
+    }
+    assert!(!options("mesh", &[], "store = 'a'\n").contains("\"a\""));
+}
+
+#[test]
+fn kad_knows_whether_its_address_was_chosen() {
+    let is_given = |line, variables, file| options(line, variables, file).contains("_given: true");
+    assert!(!is_given("kad", &[], "[sync]\nlisten = '0'\n"));
+    assert!(is_given("kad --listen 0", &[], ""));
+    assert!(is_given("kad", &[("RS2P_LISTEN", "0")], ""));
+    assert!(is_given("kad", &[], "listen = '0'\n"));
 }
 
 #[test]
@@ -186,7 +261,7 @@ fn the_example_in_the_documentation_is_a_valid_file_for_every_command() {
         ("mesh", "subnet: \"friends\""),
         ("sync", "Lease(9000s)"),
         ("chord", "timeout: 5s"),
-        ("kad", "capacity: Some(21474836480)"),
+        ("kad --public", "capacity: Some(21474836480)"),
     ] {
         let options = options(command, &[], example);
         assert!(options.contains(expected) && options.contains("json: true"), "{options}");
