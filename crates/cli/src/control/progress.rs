@@ -17,9 +17,7 @@ impl Bar {
         let text = event.to_text(false);
         // A terminal that is gone is no reason to stop the command.
         let _ = match event.get("event").and_then(Json::as_str) {
-            Some("sharing") if io::stderr().is_terminal() => {
-                io::stderr().write_all(text.as_bytes())
-            }
+            Some("sharing") => io::stderr().write_all(text.as_bytes()),
             // A pipe gets the link with the reply.
             Some("shared") if io::stdout().is_terminal() => {
                 self.finish();

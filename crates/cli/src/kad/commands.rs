@@ -53,6 +53,13 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     plain(WAIT, "wait until put, get, share and fetch are done"),
     plain(CANCEL, "stop them"),
     plain("table", "the nodes this one knows"),
+    CommandSpec::new(
+        "backup",
+        "backup FILE",
+        "write a consistent copy of the node's store to a new file",
+        (1, Some(1)),
+        Completes::Paths,
+    ),
     plain("status", "how the node is doing"),
     plain("id", "the node's own id"),
 ];

@@ -6,15 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rs2p_bytestag::{
-    FetchError, Key, Magnet, Scan, ScanConfig, ScanNote, ScanProgress, ScanRoot, Shared,
-};
+use rs2p_bytestag::{FetchError, Key, Magnet, ScanNote, ScanProgress, ScanRoot, Shared};
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::KadNode;
 use super::nodes::explained;
 use super::progress_bar::{StageProgress, Step};
+use super::{KadNode, notice};
 use crate::dictionary::{Answer, bytes};
 use crate::session::{CommandError, Output, Progress, Style};
 
@@ -29,26 +27,20 @@ impl KadNode {
                 );
             }
         };
-        let root = ScanRoot { path: place(path), hidden };
-        let preview = {
-            let root = root.clone();
-            let find = move || Scan::preview(&[root], &ScanConfig::default());
-            tokio::task::spawn_blocking(find).await?
-        };
-        let before = Skipped::of(&preview.notes, preview.notes_left_out);
-        let found = format!("{path}: {}, {}", files(preview.files as usize), bytes(preview.size));
-        let found = Output::event("sharing")
-            .field("path", &**path)
-            .field("files", preview.files)
-            .field("size", preview.size)
-            .line([(Style::Plain, found)]);
-        if preview.files > 0 {
-            progress.print(before.describe(found, &Skipped::default())).await;
+        let preview = self.node.preview(ScanRoot { path: place(path), hidden }).await?;
+        let before = Skipped::of(&preview.found.notes, preview.found.notes_left_out);
+        if preview.found.files > 0 {
+            let found =
+                before.describe(notice::before_sharing(path, &preview), &Skipped::default());
+            if self.logs_notices {
+                notice::log(&found);
+            }
+            progress.print(found).await;
         }
         let stop = Stop::default();
         let mut hashing = StageProgress::new(progress, "share", "hashing");
         let flag = Arc::clone(&stop.0);
-        let shared = self.node.share(root, move |at: ScanProgress<'_>| {
+        let shared = self.node.share_previewed(preview, move |at: ScanProgress<'_>| {
             // Held while it draws: nothing is drawn once the command has been stopped.
             let is_stopped = flag.lock().unwrap_or_else(PoisonError::into_inner);
             if *is_stopped {
@@ -278,7 +270,7 @@ fn word(path: &Path) -> Option<String> {
     (crate::words::quote(text) == text).then(|| text.to_owned())
 }
 
-fn files(count: usize) -> String {
+pub(super) fn files(count: usize) -> String {
     if count == 1 { "1 file".to_owned() } else { format!("{count} files") }
 }
 

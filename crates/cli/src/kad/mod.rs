@@ -3,6 +3,7 @@
 mod commands;
 mod files;
 mod nodes;
+mod notice;
 mod progress_bar;
 mod render;
 mod values;
@@ -52,6 +53,8 @@ struct KadNode {
     /// What to share from the start.
     share: Vec<String>,
     share_hidden: bool,
+    /// Whether notices go to the log, since no events are printed.
+    logs_notices: bool,
 }
 
 impl KadNode {
@@ -62,7 +65,8 @@ impl KadNode {
             std::fs::metadata(files::place(path))
                 .map_err(|error| Failure::Failed(format!("cannot share {path}: {error}")))?;
         }
-        let listen = listen_for(&node.listen, join);
+        let logs_notices = notice::are_events_hidden(node);
+        let listen = listen_for(&node.listen, options.is_listen_given, join);
         let seeds = join.iter().cloned();
         let mut builder = DhtNode::builder().listen(listen).seeds(seeds);
         if let Some(capacity) = capacity {
@@ -95,7 +99,11 @@ impl KadNode {
         let (share, share_hidden) = (share.clone(), *share_hidden);
         let forwarding = node.port_mapping().map(PortMapping::changes).into();
         let joined = AsyncMutex::new(false);
-        Ok(Self { node, events: events.into(), joined, forwarding, store, share, share_hidden })
+        if logs_notices {
+            notice::log(&notice::at_start(Output::event("ready"), &node.shares()));
+        }
+        let events = events.into();
+        Ok(Self { node, events, joined, forwarding, store, share, share_hidden, logs_notices })
     }
 }
 
@@ -116,13 +124,14 @@ impl Layer for KadNode {
 
     fn ready(&self) -> Output {
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
-        Output::event("ready").field("id", &*id).field("listen", &*listen).line([
+        let ready = Output::event("ready").field("id", &*id).field("listen", &*listen).line([
             (Style::Plain, "node ".to_owned()),
             name(&id),
             (Style::Plain, " listens on ".to_owned()),
             (Style::Bold, listen),
             (Style::Plain, "; `help` lists the commands".to_owned()),
-        ])
+        ]);
+        notice::at_start(ready, &self.node.shares())
     }
 
     fn first_commands(&self) -> Vec<Vec<String>> {
@@ -161,6 +170,7 @@ impl Layer for KadNode {
             "shared" => self.shared(),
             "fetch" => self.fetch(words, progress).await,
             "table" => self.table(),
+            "backup" => self.backup(words).await,
             "status" => self.status(),
             "id" => {
                 let id = self.node.id().to_string();
@@ -235,14 +245,14 @@ impl Layer for KadNode {
     }
 }
 
-/// Where to listen: a node that only listens on this machine, as it does by default, cannot reach
-/// others.
-fn listen_for(listen: &Endpoint, join: &[Endpoint]) -> Endpoint {
+/// Where to listen. By default that is this machine only, from where a node cannot reach others. An
+/// address that the user has chosen is never replaced.
+fn listen_for(listen: &Endpoint, is_given: bool, join: &[Endpoint]) -> Endpoint {
     let is_local = |endpoint: &Endpoint| match endpoint {
         Endpoint::Socket(address) => address.ip().is_loopback(),
         Endpoint::Name(name, _) => &**name == "localhost",
     };
-    if listen.port() == 0 && is_local(listen) && !join.iter().all(is_local) {
+    if !is_given && !join.iter().all(is_local) {
         return SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)).into();
     }
     listen.clone()
@@ -273,4 +283,17 @@ fn failure(error: DhtStartError) -> Failure {
 /// A key as it was typed.
 fn parse_key(word: &str) -> Result<Key, CommandError> {
     word.parse().map_err(|error| format!("`{word}` is {error}").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_address_is_widened_to_reach_another_machine() {
+        let (local, remote) = (crate::settings::default_listen(), ["192.0.2.1:7".parse().unwrap()]);
+        assert_eq!(listen_for(&local, false, &remote).to_string(), "[::]:0");
+        assert_eq!(listen_for(&local, true, &remote), local);
+        assert_eq!(listen_for(&local, false, &[]), local);
+    }
 }

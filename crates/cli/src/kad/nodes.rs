@@ -3,10 +3,11 @@
 use std::io;
 
 use rs2p_base::Time;
-use rs2p_bytestag::{Contact, DhtError};
+use rs2p_bytestag::{Contact, DhtError, PROTOCOL_VERSION};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
+use super::files::place;
 use super::{KadNode, parse_key};
 use crate::dictionary::{Answer, bytes};
 use crate::session::{CommandError, ErrorKind, Output, Span, Style, row};
@@ -63,6 +64,14 @@ impl KadNode {
         Ok(if table.iter().all(Vec::is_empty) { output.line([nobody()]) } else { output })
     }
 
+    pub(super) async fn backup(&self, words: &[String]) -> Answer {
+        let path = &words[0];
+        let size = self.node.backup(place(path)).await?;
+        let text = format!("copied the store to {path}: {}", bytes(size));
+        let output = Output::reply("backup").field("path", &**path).field("size", size);
+        Ok(output.line([(Style::Good, text)]))
+    }
+
     pub(super) fn status(&self) -> Answer {
         let status = self.node.status()?;
         let now = self.node.machine().call(|_, now| now)?;
@@ -71,6 +80,8 @@ impl KadNode {
         let counts = status.counts;
         let shared = self.node.shared().len();
         let unsaved = self.node.store_problems().borrow().as_ref().map(ToString::to_string);
+        let (store_bytes, others) = (self.node.store_size(), self.node.other_versions()?);
+        let other_version = |(node, version): &(Contact, u64)| json!({ "id": node.id.to_string(), "addr": node.address.to_string(), "version": version });
         let output = Output::reply("status")
             .field("id", &*id)
             .field("listen", &*listen)
@@ -91,6 +102,9 @@ impl KadNode {
             .field("questions", status.questions)
             .field("operations", status.operations)
             .field("store", self.store.as_ref().map(|path| path.to_string_lossy().into_owned()))
+            .field("store_bytes", store_bytes)
+            .field("versions", json!({ "kad": PROTOCOL_VERSION }))
+            .field("other_versions", others.iter().map(other_version).collect::<Json>())
             .field("store_problem", unsaved.clone())
             .field(
                 "counts",
@@ -119,13 +133,24 @@ impl KadNode {
         );
         let store = match (&self.store, unsaved) {
             (Some(path), Some(problem)) => format!("{}: {problem}", path.display()),
-            (Some(path), None) => path.display().to_string(),
+            (Some(path), None) => {
+                format!("{}, {}", path.display(), bytes(store_bytes.unwrap_or_default()))
+            }
             (None, _) => "none: values live in memory".to_owned(),
         };
         let mut output = output
             .line(row("node", id))
             .line(row("listening", format!("on {listen}")))
             .line(row("knows", nodes(status.contacts)));
+        let mut version = format!("kad {PROTOCOL_VERSION}");
+        if let Some((node, theirs)) = others.first() {
+            version += &format!(
+                "; transfers are slower with {} of another version, such as {} with {theirs}",
+                nodes(others.len()),
+                node.address
+            );
+        }
+        output = output.line(row("versions", version));
         if let Some(ip) = status.seen_from {
             output = output.line(row("address", format!("{ip}, as other nodes see it")));
         }

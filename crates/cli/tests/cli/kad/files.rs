@@ -84,6 +84,8 @@ fn what_is_shared_is_counted_first_and_hidden_files_are_skipped() {
         "path": format!("{path}/"),
         "files": 3,
         "size": 900_003,
+        "new": 3,
+        "new_paths": ["empty", "long", Path::new("sub").join("short")],
         "skipped": 1,
         "skipped_by": { "hidden": 1 },
     });

@@ -2,6 +2,7 @@
 
 mod files;
 mod options;
+mod public;
 mod text;
 mod values;
 mod visits;
