@@ -96,7 +96,7 @@ pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Fai
     Ok(match options.transport {
         TransportName::Tcp => Arc::new(Tcp),
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Failure::failed)?),
-        TransportName::Ws => Arc::new(WebSocket::new(Tcp)),
+        TransportName::Ws => Arc::new(websocket(options)),
         #[cfg(feature = "nat")]
         TransportName::Iroh => match &options.relay {
             Some(url) => Arc::new(
@@ -106,6 +106,11 @@ pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Fai
             None => Arc::new(Iroh::new()),
         },
     })
+}
+
+/// The transport of `--transport ws` and of `--websocket`.
+pub(crate) fn websocket(options: &MeshOptions) -> WebSocket {
+    WebSocket::new(Tcp).allow_origins(options.allow_origin.iter().cloned())
 }
 
 /// What another node needs to use the same transport.

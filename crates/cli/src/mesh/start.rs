@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use rs2p_base::net::{ListenError, Tcp, WebSocket};
+use rs2p_base::net::ListenError;
 use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
 
 use crate::failure::Failure;
@@ -21,7 +21,7 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
     let builder = MeshSocket::builder().listen(listen).subnet(&*options.subnet);
     let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
     if let Some(address) = &options.websocket {
-        builder = builder.listen_over(WebSocket::new(Tcp), address.clone());
+        builder = builder.listen_over(network::websocket(options), address.clone());
     }
     if let Some(path) = &options.key {
         builder = builder.key(network::read_key(path)?);

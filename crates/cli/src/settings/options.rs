@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args, ValueEnum};
 use rs2p_base::Endpoint;
+use rs2p_base::net::WebOrigin;
 use rs2p_bytestag::Key;
 use rs2p_chord::{ChordConfig, Partition};
 use rs2p_sync::SyncConfig;
@@ -147,6 +148,11 @@ pub(crate) struct MeshOptions {
     /// Also accept browsers and other WebSocket clients of this network at this address
     #[arg(long, env = "RS2P_WEBSOCKET", value_name = "HOST:PORT", value_parser = listen_address)]
     pub(crate) websocket: Option<Endpoint>,
+
+    /// Let web pages of this origin, such as `https://app.example.org`, connect to --websocket or
+    /// --transport ws; several as with --connect; `*` for all [default: only pages from loopback hosts]
+    #[arg(long, env = "RS2P_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
+    pub(crate) allow_origin: Vec<WebOrigin>,
 
     #[command(flatten)]
     pub(crate) node: NodeOptions,

@@ -1,6 +1,9 @@
 //! Encrypted networks.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
 
 use serde_json::json;
 use tempfile::TempDir;
@@ -156,4 +159,41 @@ fn a_node_accepts_websockets_of_its_network_beside_others() {
     over_websocket.event("connect");
     assert_eq!(over_websocket.ask("set colour green")["reply"], "set");
     over_tcp.wait("the update", |line| line["key"] == "colour");
+}
+
+/// The status with which a node answers a web page.
+fn status_for_page(address: &str, origin: &str) -> String {
+    let mut page = TcpStream::connect(address).unwrap();
+    page.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let request = format!(
+        "GET / HTTP/1.1\r\nHost: {address}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\
+         Origin: {origin}\r\n\r\n"
+    );
+    page.write_all(request.as_bytes()).unwrap();
+    let mut line = [0; 12];
+    page.read_exact(&mut line).unwrap();
+    String::from_utf8_lossy(&line[9..]).into_owned()
+}
+
+#[test]
+fn only_local_and_allowed_web_pages_connect() {
+    let allow = ["--allow-origin", "https://a.example", "--allow-origin", "https://b.example/"];
+    for (listen, field) in
+        [(["--websocket", "127.0.0.1:0"], "websocket"), (["--transport", "ws"], "listen")]
+    {
+        let mut node = Node::start_sync(&[&listen[..], &allow].concat());
+        let address = node.ask("status")[field].as_str().unwrap().to_owned();
+        for own in ["http://localhost:3000", "https://a.example", "https://b.example"] {
+            assert_eq!(status_for_page(&address, own), "101", "{own}");
+        }
+        assert_eq!(status_for_page(&address, "https://other.example"), "403");
+        assert_eq!(node.event("network")["fault"], "foreign_origin");
+        let problems = node.ask("status")["problems"].to_string();
+        assert!(problems.contains("https://other.example"), "{problems}");
+        assert!(problems.contains("--allow-origin"), "{problems}");
+    }
+    let wrong = output(&["sync", "--allow-origin", "a.example"]);
+    assert_eq!(wrong.status.code(), Some(2));
+    assert!(String::from_utf8(wrong.stderr).unwrap().contains("begins with its scheme"));
 }
