@@ -65,6 +65,10 @@ impl Legacy {
         self.links.storing().count()
     }
 
+    pub(crate) fn announced_keys(&self) -> usize {
+        self.keys.count()
+    }
+
     /// The legacy peers that this node has dialled, as it does with seeds.
     pub(crate) fn dialled_peers(&self) -> usize {
         self.links.dialled_peers()

@@ -305,3 +305,24 @@ async fn a_killed_node_finds_its_ring_again_without_seeds() {
     timeout(DEADLINE, node.joined()).await.unwrap().unwrap();
     assert_ne!(node.status().unwrap().successors, [], "it has not begun a ring of its own");
 }
+
+/// What a later release would announce.
+struct Later;
+
+impl rs2p_mesh::Protocol for Later {
+    const NAME: &'static str = "chord";
+    const VERSION: u8 = 3;
+    type Event = ();
+    type Timer = ();
+
+    fn on_message(&mut self, _: &mut rs2p_mesh::Context<'_, Self>, _: &rs2p_mesh::Received) {}
+}
+
+#[tokio::test]
+async fn joining_through_a_seed_of_a_later_version_fails_with_both_versions() {
+    let later = rs2p_mesh::MeshSocket::builder().subnet("chord").host(Later).await.unwrap();
+    let seed = later.mesh().address().map(Into::into);
+    let node = ChordSocket::builder().seeds(seed).start().await.unwrap();
+    let joined = timeout(DEADLINE, node.joined()).await.unwrap();
+    assert!(matches!(joined, Err(ChordError::OtherVersion(it)) if (it.ours, it.theirs) == (2, 3)));
+}

@@ -386,3 +386,25 @@ async fn values_of_any_type_are_read_and_written() {
     node.set("limits", 5).await.unwrap();
     assert!(node.get_as::<Limits>("limits").is_err());
 }
+
+/// What a later release would announce.
+struct Later;
+
+impl rs2p_mesh::Protocol for Later {
+    const NAME: &'static str = "sync";
+    const VERSION: u8 = 3;
+    type Event = ();
+    type Timer = ();
+
+    fn on_message(&mut self, _: &mut rs2p_mesh::Context<'_, Self>, _: &rs2p_mesh::Received) {}
+}
+
+#[tokio::test]
+async fn catching_up_with_a_seed_of_a_later_version_fails_with_both_versions() {
+    let later = rs2p_mesh::MeshSocket::builder().subnet("sync1").host(Later).await.unwrap();
+    let seed = later.mesh().address().map(Into::into);
+    let node = SyncSocket::builder().seeds(seed).start().await.unwrap();
+    let error = timeout(DEADLINE, node.try_caught_up()).await.unwrap().unwrap_err();
+    let expected = "sync version 3, and this node sync version 2: upgrade this node";
+    assert!(error.to_string().ends_with(expected), "{error}");
+}

@@ -40,6 +40,11 @@ enum Walk {
 }
 
 impl Keys {
+    /// How many announced keys have not been deleted.
+    pub(super) fn count(&self) -> usize {
+        self.known.values().filter(|it| !it.is_deleted).count()
+    }
+
     /// Lists announced keys, for a network without rs2p members.
     pub(super) fn list(&self, from: NodeId) -> Answer {
         let mut live = self.known.range(Slot::first_at(from)..).filter(|(_, it)| !it.is_deleted);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
-use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
+use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, VersionMismatch};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent};
 use rs2p_store::{FollowError, Follower, StoreError};
 use rs2p_wire::Value;
@@ -337,8 +337,16 @@ impl ChordSocket {
     /// with seeds waits until it finds a ring. Cancel safe.
     ///
     /// # Errors
-    /// The node is a client, or has stopped.
+    /// The node is a client, or has stopped; or it has no peers, because those that it dials speak another
+    /// version. It still joins when they are upgraded.
     pub async fn joined(&self) -> Result<(), ChordError> {
+        let has_ring = |chord: &Chord| (chord.membership() != Membership::Joining).then_some(());
+        self.chord.try_wait_for(has_ring).await.map_err(|error| {
+            match error.version_mismatch() {
+                Some(mismatch) => ChordError::OtherVersion(Box::new(mismatch.clone())),
+                None => Stopped.into(),
+            }
+        })?;
         let outcome = |chord: &Chord| match chord.membership() {
             Membership::Joined => Some(Ok(())),
             Membership::Leeching => Some(Err(ChordError::NotJoining)),
@@ -531,6 +539,9 @@ pub enum ChordError {
     /// The node cannot join.
     #[error(transparent)]
     Join(#[from] NotReachable),
+    /// The node finds no ring, because the nodes that it dials speak another version.
+    #[error(transparent)]
+    OtherVersion(Box<VersionMismatch>),
     /// The node does not try to join.
     #[error("this node is a client: let it listen, and call join")]
     NotJoining,

@@ -16,6 +16,12 @@ use crate::space::{Range, Record, Signed, Slot, Table, ZERO};
 
 /// Reads and writes. Writes of one node to one key take effect in the order of their calls.
 impl Chord {
+    /// How many keys are known from announcements, which are only made while legacy peers are present.
+    #[must_use]
+    pub fn announced_keys(&self) -> usize {
+        self.node.legacy.announced_keys()
+    }
+
     /// Reads a key. Ends with [`Read`](crate::ChordEvent::Read).
     ///
     /// # Errors
