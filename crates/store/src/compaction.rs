@@ -32,8 +32,11 @@ impl Schedule {
         let Some(usage) = usage else { return false };
         let needed = self.needed(usage.occupied);
         let free = usage.length.saturating_sub(needed);
+        // The pause grows with the file. A large one stays near its greatest amount of data without
+        // compactions, since free pages are reused and one write frees only a small part of it.
+        let tolerated = if needed > LARGE { needed } else { needed / 16 };
         // With less than a region, the next write would undo the compaction.
-        let is_long = free > (needed / 16).max(usage.region + usage.region / 4);
+        let is_long = free > tolerated.max(usage.region + usage.region / 4);
         self.is_pending = is_long && self.paused_until.is_none_or(|until| now >= until);
         // This costs less than the writes that have freed so much.
         let is_cheap = free > needed.max(8 << 20);
@@ -64,6 +67,7 @@ impl Schedule {
     }
 }
 
+const LARGE: u64 = 512 << 20;
 const AFTER_FAILURE: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
@@ -90,6 +94,13 @@ mod tests {
         assert!(schedule.is_due(Some(usage(112, 100)), true, at(9)));
         assert!(schedule.is_due(Some(usage(112, 30)), false, at(9)));
         assert!(schedule.is_due(Some(usage(112, 100)), false, at(10)));
+    }
+
+    #[test]
+    fn a_large_file_is_compacted_when_half_of_it_is_free() {
+        let (mut schedule, at) = (Schedule::default(), clock());
+        assert!(!schedule.is_due(Some(usage(2000, 1000)), true, at(0)));
+        assert!(schedule.is_due(Some(usage(2100, 1000)), true, at(0)));
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(super) struct Value<'a> {
 }
 
 pub(super) fn decode(mut bytes: &[u8]) -> Result<Vec<Entry<'_>>, redb::Error> {
-    let mut entries = Vec::new();
+    let mut entries = Vec::with_capacity(128);
     while !bytes.is_empty() {
         entries.push(Entry::take(&mut bytes).ok_or_else(malformed)?);
     }
@@ -47,20 +47,21 @@ pub(super) fn size(entries: &[Entry<'_>]) -> usize {
     entries.iter().map(Entry::size).sum()
 }
 
-/// Cuts entries into buckets of at most [`MAX_BYTES`], or of one entry. Returns them in order, each
+/// Cuts entries into buckets of at most [`max_bytes`], or of one entry. Returns them in order, each
 /// with the shortest key that is above all keys of the one before; for the first, that is `start`.
 pub(super) fn split<'a, 'b>(
     mut start: &'a [u8],
     entries: &'b mut [Entry<'a>],
 ) -> Vec<(&'a [u8], &'b [Entry<'a>])> {
     let mut left = size(entries);
-    if left > MAX_BYTES {
+    let most = max_bytes(left, entries.len());
+    if left > most {
         entries.sort_by_key(|entry| entry.key);
     }
     let (mut buckets, mut rest) = (Vec::new(), &*entries);
     while let Some(first) = rest.first() {
         // Equal parts, which fill their last pieces.
-        let limit = left.div_ceil(left.div_ceil(MAX_BYTES)).next_multiple_of(PIECE);
+        let limit = left.div_ceil(left.div_ceil(most)).next_multiple_of(PIECE);
         let (mut count, mut bytes) = (1, first.size());
         while let Some(next) = rest.get(count).map(Entry::size).filter(|it| bytes + it <= limit) {
             (count, bytes) = (count + 1, bytes + next);
@@ -74,6 +75,17 @@ pub(super) fn split<'a, 'b>(
         (rest, left) = (later, left - bytes);
     }
     buckets
+}
+
+/// Whether a bucket that has shrunk to `count` entries of `size` bytes should join a neighbour.
+pub(super) fn is_small(size: usize, count: usize) -> bool {
+    size < max_bytes(size, count) / 3
+}
+
+/// The size at which a bucket is split, if `count` of its entries have `size` bytes. A bucket wastes
+/// half a page on average, but each access reads and decodes all of it.
+fn max_bytes(size: usize, count: usize) -> usize {
+    (size / count.max(1) * 96).clamp(3 * PIECE, MAX_BYTES).next_multiple_of(PIECE)
 }
 
 impl<'a> Entry<'a> {
@@ -138,7 +150,4 @@ pub(super) fn malformed() -> redb::Error {
     redb::Error::Corrupted("an entry is incomplete".to_owned())
 }
 
-/// A bucket wastes half a page on average, and each access reads all of it.
-const MAX_BYTES: usize = 12 * PIECE;
-/// A bucket that shrinks below this is joined with a neighbour.
-pub(super) const MIN_BYTES: usize = 4 * PIECE;
+pub(super) const MAX_BYTES: usize = 12 * PIECE;

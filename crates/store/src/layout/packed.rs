@@ -8,7 +8,7 @@ use redb::{
     TableDefinition, WriteTransaction,
 };
 
-use super::bucket::{self, Entry, MIN_BYTES, Value};
+use super::bucket::{self, Entry, MAX_BYTES, Value};
 use super::pages::{self, PAGE, PAGES, PIECE, Pages, Run};
 use super::{Snapshot, Visitor};
 use crate::changes::Changes;
@@ -31,7 +31,7 @@ impl Reader {
     }
 
     fn run(&self, run: Run) -> Result<Vec<u8>, redb::Error> {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(MAX_BYTES);
         pages::read(&self.pages, run, &mut bytes)?;
         Ok(bytes)
     }
@@ -138,7 +138,7 @@ impl Editor<'_> {
     /// Makes changes that are in the order of their keys, and belong to one bucket.
     fn change_bucket(&mut self, changes: &[Change<'_>]) -> Result<(), redb::Error> {
         let Some((first, _)) = changes.first() else { return Ok(()) };
-        let mut old = Vec::new();
+        let mut old = Vec::with_capacity(MAX_BYTES);
         let (mut start, mut run) = (Vec::new(), None);
         if let Some(place) = find(&self.index, first)? {
             self.pages.read(place.1, &mut old)?;
@@ -147,7 +147,7 @@ impl Editor<'_> {
         let mut neighbour = Vec::new();
         let mut entries = self.apply(&old, changes)?;
         let size = bucket::size(&entries);
-        if size < old.len().min(MIN_BYTES) {
+        if size < old.len() && bucket::is_small(size, entries.len()) {
             self.index.remove(start.as_slice())?;
             if let Some(run) = run.take() {
                 self.pages.remove(run, old.len())?;

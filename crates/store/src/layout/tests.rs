@@ -101,7 +101,7 @@ fn write(store: &Store, numbers: impl Iterator<Item = usize>, value: Option<&[u8
 
 #[cfg(feature = "follow")]
 #[test]
-fn the_file_is_at_most_a_quarter_larger_than_its_entries_of_any_size() {
+fn the_file_is_at_most_a_quarter_larger_than_its_entries() {
     for length in [700, 2049, 4097, 16_385, 262_145] {
         let directory = tempfile::tempdir().unwrap();
         let store = open(&directory);
