@@ -61,7 +61,8 @@ pub struct DhtConfig {
     pub keep_alive: Duration,
     /// Bytes of others' values that are kept: 256 MiB, since they may be in memory. A node with a
     /// [store](crate::DhtNodeBuilder::store) uses a tenth of the free disk instead. With 0 every one is
-    /// refused, and the node still serves its own, which have no limit.
+    /// refused, and the node still serves its own, which have no limit. Each value also counts 192
+    /// bytes of bookkeeping, which together may exceed the capacity by a 64th, or by 64 KiB.
     pub capacity: u64,
     /// How many values of others are kept, whatever their size: each takes some 300 bytes of
     /// memory. 1,000,000.

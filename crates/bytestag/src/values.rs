@@ -92,6 +92,10 @@ pub(crate) struct Values {
 /// How far ahead of this clock a publisher's may be.
 const AHEAD: Duration = Duration::from_secs(300);
 
+/// Bytes that a value takes in a store besides its own: two keys of 41, its record, their lengths, and
+/// the share of two entries in partly filled pages.
+const NOTED: u64 = 192;
+
 impl Values {
     pub(crate) fn new(contents: Box<dyn Contents>) -> Self {
         Self {
@@ -196,11 +200,16 @@ impl Values {
         Ok(displaced)
     }
 
-    /// Whether another's value of so many bytes can be kept.
+    /// Whether another's value of so many bytes can be kept. What is noted of the values may exceed
+    /// the capacity only a little, or many small ones would need a multiple of it.
     pub(crate) fn has_room(&self, size: u64, config: &DhtConfig) -> bool {
+        let bytes = self.foreign_bytes.saturating_add(size);
+        let noted = (self.foreign as u64 + 1) * NOTED;
+        let allowance = (config.capacity / 64).max(64 << 10);
         config.capacity > 0
             && self.foreign < config.max_values
-            && self.foreign_bytes.saturating_add(size) <= config.capacity
+            && bytes <= config.capacity
+            && noted <= (config.capacity - bytes).saturating_add(allowance)
     }
 
     /// Keeps a value.

@@ -146,3 +146,38 @@ fn only_nodes_that_are_really_nearer_make_a_life_shorter() {
         }
     }
 }
+
+#[cfg(feature = "net")]
+#[tokio::test]
+async fn values_of_any_size_fill_a_file_to_a_quarter_above_the_capacity_at_most() {
+    use rs2p_store::Store;
+
+    use crate::disk::DiskContents;
+
+    let config = DhtConfig { capacity: 8 << 20, ..DhtConfig::default() };
+    for size in [100, 65_537] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("values");
+        let open = || Store::open(&path, DiskContents::KIND).unwrap();
+        let contents = DiskContents::new(open()).unwrap();
+        let writer = contents.writer().clone();
+        let mut values = Values::new(Box::new(contents));
+        let value = Bytes::from(vec![7; size]);
+        let record = Record { size: size as u64, stamp: NOW, lives: LIFE, original: false };
+        for number in 0..100_000_u32 {
+            if !values.has_room(record.size, &config) {
+                break;
+            }
+            values.keep(ValueId::of(&number.to_be_bytes()), record, &value).unwrap();
+        }
+        writer.flush().await.unwrap();
+        writer.close().await.unwrap();
+        let store = open();
+        assert_eq!(store.len().unwrap(), 2 * values.foreign_count().0 as u64);
+        let length = store.file_size().unwrap();
+        assert!(
+            (config.capacity * 3 / 4..=config.capacity * 5 / 4).contains(&length),
+            "{size}: {length}"
+        );
+    }
+}
