@@ -193,6 +193,12 @@ pub enum CloseReason {
     /// This node does not accept the other one: it is banned, not allowed, or has sent what it should not.
     #[error("refused by this node")]
     Refused,
+    /// The administrator of the network has put this node on a [`RevocationList`](crate::RevocationList).
+    #[error("the administrator of the network has excluded this node")]
+    Revoked,
+    /// The administrator of the network has put the peer on a [`RevocationList`](crate::RevocationList).
+    #[error("the administrator of the network has excluded the peer")]
+    PeerRevoked,
     /// There are links enough, and another node has taken this one's place.
     #[error("replaced by another peer")]
     Replaced,

@@ -11,7 +11,7 @@ mod lifecycle;
 mod operations;
 mod view;
 
-use rs2p_base::{Capability, NodeId};
+use rs2p_base::{Capability, NodeId, Time};
 use rs2p_mesh::{PeerInfo, PeerKind, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -240,8 +240,8 @@ impl Node {
         self.peers.keep_room(cx);
     }
 
-    fn on_disconnected(&mut self, peer: NodeId) {
-        self.peers.on_disconnected(peer);
+    fn on_disconnected(&mut self, now: Time, peer: NodeId) {
+        self.peers.on_disconnected(now, peer);
         self.replica.on_disconnected(peer);
         self.legacy.on_disconnected(peer);
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rs2p_base::net::{
     ListenError, NetConfig, NodeBuilder, Noise, Stopped, StreamConfig, Tcp, Transport, WeakNode,
 };
-use rs2p_base::{Endpoint, Identity, NetworkId, NetworkKey, NodeId};
+use rs2p_base::{Endpoint, Identity, NetworkId, NetworkKey, NodeId, RevocationList};
 use rs2p_wire::Limits;
 use thiserror::Error;
 
@@ -33,6 +33,7 @@ pub struct MeshBuilder {
     transport: Arc<dyn Transport>,
     others: Vec<(Arc<dyn Transport>, Endpoint)>,
     key: Option<NetworkKey>,
+    revoked: Vec<RevocationList>,
     identity: Option<Identity>,
     id: Option<NodeId>,
     signed: Option<bool>,
@@ -54,6 +55,7 @@ impl MeshBuilder {
             transport: Arc::new(Tcp),
             others: Vec::new(),
             key: None,
+            revoked: Vec::new(),
             identity: None,
             id: None,
             signed: None,
@@ -110,6 +112,15 @@ impl MeshBuilder {
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
+        self
+    }
+
+    /// Lists of revoked nodes that an earlier run of the node had [adopted](Revocations::encode). They apply
+    /// beside those of the [key](Self::key), before the node has its first link. Without a key, ids prove
+    /// nothing, and the lists have no effect.
+    #[must_use]
+    pub fn revocations(mut self, lists: impl IntoIterator<Item = RevocationList>) -> Self {
+        self.revoked.extend(lists);
         self
     }
 
@@ -260,9 +271,10 @@ impl MeshBuilder {
                 return Err(StartError::Id);
             }
             if let Some(key) = &self.key
-                && let Some(admin) = key.admin()
+                && (key.admin().is_some() || !self.revoked.is_empty())
             {
-                let revocations = Revocations::new(admin, key.revoked().cloned());
+                let lists = self.revoked.iter().chain(key.revocation_lists()).cloned();
+                let revocations = Revocations::with_lists(key.admin(), lists);
                 self.protocols = self.protocols.and(revocations);
             }
             let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {

@@ -76,6 +76,7 @@ impl Mesh {
     }
 
     pub(crate) fn on_peers(&mut self, now: Time, link: LinkId, message: &Message) {
+        self.end_admission(link, None);
         let payload = message.elements(&self.local().config().limits);
         let list = payload.ok().and_then(|mut payload| payload.nth(1)?.as_array());
         let Some(list) = list else { return };

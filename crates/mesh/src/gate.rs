@@ -84,7 +84,7 @@ pub(crate) struct Gate {
     bans: VecMap<PeerMatch, Ban>,
     allowed: Option<Vec<PeerMatch>>,
     /// Nodes that are never accepted again, neither as peers nor as authors.
-    revoked: BTreeSet<NodeId>,
+    pub(crate) revoked: BTreeSet<NodeId>,
     link_hook: Option<LinkHook>,
     message_hook: Option<MessageHook>,
 }
@@ -155,7 +155,7 @@ impl Mesh {
     }
 
     /// Refuses exactly these nodes from now on, as peers and as authors of messages, however they connect.
-    /// [`Revocations`](crate::Revocations) calls it.
+    /// Those on the lists of [`Revocations`](crate::Revocations) are refused as well.
     pub fn revoke(&mut self, now: Time, nodes: impl IntoIterator<Item = NodeId>) {
         self.gate.revoked = nodes.into_iter().collect();
         let is_revoked =
@@ -279,8 +279,12 @@ impl Mesh {
 
     /// Whether a message is to be relayed and delivered.
     pub(crate) fn is_accepted(&mut self, now: Time, received: &Received) -> bool {
-        let revoked = &self.gate.revoked;
-        if !revoked.is_empty() && received.sender_id().is_some_and(|id| revoked.contains(&id)) {
+        // A refused link can still deliver what came before its handshake, in any name.
+        let has_any = !self.gate.revoked.is_empty() || self.lists().next().is_some();
+        let is_revoked = |id| self.is_revoked(id);
+        if has_any
+            && (is_revoked(received.neighbour()) || received.sender_id().is_some_and(is_revoked))
+        {
             self.counts.rejected += 1;
             return false;
         }

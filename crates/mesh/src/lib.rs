@@ -52,6 +52,7 @@ mod duplicates;
 mod error;
 mod event;
 mod exchange;
+mod exclusion;
 mod gate;
 #[cfg(feature = "net")]
 mod handle;

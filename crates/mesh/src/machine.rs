@@ -16,7 +16,9 @@ use crate::address_book::AddressBook;
 use crate::config::{Bounds, MeshConfig};
 use crate::deferred::Deferred;
 use crate::duplicates::Search;
+use crate::error::ConnectError;
 use crate::event::{MeshEvent, PeerInfo};
+use crate::exclusion::Exclusion;
 use crate::gate::Gate;
 use crate::handlers::Handler;
 use crate::isolation::Isolation;
@@ -43,6 +45,8 @@ pub struct Mesh {
     pub(crate) peers: VecMap<NodeId, Peer>,
     pub(crate) book: AddressBook,
     pub(crate) gate: Gate,
+    /// `None` in a network without an administrator.
+    pub(crate) exclusion: Option<Box<Exclusion>>,
     /// Dials on their way and links without a handshake, by the dial that opened them.
     pub(crate) opening: VecMap<DialId, Opening>,
     /// Links that this node opened and that are beyond their handshake.
@@ -112,6 +116,8 @@ pub(crate) enum Timer {
     Isolation,
     /// A peer whose send queue is full has had time to read something.
     Stalled,
+    /// The peer of this link has had time to refuse this node.
+    Admission(LinkId),
 }
 
 /// A link on its way to becoming a peer's.
@@ -190,6 +196,7 @@ impl Mesh {
             peers: VecMap::new(),
             book: AddressBook::new(config.max_addresses, config.seeds),
             gate: Gate::new(config.allowed),
+            exclusion: None,
             opening: VecMap::new(),
             dialled: VecMap::new(),
             last_dial: None,
@@ -261,6 +268,9 @@ impl Mesh {
     }
 
     fn begin_connect(&mut self, now: Time, to: Endpoint, call: Call) {
+        if let Some(reason) = self.exclusion_of(call.node) {
+            return self.connect_done(vec![call], &Err(ConnectError::Closed(reason)));
+        }
         let is_there =
             |peer: &Peer| self.links.get(peer.link).is_some_and(|link| self.leads_to(link, &to));
         let connected = self.peers.iter().find(|(_, peer)| is_there(peer));
@@ -386,6 +396,7 @@ impl Mesh {
             reached_from: self.reached_from,
             versions: self.local().versions().to_vec(),
             incompatible: self.incompatible_nodes(now).cloned().collect(),
+            revoked: self.revoked().into_iter().collect(),
             counts: self.counts,
             recent_errors: self.problems.list(),
         }
@@ -468,6 +479,7 @@ impl Machine for Mesh {
                 Timer::SecondLink(link) => self.on_second_link_due(now, link),
                 Timer::DuplicateGone => self.on_duplicate_gone(),
                 Timer::Isolation => self.on_isolation_due(now),
+                Timer::Admission(link) => self.end_admission(link, None),
                 Timer::Stalled => self.on_stalled_due(now),
             }
             self.drain(now);

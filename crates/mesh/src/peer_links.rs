@@ -60,7 +60,7 @@ impl Mesh {
         let id = handshake.id;
         let is_other =
             matches!(origin, Origin::Dialled(dial) if self.is_other_node(now, link, dial));
-        if is_other {
+        if is_other || self.close_if_excluded(now, link) {
             return;
         }
         if !self.may_be_peer(now, link) {
@@ -100,7 +100,7 @@ impl Mesh {
             self.note_reached(&remote);
         }
         self.choose_encoding();
-        self.connect_done(calls, &Ok(id));
+        self.await_admission(now, link, id, calls);
         if is_new && let Some(info) = self.peer(id) {
             tracing::info!(peer = %id, address = %info.address, outgoing = info.outgoing, "connected");
             self.tell(MeshEvent::Connected(info));
@@ -202,9 +202,11 @@ impl Mesh {
                 | CloseReason::Shutdown
                 | CloseReason::Full
                 | CloseReason::Refused
+                | CloseReason::PeerRevoked
                 | CloseReason::OtherNode
                 // Told as a lasting problem.
                 | CloseReason::DuplicateId { .. }
+                | CloseReason::Revoked
                 | CloseReason::OtherVersion(_)
         );
         if !expected {
@@ -217,6 +219,7 @@ impl Mesh {
             self.lose_peer(now, peer, link, &reason);
             self.settle(now, peer);
         }
+        self.end_admission(link, Some(&reason));
         if let Some(dialled) = self.dialled.remove(&link) {
             let (to, alone) = (&dialled.to, self.peers.is_empty());
             match reason {

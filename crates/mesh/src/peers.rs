@@ -166,7 +166,9 @@ impl Mesh {
         while self.lacks_links() {
             // What the one dialled last has to tell may be the better choice.
             let soonest = self.last_dial.map(|last| last + DIALS_APART);
-            if !self.peers.is_empty() && soonest.is_some_and(|soonest| now < soonest) {
+            let soonest = soonest.filter(|_| !self.peers.is_empty());
+            let soonest = self.excluded_until_next_dial().or(soonest);
+            if soonest.is_some_and(|soonest| now < soonest) {
                 next = soonest;
                 break;
             }

@@ -1,46 +1,118 @@
-//! Spreads the list of nodes that have lost access to an encrypted network.
+//! Spreads the lists of nodes that have lost access to an encrypted network.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
 use rs2p_base::{NodeId, RevocationList};
 use rs2p_wire::Value;
 
 use crate::context::Context;
+use crate::error::SendError;
 use crate::event::{PeerInfo, Received};
 use crate::protocol::Protocol;
 
-/// Has all nodes of a network refuse those on the latest list that its administrator has signed. One node that
-/// knows the list is enough: the others adopt it.
+/// Has all nodes of a network refuse those on any list that its administrator has signed. One node that
+/// knows a list is enough: each node sends the lists that it adopts to its peers.
+///
+/// Revocations only grow. The administrator can sign lists from different copies of the key, so a node keeps
+/// each list until a later one contains all of its nodes.
 ///
 /// `MeshBuilder` runs it on nodes whose key names an administrator.
 #[derive(Clone, Debug)]
 pub struct Revocations {
-    admin: NodeId,
-    list: Option<RevocationList>,
-    /// Whether the network has to be told.
-    is_news: bool,
+    /// Whose lists are adopted.
+    admin: Option<NodeId>,
+    /// In the order of their adoption.
+    lists: Vec<Arc<RevocationList>>,
+    /// The same, for a store.
+    encoded: Bytes,
+    /// Peers that lack lists, and the position of the first one.
+    unsent: BTreeMap<NodeId, usize>,
 }
 
 impl Revocations {
+    /// Lists at most that a node adopts from peers, of which none replaces another.
+    pub const MAX_LISTS: usize = 32;
+
     /// For lists of this administrator. `list` is the one to begin with.
     #[must_use]
     pub fn new(admin: NodeId, list: Option<RevocationList>) -> Self {
-        let list = list.filter(|list| list.signer() == Some(admin));
-        Self { admin, is_news: list.is_some(), list }
+        Self::with_lists(Some(admin), list.filter(|list| list.signer() == Some(admin)))
     }
 
-    /// The latest list.
+    /// Begins with lists from this machine. They count even if the network has another administrator now.
+    pub(crate) fn with_lists(
+        admin: Option<NodeId>,
+        lists: impl IntoIterator<Item = RevocationList>,
+    ) -> Self {
+        let (encoded, unsent) = (Bytes::new(), BTreeMap::new());
+        let mut revocations = Self { admin, lists: Vec::new(), encoded, unsent };
+        for list in lists {
+            if revocations.is_news(&list) {
+                revocations.add(list);
+            }
+        }
+        revocations
+    }
+
+    /// The list with the highest number. Others can name further nodes: see [`Mesh::revoked`].
+    ///
+    /// [`Mesh::revoked`]: crate::Mesh::revoked
     #[must_use]
     pub fn list(&self) -> Option<&RevocationList> {
-        self.list.as_ref()
+        self.lists.iter().map(|list| &**list).max_by_key(|list| list.number())
     }
 
-    fn is_newer(&self, list: &RevocationList) -> bool {
-        self.list.as_ref().is_none_or(|known| list.number() > known.number())
+    /// All lists, for a store: each is its length in four bytes, big endian, and
+    /// [its bytes](RevocationList::to_bytes). The protocol emits an event when they change.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        self.encoded.clone()
     }
 
-    /// The list as a message.
-    fn packet(&self) -> Option<Value> {
-        self.list.as_ref().map(|list| Value::Binary(list.to_bytes()))
+    /// Decodes what [`encode`](Self::encode) returned, or returns `None` if the bytes are something else.
+    #[must_use]
+    pub fn decode(mut bytes: &[u8]) -> Option<Vec<RevocationList>> {
+        let mut lists = Vec::new();
+        while !bytes.is_empty() {
+            let (length, rest) = bytes.split_first_chunk()?;
+            let (list, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+            lists.push(RevocationList::from_bytes(list)?);
+            bytes = rest;
+        }
+        Some(lists)
     }
+
+    /// Whether it revokes another node, or is the latest: nodes that keep only one list need that one.
+    fn is_news(&self, list: &RevocationList) -> bool {
+        self.list().is_none_or(|latest| list.number() > latest.number())
+            || list.nodes().any(|node| !self.lists.iter().any(|known| known.contains(node)))
+    }
+
+    fn add(&mut self, list: RevocationList) {
+        let kept = |known: &Arc<RevocationList>| !replaces(&list, known);
+        for position in self.unsent.values_mut() {
+            *position = self.lists.iter().take(*position).filter(|known| kept(known)).count();
+        }
+        self.lists.retain(kept);
+        self.lists.push(Arc::new(list));
+        let mut encoded = Vec::new();
+        for bytes in self.lists.iter().map(|list| list.to_bytes()) {
+            encoded.extend((bytes.len() as u32).to_be_bytes());
+            encoded.extend(bytes);
+        }
+        self.encoded = encoded.into();
+    }
+
+    fn enforce(&self, cx: &mut Context<'_, Self>) {
+        let now = cx.now();
+        cx.mesh().exclude(now, self.lists.clone());
+    }
+}
+
+fn replaces(new: &RevocationList, old: &RevocationList) -> bool {
+    new.number() >= old.number() && old.nodes().all(|node| new.contains(node))
 }
 
 impl Protocol for Revocations {
@@ -49,41 +121,56 @@ impl Protocol for Revocations {
     type Timer = ();
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        if let Some(list) = &self.list {
-            let now = cx.now();
-            cx.mesh().revoke(now, list.nodes());
+        self.enforce(cx);
+    }
+
+    fn on_connected(&mut self, _: &mut Context<'_, Self>, peer: &PeerInfo) {
+        if !self.lists.is_empty() {
+            self.unsent.insert(peer.id, 0);
         }
     }
 
-    fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        if let Some(packet) = self.packet() {
-            // A peer that cannot be sent to now asks again by its next link.
-            let _ = cx.send_to(peer.id, [packet]);
-        }
+    fn on_disconnected(&mut self, _: &mut Context<'_, Self>, peer: NodeId) {
+        self.unsent.remove(&peer);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, message: &Received) {
         let packets = message.packets();
         let Some(Value::Binary(bytes)) = packets.first() else { return };
-        let Some(list) = RevocationList::from_bytes(bytes).filter(|list| self.is_newer(list))
-        else {
+        let Some(list) = RevocationList::from_bytes(bytes).filter(|list| self.is_news(list)) else {
             return;
         };
-        if list.signer() != Some(self.admin) {
+        if self.admin.is_none() || list.signer() != self.admin {
             return;
         }
-        let now = cx.now();
-        cx.mesh().revoke(now, list.nodes());
+        if self.lists.iter().filter(|known| !replaces(&list, known)).count() >= Self::MAX_LISTS {
+            let now = cx.now();
+            return cx.mesh().on_too_many_lists(now);
+        }
         cx.emit(list.clone());
-        self.list = Some(list);
-        self.is_news = message.kind() != rs2p_wire::MainFlag::Broadcast;
+        self.add(list);
+        self.enforce(cx);
+        for peer in cx.peers().filter(|peer| peer.id != message.neighbour()) {
+            self.unsent.entry(peer.id).or_insert(self.lists.len() - 1);
+        }
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
-        if self.is_news
-            && let Some(packet) = self.packet()
-        {
-            self.is_news = cx.broadcast([packet]).is_err();
-        }
+        let lists = &self.lists;
+        self.unsent.retain(|peer, position| {
+            while let Some(list) =
+                lists.get(*position).filter(|_| cx.mesh().link_to(*peer).is_some())
+            {
+                if !cx.mesh().has_room_for(*peer) {
+                    return true;
+                }
+                let packet = Value::Binary(list.to_bytes());
+                if let Err(error @ SendError::Message(_)) = cx.send_to(*peer, [packet]) {
+                    tracing::warn!(%error, "a list of revoked nodes cannot be sent");
+                }
+                *position += 1;
+            }
+            false
+        });
     }
 }

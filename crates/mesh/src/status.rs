@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::{ProtocolVersion, Time};
+use rs2p_base::{NodeId, ProtocolVersion, Time};
 
 use crate::scope::Scope;
 use crate::versions::IncompatibleNode;
@@ -45,6 +45,8 @@ pub struct MeshStatus {
     pub versions: Vec<ProtocolVersion>,
     /// Nodes that were refused for their version lately.
     pub incompatible: Vec<IncompatibleNode>,
+    /// Nodes that have lost access to the network, in order. This node can be among them.
+    pub revoked: Vec<NodeId>,
     /// What has passed.
     pub counts: MeshCounts,
     /// What went wrong lately, oldest first, then what is wrong at the moment; 16 at the most.
@@ -99,6 +101,10 @@ pub(crate) struct Problems {
 pub(crate) enum Condition {
     /// Another node runs with this node's id.
     DuplicateId,
+    /// A list of revoked nodes was beyond the limit.
+    TooManyLists,
+    /// The administrator has excluded this node.
+    Revoked,
 }
 
 impl Problems {

@@ -129,6 +129,7 @@ fn label(reason: &CloseReason) -> &'static str {
         CloseReason::Handshake(_) => "handshake",
         CloseReason::OtherNetwork { .. } => "other_network",
         CloseReason::OtherVersion(_) => "other_version",
+        CloseReason::Revoked | CloseReason::PeerRevoked => "revoked",
         CloseReason::Itself => "itself",
         CloseReason::DuplicateId { .. } => "duplicate_id",
         CloseReason::OtherNode => "other_node",

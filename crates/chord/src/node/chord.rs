@@ -191,8 +191,8 @@ impl Protocol for Chord {
         self.enter(cx, |node, cx| node.on_connected(cx, peer));
     }
 
-    fn on_disconnected(&mut self, _: &mut Context<'_, Self>, peer: NodeId) {
-        self.node.on_disconnected(peer);
+    fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+        self.node.on_disconnected(cx.now(), peer);
     }
 
     fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &MeshEvent) {

@@ -37,6 +37,8 @@ struct Peer {
     is_stranger: bool,
     /// For how many ticks it has owed a reply.
     owes: Option<u32>,
+    /// When its link opened.
+    since: Time,
     heard: Time,
     /// When a module last needed the link.
     needed: Option<Time>,
@@ -220,6 +222,7 @@ impl Peers {
             was_member: false,
             is_stranger: true,
             owes: None,
+            since: cx.now,
             heard,
             needed,
             is_dialled,
@@ -251,8 +254,13 @@ impl Peers {
         }
     }
 
-    pub(crate) fn on_disconnected(&mut self, id: NodeId) {
-        self.has_changed |= self.peers.remove(&id).is_some();
+    pub(crate) fn on_disconnected(&mut self, now: Time, id: NodeId) {
+        let Some(peer) = self.peers.remove(&id) else { return };
+        self.has_changed = true;
+        // A node that is full, or refuses this one, closes the link after the handshake.
+        if peer.is_dialled && (peer.is_member.is_none() || now.since(peer.since) < SHORT_LINK) {
+            self.note_unreachable(now, id);
+        }
     }
 
     /// A dial has ended. If it has succeeded, the node is a peer already.
@@ -346,6 +354,8 @@ const PING_AFTER: u32 = 2;
 const SUSPECT_AFTER: u32 = 6;
 const SLOW_DIAL: u32 = 8;
 const LONGEST_MESSAGE: Duration = Duration::from_secs(15);
+/// The dial of a link that closes sooner has failed.
+const SHORT_LINK: Duration = Duration::from_secs(1);
 const REDIAL_AFTER: Duration = Duration::from_secs(5);
 const UNUSED_AFTER: Duration = Duration::from_secs(60);
 const SPARE_LINKS: usize = 4;

@@ -22,6 +22,7 @@ mod peers;
 mod queue;
 mod recorded;
 mod reply;
+mod revocations;
 mod storms;
 mod surplus;
 mod versions;
