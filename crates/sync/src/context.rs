@@ -4,6 +4,8 @@ use rs2p_base::{Link, LinkId, NodeId};
 use rs2p_mesh::SendError;
 use rs2p_wire::Limits;
 
+use crate::owner::Owner;
+
 /// The context of a replica.
 pub(crate) type Cx<'a> = rs2p_mesh::Context<'a, crate::replica::Replica>;
 
@@ -43,4 +45,10 @@ pub(crate) fn check_peers_read(cx: &mut Cx<'_>) -> Result<(), SendError> {
         Ok(()) | Err(SendError::NoPeers) => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+/// Whether an owner has lost access to the network, which ends its leases. Only the author of a write checks
+/// leases, so replicas agree even while some have not learnt of the revocation.
+pub(crate) fn is_revoked(cx: &mut Cx<'_>, owner: &Owner) -> bool {
+    owner.node_id().is_some_and(|id| cx.mesh().is_revoked(id))
 }

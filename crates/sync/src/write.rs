@@ -8,7 +8,7 @@ use rs2p_base::{Signature, Time};
 use rs2p_mesh::SendError;
 use rs2p_wire::{MessageWriter, RawValue, SubFlag, Value};
 
-use crate::context::{Cx, check_peers_read, clock, limits};
+use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
 use crate::delta::merge;
 use crate::error::WriteError;
 use crate::key::to_bytes;
@@ -132,6 +132,7 @@ impl Writer<'_> {
         let time = self.time_of_write(known, &me, clock);
         if let Some(known) = known.filter(|known| !self.store.may_write(known, &me, time))
             && !options.force
+            && !is_revoked(cx, &known.stamp.owner)
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
             let until = Time::from_secs(known.stamp.lease_end());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_mesh::Context;
 
-use crate::context::clock;
+use crate::context::{clock, is_revoked};
 use crate::error::WriteError;
 use crate::options::WriteOptions;
 use crate::replica::Replica;
@@ -36,6 +36,7 @@ impl Replica {
     ) -> Result<Option<Taken>, WriteError> {
         let (me, clock) = (self.store.me(cx), clock(cx));
         let held = self.store.table.get(key).filter(|held| !held.is_free(clock));
+        let held = held.filter(|held| held.stamp.owner == me || !is_revoked(cx, &held.stamp.owner));
         if self.locks.contains(key) || held.is_some_and(|held| held.stamp.owner != me) {
             return Ok(None);
         }

@@ -135,3 +135,25 @@ fn release(bench: &mut Bench, peer: LinkId, author: u8, key: &str, value: u8, se
     let payload: Vec<Value> = payload.chain([Value::Nil]).collect();
     bench.relay(peer, (id(author), IdEncoding::Bin), 0, &payload);
 }
+
+#[test]
+fn the_leases_of_a_revoked_node_have_ended_and_replicas_that_do_not_know_it_agree() {
+    let mut sim = network(5, &SyncConfig::default());
+    let (owner, informed, other) = (NodeIndex(0), NodeIndex(1), NodeIndex(2));
+    call(&mut sim, owner, |sync, cx| sync.set(cx, "a", 1)).unwrap().unwrap();
+    sim.run_for(SECOND);
+    let revoked = call(&mut sim, owner, |_, cx| cx.id()).unwrap();
+    let set = |sim: &mut rs2p_simnet::Sim<_>, node| {
+        call(sim, node, |sync, cx| sync.set(cx, "a", 2)).unwrap()
+    };
+    assert!(matches!(set(&mut sim, informed), Err(WriteError::Leased { .. })));
+    call(&mut sim, informed, |_, cx| {
+        let now = cx.now();
+        cx.mesh().revoke(now, [revoked]);
+    })
+    .unwrap();
+    set(&mut sim, informed).unwrap();
+    sim.run_for(5 * SECOND);
+    assert!(agree(&sim));
+    assert_eq!(held(&sim, other)[0].1, "2");
+}
