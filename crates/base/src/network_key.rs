@@ -214,7 +214,9 @@ impl FromStr for NetworkKey {
 
 /// The lines of a text, without what editors add: spaces, carriage returns, a byte order mark.
 fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.lines().map(|line| line.trim_start_matches('\u{feff}').trim())
+    text.lines()
+        .flat_map(|line| line.split('\r'))
+        .map(|line| line.trim_start_matches('\u{feff}').trim())
 }
 
 /// The secret that a comment of this kind names.

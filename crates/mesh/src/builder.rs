@@ -168,6 +168,17 @@ impl MeshBuilder {
         !needs_proof && self.identity.is_none() && *self.id.get_or_insert(kept) == kept
     }
 
+    /// Starts the node with the revocations of its store. A store that the node `adopts` can come from a network
+    /// with another administrator, whose lists end here.
+    #[doc(hidden)]
+    pub fn keep_revocations(&mut self, kept: &[u8], adopts: bool) -> Result<(), StartError> {
+        let lists = Revocations::decode(kept).ok_or(StartError::Revocations)?;
+        let only = self.key.as_ref().and_then(NetworkKey::admin).filter(|_| adopts);
+        self.revoked
+            .extend(lists.into_iter().filter(|list| only.is_none() || list.signer() == only));
+        Ok(())
+    }
+
     /// The [key](Self::key) of the network, if one was given.
     #[must_use]
     pub fn network_key(&self) -> Option<&NetworkKey> {
@@ -528,6 +539,9 @@ pub enum StartError {
     #[cfg(feature = "lan")]
     #[error("the local network cannot be searched: {0}")]
     Lan(io::Error),
+    /// It would accept nodes that it has refused before.
+    #[error("the store has revocations in a form that this version cannot read: use a newer one")]
+    Revocations,
     /// Its transport cannot be used.
     #[error("the transport cannot be used: {0}")]
     Transport(io::Error),

@@ -111,6 +111,18 @@ impl Revocations {
     }
 }
 
+#[cfg(feature = "net")]
+impl crate::MeshSocket {
+    /// The lists of revoked nodes, [encoded](Revocations::encode) for a store; `None` if the node does not run
+    /// [`Revocations`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn revocations(&self) -> Result<Option<Bytes>, crate::Stopped> {
+        self.node().read(|node| node.get::<Revocations>().map(Revocations::encode))
+    }
+}
+
 fn replaces(new: &RevocationList, old: &RevocationList) -> bool {
     new.number() >= old.number() && old.nodes().all(|node| new.contains(node))
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use rs2p_base::net::Stopped;
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::changes::{Changes, TooLarge};
 use crate::error::StoreError;
-use crate::node_file::{MEMORY, PEERS};
+use crate::node_file::{MEMORY, PEERS, REVOCATIONS};
 use crate::persistent::{Alarm, Persistent, Unsaved};
 use crate::writer::Writer;
 
@@ -49,6 +50,7 @@ struct HandedOver {
     number: u64,
     /// Something up to this count can never be written.
     refused: Option<(u64, Arc<StoreError>)>,
+    revocations: Bytes,
     known_peers: Option<Vec<u8>>,
     /// When they were last written, and how long that should do.
     peers_written: Option<(Instant, Duration)>,
@@ -72,6 +74,7 @@ impl Follower {
         writer: Writer,
         label: Changes,
         known_peers: Option<Vec<u8>>,
+        revocations: Bytes,
     ) -> Result<Self, Stopped> {
         let wake = Arc::new(Notify::new());
         let changes = node.watch(Alarm(wake.clone()))?;
@@ -81,7 +84,11 @@ impl Follower {
             node,
             writer,
             label,
-            handed_over: Mutex::new(HandedOver { known_peers, ..HandedOver::default() }),
+            handed_over: Mutex::new(HandedOver {
+                revocations,
+                known_peers,
+                ..HandedOver::default()
+            }),
             wake: wake.clone(),
             _changes: changes,
         });
@@ -89,7 +96,7 @@ impl Follower {
         Ok(Self { shared })
     }
 
-    /// Waits until all changes of this moment are on the disk, and the known peers. Cancel safe: they
+    /// Waits until all changes of this moment are on the disk, with revocations and known peers. Cancel safe: they
     /// are written in any case.
     ///
     /// # Errors
@@ -97,6 +104,7 @@ impl Follower {
     /// The file cannot be written now, or the node has stopped before.
     pub async fn save(&self) -> Result<(), FollowError> {
         let count = self.shared.node.change_count()?;
+        self.shared.hand_over(None)?;
         self.shared.hand_over_peers(true)?;
         self.saved(count).await
     }
@@ -170,7 +178,17 @@ impl Shared {
             if is_incomplete {
                 tracing::warn!("the store has lost data, and is written anew from memory");
                 changes.clear().append(self.label.clone());
+                changes.set_meta(REVOCATIONS, handed_over.revocations.clone());
                 handed_over.known_peers = None;
+            }
+            // Usually the same buffer, which can be large.
+            let is_new = |new: &Bytes| {
+                let old = &handed_over.revocations;
+                !std::ptr::eq::<[u8]>(&**new, &**old) && new != old
+            };
+            if let Some(revocations) = self.node.revocations()?.filter(is_new) {
+                changes.set_meta(REVOCATIONS, revocations.clone());
+                handed_over.revocations = revocations;
             }
             let unsaved = self.node.take_unsaved(is_incomplete)?;
             self.write(&mut handed_over, changes, unsaved)?;

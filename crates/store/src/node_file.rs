@@ -40,6 +40,8 @@ pub struct NodeFile {
     pub id: Option<NodeId>,
     /// The peers that it knew: see [`Persistent::known_peers`].
     pub known_peers: Option<Vec<u8>>,
+    /// See [`Persistent::revocations`]; empty if there are none.
+    pub revocations: Bytes,
 }
 
 impl NodeFile {
@@ -94,12 +96,15 @@ impl NodeFile {
         identity: Identity,
     ) -> Result<Follower, FollowError> {
         let Self { mut store, new_kind, fingerprints, saved_id, id, known_peers, .. } = self;
+        let revocations = node.revocations()?.unwrap_or_else(|| self.revocations.clone());
         let has_changed = self.identity.as_ref().map(Identity::id) != Some(identity.id())
             || fingerprints.0 != fingerprints.1
+            || revocations != self.revocations
             || id != saved_id;
         let mut label = Changes::new();
         label.set_meta(SECRET, identity.to_secret()).set_meta(FINGERPRINTS, fingerprints.0);
         label.set_meta(ID, id.map(|id| id.to_string()).unwrap_or_default());
+        label.set_meta(REVOCATIONS, revocations.clone());
         if let Some(kind) = new_kind {
             let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
             let replaced = unblock(move || migration::replace(&store, &kind, &content)).await;
@@ -114,7 +119,7 @@ impl NodeFile {
             // A node that is killed next must not come back as another one.
             let _ = writer.saved(number).await;
         }
-        Ok(Follower::start(Box::new(node), writer, label, known_peers)?)
+        Ok(Follower::start(Box::new(node), writer, label, known_peers, revocations)?)
     }
 
     fn read(store: Store) -> Result<Self, StoreError> {
@@ -138,6 +143,7 @@ impl NodeFile {
             identity: secret.map(Identity::from_secret),
             id,
             known_peers: meta(PEERS)?,
+            revocations: meta(REVOCATIONS)?.unwrap_or_default().into(),
             store: Arc::new(store),
         })
     }
@@ -184,6 +190,8 @@ async fn unblock<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -
 pub(crate) const MEMORY: &str = "memory";
 /// The peers that the node knew.
 pub(crate) const PEERS: &str = "peers";
+/// The nodes that have lost access to the network.
+pub(crate) const REVOCATIONS: &str = "revocations";
 /// The node's secret key.
 const SECRET: &str = "secret";
 /// The node's id as text, if it does not follow from the secret key.

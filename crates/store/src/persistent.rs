@@ -63,6 +63,15 @@ pub trait Persistent: Send + Sync + 'static {
     fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {
         Ok(None)
     }
+
+    /// The nodes that have lost access to the network, in a form of the node's own; `None` if the node does
+    /// not keep track of them, which leaves the file as it is. [Ring](Self::watch) when they change.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
+        Ok(None)
+    }
 }
 
 /// Wakes a [`Follower`](crate::Follower), also when it is dropped: the node has stopped then.

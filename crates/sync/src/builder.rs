@@ -106,6 +106,7 @@ impl SyncBuilder {
                 None => None,
             };
             if let Some(file) = &mut file {
+                mesh.keep_revocations(&file.revocations, adopts_store)?;
                 sync.keep_changes();
                 sync.restore(file.memory.as_deref(), std::mem::take(&mut file.records))?;
                 file.id.take_if(|id| !mesh.keep_id(*id));

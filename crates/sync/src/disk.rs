@@ -1,7 +1,9 @@
 //! What is written into the file of a node, and what the file is for.
 
+use bytes::Bytes;
 use rs2p_mesh::{
-    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Stopped, StreamConfig,
+    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Revocations, Stopped,
+    StreamConfig,
 };
 use rs2p_store::{Alarm, Persistent, Purpose, Unsaved};
 
@@ -33,6 +35,7 @@ impl Persistent for Running {
         let on_event = move |event: &NodeEvent<AnyEvent>| {
             let is_change = match event {
                 NodeEvent::Mesh(event) => matches!(event, MeshEvent::Connected(_)),
+                NodeEvent::Protocol(event) if event.of::<Revocations>().is_some() => true,
                 NodeEvent::Protocol(event) => {
                     matches!(
                         event.of::<Replica>(),
@@ -47,6 +50,10 @@ impl Persistent for Running {
         };
         let stream = self.0.mesh().node().subscribe(StreamConfig::default(), on_event, |()| 0)?;
         Ok(Box::new(stream))
+    }
+
+    fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
+        self.0.mesh().revocations()
     }
 
     fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {

@@ -123,6 +123,7 @@ impl ChordBuilder {
             let joins = chord.joins;
             let mut chord = Chord::new(ChordConfig { joins: false, ..chord });
             if let Some(file) = &mut file {
+                mesh.keep_revocations(&file.revocations, adopts_store)?;
                 if file.id.take_if(|id| !mesh.keep_id(*id)).is_some() {
                     // They name nodes by ids that no longer exist, and would never have a majority again.
                     file.records.retain(|(name, _)| name != GROUPS);

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use rs2p_mesh::{
-    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Stopped, StreamConfig,
+    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Revocations, Stopped,
+    StreamConfig,
 };
 use rs2p_store::{Alarm, Changes, Persistent, Purpose, Store, StoreError, Unsaved};
 use sha2::{Digest as _, Sha256};
@@ -32,6 +33,7 @@ impl Persistent for Running {
         let on_event = move |event: &NodeEvent<AnyEvent>| {
             let is_change = match event {
                 NodeEvent::Mesh(event) => matches!(event, MeshEvent::Connected(_)),
+                NodeEvent::Protocol(event) if event.of::<Revocations>().is_some() => true,
                 NodeEvent::Protocol(event) => {
                     matches!(event.of::<Chord>(), Some(Unsaved | Left { .. }))
                 }
@@ -51,6 +53,10 @@ impl Persistent for Running {
 
     fn on_saved(&self, count: Option<u64>) -> Result<(), Stopped> {
         self.0.with(|chord, cx| chord.on_saved(cx, count))
+    }
+
+    fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
+        self.0.mesh().revocations()
     }
 
     fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use rs2p_base::CloseReason;
 use serde_json::Value as Json;
 
 use super::Report;
@@ -87,6 +88,10 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
     let listen = text("listen");
     let peers = number("peers").or(number("contacts")).unwrap_or_default();
     let running = format!("`rs2p {layer}` on {listen}");
+    if status.get("excluded").and_then(Json::as_bool) == Some(true) {
+        let advice = "its data is unchanged; to join again, start a node with a new --name and the current key";
+        return report.wrong(name, format!("{running} runs, but {}", CloseReason::Revoked), advice);
+    }
     if peers == 0 {
         let advice =
             "name another node when you start it (--connect HOST:PORT), or let others connect";

@@ -20,6 +20,7 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
                 "{to} belongs to another network: the command (such as `rs2p sync`) and \
                  {network} have to be the same there and here (its protocol id is {theirs}, this node's is {ours})"
             ),
+            CloseReason::Revoked => format!("not connected to {to}: {reason}"),
             CloseReason::Itself => format!("{to} is this node itself"),
             CloseReason::Full => format!("{to} has peers enough; try another node"),
             CloseReason::Frame(_) | CloseReason::NoHandshake { .. } | CloseReason::Handshake(_) => {

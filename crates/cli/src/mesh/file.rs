@@ -1,8 +1,12 @@
-//! What a mesh node keeps on disk: its secret key, and the peers that it knew.
+//! What a mesh node keeps on disk: its secret key, the peers that it knew, and revocations.
 
 use std::path::PathBuf;
 
-use rs2p_mesh::{KnownPeer, MeshBuilder, MeshEvent, MeshSocket, NodeEvent, Stopped, StreamConfig};
+use bytes::Bytes;
+use rs2p_mesh::{
+    AnyEvent, KnownPeer, MeshBuilder, MeshEvent, MeshSocket, NodeEvent, Revocations, Stopped,
+    StreamConfig,
+};
 use rs2p_store::{Alarm, Follower, NodeFile, Persistent, Purpose, Unsaved};
 
 use super::start::start_failure;
@@ -20,6 +24,7 @@ pub(super) async fn start(
     let file = NodeFile::open_for(path, purpose.adopts(options.adopt_store)).await;
     let file = file.map_err(|error| store_failure(&error))?;
     let identity = builder.settle_identity(file.identity.clone()).map_err(Failure::failed)?;
+    builder.keep_revocations(&file.revocations, options.adopt_store).map_err(Failure::failed)?;
     let socket = builder.start().await.map_err(|error| start_failure(&error))?;
     // A list of another version is of no use.
     let known = file.known_peers.as_deref().and_then(|known| KnownPeer::decode(known).ok());
@@ -41,13 +46,21 @@ impl Persistent for Running {
     }
 
     fn watch(&self, alarm: Alarm) -> Result<Box<dyn Send + Sync>, Stopped> {
-        let on_event = move |event: &NodeEvent<_>| {
-            if matches!(event, NodeEvent::Mesh(MeshEvent::Connected(_))) {
+        let on_event = move |event: &NodeEvent<AnyEvent>| {
+            let is_change = match event {
+                NodeEvent::Mesh(event) => matches!(event, MeshEvent::Connected(_)),
+                NodeEvent::Protocol(event) => event.of::<Revocations>().is_some(),
+            };
+            if is_change {
                 alarm.ring();
             }
             None::<()>
         };
         Ok(Box::new(self.0.node().subscribe(StreamConfig::default(), on_event, |()| 0)?))
+    }
+
+    fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
+        self.0.revocations()
     }
 
     fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {

@@ -17,7 +17,9 @@ use tokio::time::{Instant, timeout};
 
 use super::errors::{bootstrap_error, connect_error};
 use super::render::{message, place, sent};
-use super::status::{mismatch_fields, status_fields, status_lines, versions_json, versions_text};
+use super::status::{
+    access, mismatch_fields, status_fields, status_lines, versions_json, versions_text,
+};
 use crate::failure::Failure;
 use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Output, Style, name, row};
@@ -456,6 +458,7 @@ impl MeshPart {
             .line(row("node", self.socket.id().to_string()))
             .line(row("running", format!("{} s, listening on {}", uptime.as_secs(), self.listen())))
             .line(row("links", self.links().to_owned()));
+        output = access(output, self.key.as_ref().map(|(_, key)| key), &status, self.socket.id());
         output = status_lines(output, &status, &traffic, now);
         output = own(output)?;
         for (time, what) in &status.recent_errors {

@@ -1,10 +1,11 @@
 //! What `status` says about a mesh.
 
-use rs2p_base::Time;
 use rs2p_base::net::TrafficCount;
+use rs2p_base::{NetworkKey, NodeId, Time};
 use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
 use serde_json::{Value as Json, json};
 
+use crate::network;
 use crate::session::{Output, Style, row};
 
 /// For programs.
@@ -108,6 +109,33 @@ pub(super) fn status_lines(
             format!("{} B in, {} B out", traffic.bytes_received, traffic.bytes_sent),
         ));
     output
+}
+
+/// Who has access to the network, for programs and people.
+pub(super) fn access(
+    output: Output,
+    key: Option<&NetworkKey>,
+    status: &MeshStatus,
+    own: NodeId,
+) -> Output {
+    /// Ids that people are shown.
+    const SHOWN: usize = 10;
+    let secrets = key.iter().flat_map(|key| key.fingerprints()).map(|it| it.to_string());
+    let mut output = output
+        .field("key", secrets.collect::<Json>())
+        .field("revoked", status.revoked.iter().map(ToString::to_string).collect::<Json>())
+        .field("excluded", status.revoked.contains(&own));
+    if let Some(key) = key {
+        output = output.line(row("key", network::describe(key)));
+    }
+    for id in status.revoked.iter().take(SHOWN) {
+        output = output
+            .line(row("revoked", format!("{id}{}", if *id == own { " (this node)" } else { "" })));
+    }
+    match status.revoked.len().saturating_sub(SHOWN) {
+        0 => output,
+        more => output.line(row("revoked", format!("{more} more, which --json lists"))),
+    }
 }
 
 /// A node of another version, for programs.

@@ -47,6 +47,9 @@ fn nodes_one_step_of_a_rotation_apart_connect_and_the_old_key_loses_access() {
         assert!(rotated.status.success() && text(&rotated.stdout).contains(next), "{rotated:?}");
         let mut later = Node::start_sync(&["--key", &keys.copy(step), "--connect", &node.address]);
         later.wait("the record", |line| line["key"] == "colour");
+        let status = later.ask("status");
+        let current = &status["key"][0].as_str().unwrap()[..8];
+        assert!(text(&rotated.stdout).contains(&format!("on each: {current}")), "{status}");
         node = later;
     }
     let refused = output(&["sync", "--fail-fast", "--key", &first, "--connect", &node.address]);
@@ -81,7 +84,8 @@ fn a_key_that_windows_has_saved_is_read() {
     let saved = format!("\u{feff}{}", fs::read_to_string(&key).unwrap().replace('\n', "\r\n"));
     let utf16: Vec<u8> = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let latin1 = [b"# B\xfcro\n", &fs::read(&key).unwrap()[..]].concat();
-    for bytes in [saved.into_bytes(), utf16, latin1] {
+    let only_cr = saved.replace('\n', "").into_bytes();
+    for bytes in [saved.into_bytes(), utf16, latin1, only_cr] {
         fs::write(&key, bytes).unwrap();
         let mut other = Node::start(&["--key", &key, "--connect", &node.address]);
         assert_eq!(other.event("connect")["peer"], node.id);

@@ -16,6 +16,7 @@ mod network;
 mod node;
 mod options;
 mod pages;
+mod revocations;
 mod start_and_end;
 mod sync;
 #[cfg(unix)]

@@ -1,0 +1,112 @@
+//! Excluded nodes, with real processes, a key and stores.
+
+use std::fs::File;
+
+use serde_json::{Value, json};
+
+use super::key_files::Keys;
+use super::node::{DEADLINE, Node, output};
+
+/// Excludes a node with a copy of the key that knows no other revocation. Returns the path of the copy.
+fn revoke(keys: &Keys, copy: &str, node: &str) -> String {
+    std::fs::copy(keys.path("key.admin"), keys.path(&format!("{copy}.admin"))).unwrap();
+    let copy = keys.copy(copy);
+    assert!(output(&["network", "revoke", &copy, node]).status.success());
+    copy
+}
+
+fn await_status(node: &mut Node, is_done: impl Fn(&Value) -> bool) {
+    let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
+    let latest = now() + DEADLINE;
+    while !is_done(&node.ask("status")) {
+        assert!(now() < latest, "{}", node.ask("status"));
+    }
+}
+
+/// A node that is killed after it has learnt of two revocations enforces both when it restarts with a key
+/// that has neither.
+fn revocations_outlast_a_restart(layer: &str) {
+    let keys = Keys::new();
+    let user = Node::start(&["--memory"]);
+    let start = |key: &str, name: &str, more: &[&str]| {
+        user.start_beside(&[&[layer, "--key", key, "--name", name], more].concat())
+    };
+    let key = keys.path("key");
+    let ids = ["lost", "stolen"].map(|name| start(&key, name, &[]).id.clone());
+    let mut server = start(&key, "server", &[]);
+    for (copy, id) in ["one", "two"].into_iter().zip(&ids) {
+        let office = start(&revoke(&keys, copy, id), "office", &["--connect", &server.address]);
+        await_status(&mut server, |status| {
+            status["revoked"].as_array().unwrap().contains(&json!(id))
+        });
+        office.kill();
+    }
+    // A copy of the files is what a kill at this moment would leave.
+    await_status(&mut server, |_| {
+        let [folder, copy] = ["server", "copy"].map(|it| user.directory().join("rs2p").join(it));
+        std::fs::create_dir_all(&copy).unwrap();
+        for file in folder.read_dir().unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+        }
+        let mut probe = user.command(&[layer, "--json", "--key", &key, "--name", "copy"]);
+        std::fs::write(keys.path("commands"), "status\nquit\n").unwrap();
+        let printed = probe.stdin(File::open(keys.path("commands")).unwrap()).output().unwrap();
+        let printed = String::from_utf8(printed.stdout).unwrap();
+        ids.iter().all(|id| printed.lines().any(|it| it.contains("revoked") && it.contains(id)))
+    });
+    server.kill();
+
+    let mut server = start(&key, "server", &[]);
+    assert_eq!(server.ask("status")["revoked"].as_array().unwrap().len(), 2);
+    let mut stolen = start(&key, "stolen", &[]);
+    assert_eq!(stolen.id, ids[1]);
+    let refused = stolen.ask(&format!("connect {}", server.address));
+    assert!(refused["error"].as_str().unwrap().contains("has excluded this node"), "{refused}");
+    assert_eq!(server.ask("status")["peers"], 0);
+}
+
+#[test]
+fn revocations_outlast_the_restart_of_a_sync_node() {
+    revocations_outlast_a_restart("sync");
+}
+
+#[test]
+fn revocations_outlast_the_restart_of_a_chord_node() {
+    revocations_outlast_a_restart("chord");
+}
+
+#[test]
+fn revocations_outlast_the_restart_of_a_seed() {
+    revocations_outlast_a_restart("seed");
+}
+
+#[test]
+fn revocations_outlast_the_restart_of_a_mesh_node() {
+    revocations_outlast_a_restart("mesh");
+}
+
+#[test]
+fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
+    let keys = Keys::new();
+    let key = keys.path("key");
+    let mut server = Node::start_sync(&["--key", &key]);
+    let mut stolen = Node::start_sync(&["--key", &key, "--connect", &server.address]);
+    assert_eq!(stolen.ask("set colour green")["reply"], "set");
+    server.wait("the record", |line| line["key"] == "colour");
+    assert!(server.ask("set colour red")["error"].is_string());
+
+    let informed = revoke(&keys, "new", &stolen.id);
+    let mut office = Node::start_sync(&["--key", &informed, "--connect", &server.address]);
+    await_status(&mut stolen, |status| status["excluded"] == true);
+    await_status(&mut server, |status| status["revoked"] == json!([stolen.id]));
+    assert_eq!(server.ask("set colour red")["reply"], "set");
+    office.wait("the new value", |line| line["value"] == "red");
+    assert_eq!(stolen.ask("get colour")["value"], "green");
+
+    let examined = stolen.command(&["doctor"]).output().unwrap();
+    let report = String::from_utf8(examined.stdout).unwrap();
+    assert!(!examined.status.success() && report.contains("has excluded this node"), "{report}");
+    stolen.say("quit");
+    let (_, log) = stolen.end();
+    assert_eq!(log.matches("has excluded this node").count(), 1, "{log}");
+}
