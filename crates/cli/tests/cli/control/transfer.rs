@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{Node, rs2p};
+use crate::node::{DEADLINE, Node, rs2p};
 
 /// A network key, and room for files.
 struct Network {
@@ -101,6 +101,34 @@ fn a_ring_exports_the_keys_of_all_its_members() {
     let all = numbered(600, "x");
     assert_eq!(import(&nodes[0], &[], &all), [600, 0, 0]);
     assert_eq!(records(&succeeds(&nodes[1], &["export"], "")), records(&all));
+}
+
+#[test]
+fn the_last_record_of_a_key_wins() {
+    let text: String = (0..100).map(|it| format!("{{\"key\":\"a\",\"value\":{it}}}\n")).collect();
+    for layer in ["sync", "chord"] {
+        let mut node = Node::start_as(layer, &["--memory"]);
+        assert_eq!(import(&node, &[], &text), [100, 0, 0]);
+        assert_eq!(node.ask("get a")["value"], 99);
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_terminal_shows_progress_and_a_summary() {
+    let node = Node::start_sync(&[]);
+    fs::write(node.directory().join("in"), numbered(3, "x")).unwrap();
+    for (verb, file) in [("import", "in"), ("export", "out")] {
+        let size = nix::pty::Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
+        let pty = nix::pty::openpty(Some(&size), None).unwrap();
+        let status = node.command(&[verb, file]).env("TERM", "xterm").stderr(pty.slave).status();
+        assert!(status.unwrap().success());
+        let (mut screen, mut shown) = (BufReader::new(fs::File::from(pty.master)), String::new());
+        while !shown.contains(&format!("{verb}ed 3 keys")) {
+            assert!(screen.read_line(&mut shown).unwrap() > 0, "{shown:?}");
+        }
+        assert!(shown.contains(&format!("{verb}ing")), "{shown:?}");
+    }
 }
 
 #[test]
@@ -204,6 +232,13 @@ fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
         let input = format!("{command}\nquit\n");
         let (status, _, error) = pipe(rs2p(&network.directory, &script), input.as_bytes());
         assert!(status == 1 && error.contains("keys may be missing"), "{status}: {error}");
+    }
+
+    // Without the large value, the next comparison finds that nothing is missing.
+    full.ask("del large");
+    let start = SystemTime::now();
+    while node.ask("export_page")["error"].is_string() {
+        assert!(start.elapsed().unwrap() < 2 * DEADLINE);
     }
 }
 
