@@ -15,6 +15,7 @@ use crate::header::HEADER_BYTES;
 #[derive(Debug)]
 pub(crate) struct Body {
     file: FileBackend,
+    _lock: Arc<Lock>,
     is_cut_off: Arc<AtomicBool>,
     skips_syncs: bool,
     /// The last operation has extended the file.
@@ -29,11 +30,13 @@ impl Body {
     /// Nothing is written any more once `is_cut_off` says so.
     pub(crate) fn new(
         file: File,
+        lock: Arc<Lock>,
         is_cut_off: Arc<AtomicBool>,
         #[cfg(test)] disk: Arc<faulty::Disk>,
     ) -> Self {
         Self {
             file: FileBackend::new(file),
+            _lock: lock,
             is_cut_off,
             skips_syncs: false,
             has_grown: AtomicBool::new(false),
@@ -119,6 +122,23 @@ impl StorageBackend for Body {
 
     fn unlock_range(&self, _start: Bound<u64>, _end: Bound<u64>) -> Result<(), BackendError> {
         Ok(())
+    }
+}
+
+/// Unlocks a file when it is dropped. Closing is not enough: a child process that another thread
+/// starts at that moment shares the lock until it has loaded its program.
+#[derive(Debug)]
+pub(crate) struct Lock(File);
+
+impl Lock {
+    pub(crate) const fn new(file: File) -> Self {
+        Self(file)
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
     }
 }
 

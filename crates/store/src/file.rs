@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::body::Body;
 #[cfg(test)]
 use crate::body::faulty::Disk;
+use crate::body::{Body, Lock};
 use crate::error::StoreError;
 use crate::header::HEADER_BYTES;
 
@@ -17,6 +17,7 @@ use crate::header::HEADER_BYTES;
 #[derive(Debug)]
 pub(crate) struct StoreFile {
     file: File,
+    lock: Arc<Lock>,
     /// Whether the database may not write any more.
     is_cut_off: Arc<AtomicBool>,
     #[cfg(test)]
@@ -35,7 +36,7 @@ impl StoreFile {
         for _ in 0..LOCK_ATTEMPTS {
             let mut options = OpenOptions::new();
             let options = options.read(true).write(true).create(true).truncate(false);
-            let file = Self::new(open_with(options, path)?);
+            let file = Self::new(open_with(options, path)?).map_err(io)?;
             if !file.file.metadata().map_err(io)?.is_file() {
                 return Err(StoreError::NotAFile { path: path.to_owned() });
             }
@@ -52,18 +53,19 @@ impl StoreFile {
     /// A new file, locked, where there is none yet.
     pub(crate) fn create(path: &Path) -> Result<Self, StoreError> {
         let file = open_with(OpenOptions::new().read(true).write(true).create_new(true), path)?;
-        let file = Self::new(file);
+        let file = Self::new(file).map_err(|source| StoreError::io(path, source))?;
         let locked = file.lock().map_err(|source| StoreError::io(path, source))?;
         if locked { Ok(file) } else { Err(StoreError::InUse { path: path.to_owned() }) }
     }
 
-    fn new(file: File) -> Self {
-        Self {
+    fn new(file: File) -> io::Result<Self> {
+        Ok(Self {
+            lock: Arc::new(Lock::new(file.try_clone()?)),
             file,
             is_cut_off: Arc::default(),
             #[cfg(test)]
             disk: Disk::of_this_thread(),
-        }
+        })
     }
 
     fn lock(&self) -> io::Result<bool> {
@@ -78,6 +80,7 @@ impl StoreFile {
     pub(crate) fn body(&self) -> io::Result<Body> {
         Ok(Body::new(
             self.file.try_clone()?,
+            Arc::clone(&self.lock),
             Arc::clone(&self.is_cut_off),
             #[cfg(test)]
             Arc::clone(&self.disk),
