@@ -261,7 +261,7 @@ fn the_example_in_the_documentation_is_a_valid_file_for_every_command() {
         ("mesh", "subnet: \"friends\""),
         ("sync", "Lease(9000s)"),
         ("chord", "timeout: 5s"),
-        ("kad --public", "capacity: Some(21474836480)"),
+        ("kad", "capacity: Some(21474836480)"),
     ] {
         let options = options(command, &[], example);
         assert!(options.contains(expected) && options.contains("json: true"), "{options}");
