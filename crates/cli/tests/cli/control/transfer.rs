@@ -236,9 +236,10 @@ fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
 
     // Without the large value, the next comparison finds that nothing is missing.
     full.ask("del large");
-    let start = SystemTime::now();
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap();
+    let latest = now() + 2 * DEADLINE;
     while node.ask("export_page")["error"].is_string() {
-        assert!(start.elapsed().unwrap() < 2 * DEADLINE);
+        assert!(now() < latest);
     }
 }
 
