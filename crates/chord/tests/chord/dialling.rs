@@ -1,4 +1,4 @@
-//! Links to the next members of the ring, when these fail without closing their links.
+//! Links to the next members of the ring, when these fail or refuse them.
 
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -43,4 +43,25 @@ fn a_member_dials_further_successors_while_dials_of_failed_ones_hang() {
             assert!(dialling <= AT_ONCE + LINKS, "{dialling} dials at a time, seed {seed}");
         }
     }
+}
+
+#[test]
+fn a_member_whose_links_close_after_their_handshake_backs_off() {
+    let mut net = Net::settled(4, 1, &ChordConfig::default());
+    let members = net.members();
+    let (refused, others) = (members[0].0, &members[1..]);
+    for (_, node) in others {
+        net.call(*node, |_, cx| {
+            let now = cx.now();
+            // As a node without the signed list does it: the other one is not told why.
+            cx.mesh().revoke(now, [refused]);
+        });
+    }
+    net.run_for(30 * SECOND);
+    let count = |(_, node): &(_, NodeIndex)| {
+        net.sim.machine(*node).unwrap().mesh().status(net.sim.now()).counts.refused
+    };
+    // Each of the three is dialled every five seconds by the ring, less often by the mesh, and dials itself.
+    let count: u64 = others.iter().map(count).sum();
+    assert!((6..90).contains(&count), "{count} links were refused");
 }
