@@ -12,6 +12,12 @@ use crate::session::{CommandError, ErrorKind};
 /// Why there is no connection, and what can be done. `network` names the flags that have to be the
 /// same on both nodes.
 pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> CommandError {
+    if let Some(mismatch) = error.version_mismatch() {
+        // The node may announce another address than the one that the user has given.
+        let mut mismatch = mismatch.clone();
+        mismatch.address = Some(to.clone());
+        return CommandError::new(ErrorKind::OtherVersion, mismatch.to_string());
+    }
     let kind = if error.is_other_network() { ErrorKind::OtherNetwork } else { ErrorKind::Failed };
     let text = match error {
         MeshError::Connect(ConnectError::Dial(error)) => dial_error(error),

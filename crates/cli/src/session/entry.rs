@@ -36,13 +36,16 @@ pub(super) async fn enter<L: Layer>(
     loop {
         let is_first = host.entry() == Entry::First;
         let (failures, is_reached) = attempt(host, printer, settings, &targets).await;
+        let refusal =
+            failures.iter().find(|(_, it)| !is_reached && it.kind == ErrorKind::OtherVersion);
+        host.refusal.send_replace(refusal.map(|(_, it)| it.text.clone()));
         if is_first && !is_reached {
             host.layer.begun();
             let all_foreign = failures.iter().all(|(_, it)| it.kind == ErrorKind::OtherNetwork);
             if settings.node.fail_fast || all_foreign {
                 return Err(failure(failures));
             }
-            tracing::warn!("{}; trying again until one is", summary(&failures).text);
+            tracing::warn!("{}; trying again until a node is reached", summary(&failures).text);
             host.set_entry(Entry::Retrying);
         }
         // The node itself goes on dialling those of --connect; it has to be registered at a seed.
@@ -120,12 +123,16 @@ impl<L: Layer> Host<L> {
     pub(super) fn never_entered(&self) -> Option<Failure> {
         let is_alone = self.entry() == Entry::Retrying && self.layer.peer_count() == 0;
         let text = "none of the nodes given at the start was reached";
-        is_alone.then(|| Failure::Unreachable(text.to_owned()))
+        is_alone.then(|| match &*self.refusal.borrow() {
+            Some(refusal) => Failure::OtherNetwork(format!("{text}: {refusal}")),
+            None => Failure::Unreachable(text.to_owned()),
+        })
     }
 }
 
 fn summary(failures: &[(String, CommandError)]) -> CommandError {
-    let foreign = failures.iter().find(|(_, error)| error.kind == ErrorKind::OtherNetwork);
+    let of_kind = |kind| failures.iter().find(|(_, error)| error.kind == kind);
+    let foreign = of_kind(ErrorKind::OtherVersion).or(of_kind(ErrorKind::OtherNetwork));
     let error = foreign.or(failures.first()).map(|(_, error)| error.clone());
     let mut error = error.unwrap_or_else(|| "no node was given".into());
     if failures.len() > 1 {
@@ -137,7 +144,7 @@ fn summary(failures: &[(String, CommandError)]) -> CommandError {
 fn failure(failures: Vec<(String, CommandError)>) -> Failure {
     let error = summary(&failures);
     match error.kind {
-        ErrorKind::OtherNetwork => Failure::OtherNetwork(error.text),
+        ErrorKind::OtherNetwork | ErrorKind::OtherVersion => Failure::OtherNetwork(error.text),
         _ => Failure::Unreachable(error.text),
     }
 }

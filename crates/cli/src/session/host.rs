@@ -19,6 +19,8 @@ pub(crate) struct Host<L> {
     pub(crate) name: String,
     events: broadcast::Sender<Arc<Output>>,
     entry: watch::Sender<Entry>,
+    /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
+    pub(super) refusal: watch::Sender<Option<String>>,
     stop: watch::Sender<bool>,
     /// Keys that a process on this machine holds or waits for.
     locks: Mutex<BTreeMap<Vec<u8>, Arc<AsyncMutex<()>>>>,
@@ -42,6 +44,7 @@ impl<L: Layer> Host<L> {
             name,
             events: broadcast::Sender::new(EVENTS),
             entry: watch::Sender::new(Entry::Done),
+            refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
             locks: Mutex::default(),
         }
@@ -75,7 +78,8 @@ impl<L: Layer> Host<L> {
         if !is_connected && self.layer.peer_count() == 0 {
             let text = "no node is reached yet, so this answer is from this node alone; it goes on \
                         trying";
-            return Some(text.to_owned());
+            let refusal = self.refusal.borrow().as_ref().map(|it| format!(" ({it})"));
+            return Some(text.to_owned() + &refusal.unwrap_or_default());
         }
         let caught_up = timeout(CATCHING_UP, self.layer.caught_up()).await;
         caught_up.err().map(|_| {

@@ -223,6 +223,8 @@ pub(crate) enum ErrorKind {
     /// Another node has the key's lease, or the key does not have the expected value.
     Conflict,
     OtherNetwork,
+    /// The node speaks another version. Unlike its network, that changes when it is upgraded.
+    OtherVersion,
 }
 
 impl ErrorKind {
@@ -243,7 +245,7 @@ impl ErrorKind {
             Self::Unreachable => 3,
             Self::NotFound => 4,
             Self::Conflict => 7,
-            Self::OtherNetwork => 8,
+            Self::OtherNetwork | Self::OtherVersion => 8,
         }
     }
 
