@@ -1,7 +1,7 @@
 //! The commands `explain`, `ring` and `status`.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordStatus, Membership, Partition, Path, distance};
+use rs2p_chord::{Chord, ChordStatus, Membership, Partition, Path, distance};
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
@@ -58,6 +58,7 @@ impl ChordNode {
         let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
         let status = self.socket.status()?;
         let counts = status.counts;
+        let announced = self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?;
         let partition = match status.partition {
             Partition::Availability => "availability",
             Partition::Consistency => "consistency",
@@ -81,6 +82,9 @@ impl ChordNode {
             "tombstones": status.tombstones,
             "bytes": status.bytes,
             "operations": status.operations,
+            // Fields of earlier releases.
+            "keys": announced,
+            "silent_peers": status.suspect_peers,
             "store": self.store.as_ref().map(|path| path.to_string_lossy()),
             "store_bytes": self.socket.store_size(),
             "store_problem": unsaved,
@@ -100,6 +104,12 @@ impl ChordNode {
                 "malformed": counts.malformed,
                 "suspected": counts.suspected,
                 "displaced": counts.displaced,
+                // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
+                // repair nothing.
+                "repaired": counts.transferred,
+                "silent": counts.suspected,
+                "redated": 0,
+                "read_repairs": 0,
             },
         });
         let storing = format!(

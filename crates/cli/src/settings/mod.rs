@@ -7,6 +7,7 @@
 
 mod file;
 mod options;
+mod outdated;
 mod protection;
 #[cfg(test)]
 mod tests;
@@ -74,6 +75,7 @@ pub(crate) fn parse(
     }
     let plain = with_defaults(plain.clone(), flags, &sources)?;
     let matches = command.mut_subcommand(name, |_| plain).try_get_matches_from(words)?;
+    matches.subcommand().into_iter().for_each(|(_, options)| outdated::warn_of(options));
     let mut cli = Cli::from_arg_matches(&matches)?;
     if let args::Command::Kad(options) = &mut cli.command {
         options.is_listen_given = flags.value_source("listen") == Some(ValueSource::CommandLine)
@@ -196,6 +198,8 @@ fn with_defaults(
     let mut applied: Vec<&Setting> = Vec::new();
     for source in sources {
         let stronger = effective.clone();
+        let on = source.iter().filter(|it| !it.is_off && !decided.contains(&it.id));
+        let on: Vec<Id> = on.map(|it| it.id.clone()).collect();
         for setting in source {
             let Setting { id, values, origin, is_off, .. } = setting;
             if decided.contains(id) {
@@ -207,6 +211,11 @@ fn with_defaults(
                 continue;
             }
             if !is_off {
+                let by = outdated::overridden_by(id.as_str());
+                if let Some(by) = by.filter(|by| on.iter().any(|other| other == by)) {
+                    outdated::warn_overridden(id.as_str(), by);
+                    continue;
+                }
                 if let Some(other) = excluded(&command, id, &effective) {
                     return Err(wrong(format!("{origin}: {id} cannot be used with {other}")));
                 }

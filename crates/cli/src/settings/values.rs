@@ -48,6 +48,22 @@ pub(crate) fn node_name(text: &str) -> Result<String, &'static str> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lease(pub(crate) Duration);
 
+impl Lease {
+    /// Earlier releases had leases of up to this length. They are accepted, and shortened.
+    const ACCEPTED: Duration = Duration::from_secs(30 * 86_400);
+
+    /// What to say about a valid lease that is shortened.
+    pub(crate) fn warning(text: &str) -> Option<String> {
+        let longest = SyncConfig::LONGEST_LEASE;
+        humantime::parse_duration(text).is_ok_and(|lease| lease > longest).then(|| {
+            let longest = humantime::format_duration(longest);
+            format!(
+                "`{text}` is longer than a lease can last, so {longest} applies: renew it in time"
+            )
+        })
+    }
+}
+
 impl FromStr for Lease {
     type Err = String;
 
@@ -55,11 +71,11 @@ impl FromStr for Lease {
         let lease = humantime::parse_duration(text)
             .map_err(|_| format!("`{text}` is not a duration such as 90s, 10m, \"2h 30m\""))?;
         let longest = SyncConfig::LONGEST_LEASE;
-        if lease.subsec_nanos() != 0 || lease.is_zero() || lease > longest {
+        if lease.subsec_nanos() != 0 || lease.is_zero() || lease > Self::ACCEPTED {
             let longest = humantime::format_duration(longest);
             return Err(format!("`{text}`: a lease lasts whole seconds, from 1s to {longest}"));
         }
-        Ok(Self(lease))
+        Ok(Self(lease.min(longest)))
     }
 }
 
@@ -171,6 +187,8 @@ mod tests {
         let lease = |text: &str| text.parse::<Lease>().map(|lease| lease.0.as_secs());
         assert_eq!(lease("2h 30m"), Ok(9_000));
         assert_eq!(lease("1day"), Ok(SyncConfig::LONGEST_LEASE.as_secs()));
+        assert_eq!(lease("30days"), lease("1day"));
+        assert!(Lease::warning("25h").is_some() && Lease::warning("24h").is_none());
         for (wrong, reason) in [
             ("soon", "10m"),
             ("10", "10m"),
@@ -178,7 +196,7 @@ mod tests {
             ("10µ", "10m"),
             ("0s", "1s to 1day"),
             ("1500ms", "whole seconds"),
-            ("25h", "1day"),
+            ("31days", "1day"),
             ("99999999999999999999y", "10m"),
         ] {
             let error = lease(wrong).unwrap_err();

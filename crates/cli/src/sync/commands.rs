@@ -219,6 +219,9 @@ impl SyncNode {
         if self.lease.is_none() {
             return Err(NO_LEASES.into());
         }
+        if let Some(warning) = Lease::warning(word) {
+            tracing::warn!("{warning}");
+        }
         Ok(lease)
     }
 

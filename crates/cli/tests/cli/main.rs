@@ -21,3 +21,4 @@ mod start_and_end;
 mod sync;
 #[cfg(unix)]
 mod terminal;
+mod versions;
