@@ -60,7 +60,7 @@ pub enum WriteError {
     },
     /// All keys and values together would be too large.
     #[error(
-        "keys and values would take {length} bytes, the limit is {limit}: delete some, or raise \
+        "the dictionary would take {length} bytes, the limit is {limit}: delete some, or raise \
          max_bytes on all nodes"
     )]
     Full {

@@ -19,6 +19,11 @@ impl Journal {
         self.is_kept = true;
     }
 
+    /// Whether the node has a store.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.is_kept
+    }
+
     pub(crate) fn note(&mut self, key: &Key) {
         if self.is_kept {
             self.keys.insert(key.clone());

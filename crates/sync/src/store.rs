@@ -94,6 +94,12 @@ pub(crate) struct Repetition {
 /// Bytes around a key and a value in a message: names of the sender and the owner, times, and a signature.
 pub(crate) const AROUND_VALUE: usize = 512;
 
+/// Bytes that a record takes on disk besides its key and value: its owner and times, and a signature.
+const AROUND_RECORD: usize = 104;
+const AROUND_SIGNED_RECORD: usize = 200;
+/// So many of those bytes never count towards the limit.
+const MIN_ALLOWANCE: usize = 64 << 10;
+
 impl Store {
     pub(crate) fn new(config: SyncConfig) -> Self {
         Self {
@@ -229,6 +235,17 @@ impl Store {
             return Err(WriteError::Full { length, limit });
         }
         Ok(())
+    }
+
+    /// As [`check_room`](Self::check_room), for a write of this node. With a store, what records take besides keys and
+    /// values counts too, so that the limit bounds the file. It does not count for writes of peers: replicas would
+    /// differ if nodes with and without a store accepted different ones.
+    pub(crate) fn check_own_room(&self, keys: usize, bytes: usize) -> Result<(), WriteError> {
+        let each = if self.signs { AROUND_SIGNED_RECORD } else { AROUND_RECORD };
+        let allowance = (self.config.max_bytes / 32).max(MIN_ALLOWANCE);
+        let around = ((self.table.len() + keys) * each).saturating_sub(allowance);
+        let counts = self.journal.is_kept() && bytes > 0;
+        self.check_room(keys, if counts { bytes + around } else { bytes })
     }
 
     /// This node may have written a key without knowing of an earlier write, because it had just joined or was cut

@@ -74,7 +74,7 @@ impl Writer<'_> {
             bytes += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
             records.push((key.clone(), record));
         }
-        self.store.check_room(keys, bytes)?;
+        self.store.check_own_room(keys, bytes)?;
         if records.is_empty() {
             return Ok(());
         }
@@ -256,7 +256,7 @@ impl Writer<'_> {
         let held = self.store.table.get(key).filter(|held| held.live().is_some());
         let size = key.len() + length;
         let growth = size.saturating_sub(held.map_or(0, |held| held.size(key)));
-        self.store.check_room(usize::from(held.is_none()), growth)
+        self.store.check_own_room(usize::from(held.is_none()), growth)
     }
 
     /// Makes writes again that lost against older ones, as far as peers have room.
