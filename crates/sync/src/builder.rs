@@ -123,7 +123,6 @@ impl SyncBuilder {
                         let now = cx.now();
                         cx.mesh().remember(now, known);
                     };
-                    sync.with(Replica::sign_restored).map_err(StartError::from)?;
                     sync.with(remember).map_err(StartError::from)?;
                     Some(file.follow(disk::Running(sync.clone()), identity).await?)
                 }

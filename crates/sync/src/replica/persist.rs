@@ -63,14 +63,6 @@ impl Replica {
         self.store.journal.keep();
     }
 
-    /// Signs the records that were restored without a signature, if the node signs.
-    #[cfg(feature = "net")]
-    pub(crate) fn sign_restored(&mut self, cx: &mut crate::context::Cx<'_>) {
-        if self.store.signs {
-            crate::migration::sign_all(cx, &mut self.store);
-        }
-    }
-
     /// All records have changed: the file was lost.
     #[cfg(feature = "net")]
     pub(crate) fn note_all(&mut self) {
