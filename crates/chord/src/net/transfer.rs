@@ -27,7 +27,8 @@ impl ChordSocket {
     }
 
     /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,
-    /// whichever node imports it. Returns `None` if the ring has that record, or a later one.
+    /// whichever node imports it. Returns `None` if the ring has that record, or a later one. A
+    /// write that times out is repeated twice.
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -37,7 +38,13 @@ impl ChordSocket {
         value: &Value,
     ) -> Result<Option<Acknowledgement>, ChordError> {
         let key = key.as_ref();
-        let result = self.set(key, value.clone()).await;
+        let mut result = self.set(key, value.clone()).await;
+        // A long import should outlast a takeover, and writing the same value again does no harm.
+        for _ in 0..RETRIES {
+            if matches!(result, Err(ChordError::Write(WriteError::NotAcknowledged { .. }))) {
+                result = self.set(key, value.clone()).await;
+            }
+        }
         if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result
             && let Some(new) = Signed::verify(key, value)
             && let Some(stored) = self.get(key).await?
@@ -69,3 +76,5 @@ impl ChordSocket {
         self.follower.as_ref()?.file_size()
     }
 }
+
+const RETRIES: usize = 2;
