@@ -37,7 +37,8 @@ pub(super) fn check_kad<'a>(
             id == "transport" && setting.values.iter().all(|it| it == "tcp" || it == "ws");
         match setting.source {
             Source::Table => return refuse(&setting.origin, REMOVE),
-            _ if is_public || is_unencrypted => {}
+            // The name of a network is no password, and files that several nodes share have one.
+            _ if is_public || is_unencrypted || id == "subnet" => {}
             Source::Variable => {
                 return refuse(
                     &setting.origin,

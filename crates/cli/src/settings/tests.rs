@@ -113,9 +113,7 @@ fn an_option_displaces_those_that_it_excludes_where_they_come_from_weaker_source
 
 #[test]
 fn kad_refuses_a_protection_from_every_source_and_names_the_source() {
-    for (id, value) in
-        [("key", "a.key"), ("transport", "tls"), ("transport", "iroh"), ("subnet", "a")]
-    {
+    for (id, value) in [("key", "a.key"), ("transport", "tls"), ("transport", "iroh")] {
         let variable = format!("RS2P_{}", id.to_uppercase());
         let variables = [(&*variable, value)];
         let (top, table) = (format!("{id} = '{value}'\n"), format!("[kad]\n{id} = '{value}'\n"));
@@ -133,6 +131,7 @@ fn kad_refuses_a_protection_from_every_source_and_names_the_source() {
         options("kad", &variables, &accepted);
         options("kad --public", &variables, &top);
     }
+    options("kad", &[("RS2P_SUBNET", "a")], "subnet = 'a'\n");
     let harmless = "transport = 'tcp'\ninsecure = true\nlan = true\n[sync]\nkey = 'a.key'\n";
     options("kad --listen 0.0.0.0:4447", &[("RS2P_KEY", "")], harmless);
 }
