@@ -18,6 +18,8 @@ mod options;
 mod pages;
 mod revocations;
 mod start_and_end;
+#[cfg(target_os = "linux")]
+mod stores;
 mod sync;
 #[cfg(unix)]
 mod terminal;

@@ -1,0 +1,7 @@
+//! What nodes have stored stays theirs: through upgrades, keys, backups and restarts.
+
+mod keys;
+mod machine;
+mod procedures;
+mod released;
+mod size;

@@ -1,0 +1,190 @@
+//! The procedures of `docs/operations/service.md` and `docs/security.md`, on three machines with a key.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::machine::{Machine, Records};
+
+/// Three machines, and what their network has to contain.
+struct Network {
+    /// The command of the nodes, and the name of their store.
+    kind: &'static str,
+    options: Vec<&'static str>,
+    machines: Vec<Machine>,
+    /// It has the key file and its administrator's secret, and runs no node.
+    administrator: Machine,
+    records: Records,
+}
+
+impl Network {
+    fn start(kind: &'static str, more: &[&'static str]) -> Self {
+        let options = [&[kind, "--name", "config", "--key", KEY], more].concat();
+        let administrator = Machine::new(&[]);
+        administrator.run(&["network", "new", KEY]);
+        let mut machines = [(); 3].map(|()| Machine::new(&options));
+        let addresses = machines.each_ref().map(|machine| machine.address.clone());
+        for machine in &mut machines {
+            let others: Vec<_> = addresses.iter().filter(|it| **it != machine.address).cloned().collect();
+            machine.add(&["--connect", &others.join(",")]);
+            machine.fetch(&administrator, KEY);
+        }
+        let [first, others @ ..] = &mut machines;
+        let usual = first.args.clone();
+        if kind == "chord" {
+            first.add(&["--create"]);
+        }
+        first.start();
+        first.args = usual;
+        others.iter_mut().for_each(Machine::start);
+        let network = Self { kind, options, machines: machines.into(), administrator, records: Records::new() };
+        network.await_health();
+        network
+    }
+
+    /// What the manual says to wait for before the next node stops.
+    fn await_health(&self) {
+        let mut ids: Vec<_> = self.machines.iter().map(|it| it.status()["id"].clone()).collect();
+        ids.sort_by_key(Value::to_string);
+        for machine in &self.machines {
+            machine.until("a whole network", |machine| {
+                let status = machine.status();
+                if self.kind == "sync" {
+                    return status["peers"] == 2 && !status["sync"]["same_as_peer"].is_null();
+                }
+                let mut replicas = status["chord"]["replicas"].as_array().unwrap().clone();
+                replicas.sort_by_key(Value::to_string);
+                replicas == ids
+            });
+        }
+    }
+
+    fn import(&mut self, machine: usize, records: Records) {
+        let line = |(key, value)| json!({ "key": key, "value": value }).to_string() + "\n";
+        let machine = &self.machines[machine];
+        fs::write(machine.path("records"), records.iter().map(line).collect::<String>()).unwrap();
+        machine.run(&["import", "records", "--force"]);
+        self.records.extend(records);
+    }
+
+    fn assert_records(&self, what: &str) {
+        self.await_health();
+        // Any member of a ring reads from all of them.
+        let readers = if self.kind == "chord" { 2.. } else { 0.. };
+        self.machines[readers].iter().for_each(|it| it.await_records(what, &self.records));
+    }
+
+    /// Restarts one node after another. Another one writes while it is stopped.
+    fn restart_each(&mut self, step: &str, while_stopped: impl Fn(&Machine, &Machine)) {
+        for index in 0..3 {
+            let id = self.machines[index].status()["id"].clone();
+            self.machines[index].stop();
+            while_stopped(&self.machines[index], &self.administrator);
+            let (key, writer) = (format!("{step}/{index}"), &self.machines[(index + 1) % 3]);
+            writer.until(step, |it| it.try_run(&["set", &key, "written"]).status.success());
+            self.records.insert(key, "written".into());
+            self.machines[index].start();
+            assert_eq!(self.machines[index].status()["id"], id);
+            self.await_health();
+        }
+    }
+
+    /// Goes back to an earlier state, which `put_back` restores on each stopped machine.
+    fn restore(&mut self, records: Records, put_back: impl Fn(&Machine)) {
+        self.machines.iter_mut().for_each(Machine::stop);
+        self.machines.iter().for_each(put_back);
+        self.machines.iter_mut().for_each(Machine::start);
+        self.records = records;
+    }
+
+    /// Overwrites some records, and deletes one.
+    fn damage(&mut self) {
+        let keys: Vec<_> = self.records.keys().step_by(100).cloned().collect();
+        self.import(1, keys.iter().map(|key| (key.clone(), "mistake".into())).collect());
+        self.machines[1].run(&["del", &keys[0]]);
+        self.records.remove(&keys[0]);
+    }
+}
+
+fn run_procedures(kind: &'static str, options: &[&'static str], count: usize) {
+    let mut network = Network::start(kind, options);
+    network.import(0, paragraphs(count));
+    network.assert_records("the import");
+
+    network.machines.iter().for_each(|machine| drop(machine.run(&["backup", "config.backup"])));
+    let backed_up = network.records.clone();
+    network.damage();
+
+    // A rolling restart, which also copies each folder.
+    network.restart_each("restart", |machine, _| {
+        tar(machine, &["--create", "--file", "folder.tar", "--directory", "rs2p", "config"]);
+    });
+    network.assert_records("the rolling restart");
+    // The last write came after all copies.
+    let mut copied = network.records.clone();
+    copied.remove("restart/2");
+    network.restore(copied, |machine| {
+        fs::remove_dir_all(machine.path("rs2p/config")).unwrap();
+        tar(machine, &["--extract", "--file", "folder.tar", "--directory", "rs2p"]);
+    });
+    network.assert_records("the restored folders");
+
+    for step in ["add", "switch", "drop"] {
+        network.administrator.run(&["network", "rotate", KEY, step]);
+        network.restart_each(step, |machine, administrator| machine.fetch(administrator, KEY));
+    }
+    network.assert_records("the rotation");
+
+    // The backups are older than the key.
+    network.restore(backed_up, |machine| {
+        fs::copy(machine.path("config.backup"), machine.path("rs2p/config").join(kind)).unwrap();
+    });
+    network.assert_records("the restored backups");
+
+    drop(network.machines.remove(0));
+    let seeds = format!("{},{}", network.machines[0].address, network.machines[1].address);
+    let mut new = Machine::new(&network.options).with(&["--connect", &seeds]);
+    new.fetch(&network.administrator, KEY);
+    new.start();
+    network.machines.push(new);
+    network.assert_records("the new machine");
+}
+
+#[test]
+fn a_dictionary_keeps_every_record_through_the_procedures_of_the_manual() {
+    run_procedures("sync", &[], 10_000);
+}
+
+#[test]
+fn a_ring_keeps_every_record_through_the_procedures_of_the_manual() {
+    run_procedures("chord", &[], 10_000);
+}
+
+#[test]
+fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
+    run_procedures("chord", &["--partition", "consistency"], 500);
+}
+
+fn tar(machine: &Machine, args: &[&str]) {
+    assert!(Command::new("tar").args(args).current_dir(machine.path("")).status().unwrap().success());
+}
+
+/// Paragraphs of the repository's manual and code, by their file and number.
+fn paragraphs(count: usize) -> Records {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let (mut records, mut paths) = (Records::new(), vec![PathBuf::from("crates"), "docs".into()]);
+    while records.len() < count {
+        let path = paths.pop().unwrap();
+        if let Ok(entries) = fs::read_dir(root.join(&path)) {
+            paths.extend(entries.map(|entry| path.join(entry.unwrap().file_name())));
+        } else if let Ok(text) = fs::read_to_string(root.join(&path)) {
+            let paragraphs = text.split("\n\n").enumerate().take(count - records.len());
+            records.extend(paragraphs.map(|(at, it)| (format!("{}#{at}", path.display()), it.into())));
+        }
+    }
+    records
+}
+
+const KEY: &str = "network.key";
