@@ -1,25 +1,26 @@
-//! Kademlia without I/O: keys, buckets, a routing table, an iterative lookup.
+//! Kademlia without I/O: keys, buckets, a routing table and an iterative lookup.
 //!
-//! Kademlia (Maymounkov and Mazières, 2002) gives nodes and values keys of one kind, and calls two
-//! keys as far apart as their exclusive or says. A node knows many nodes near to it and few far
-//! away, so a search halves the distance that is left with every answer.
+//! Kademlia (Maymounkov and Mazières, 2002) puts nodes and values into one key space, and defines
+//! the distance between two keys as their XOR. A node stores many near contacts and few distant
+//! ones, so each response in a lookup halves the remaining distance.
 //!
-//! - [`Key`] and its [`Distance`]; 20 bytes, or any number.
-//! - [`RoutingTable`], of [`Bucket`]s: whom a node knows. [`RoutingTable::closest`] is exact.
-//! - [`Lookup`]: the search for the nodes nearest to a key, several questions at a time, over
-//!   disjoint paths if wanted.
+//! - [`Key`] and [`Distance`] have 20 bytes by default, or any other length.
+//! - [`RoutingTable`] stores a node's contacts in [`Bucket`]s. [`RoutingTable::closest`] is exact.
+//! - [`Lookup`] finds the nodes closest to a key. It runs several queries at a time, optionally
+//!   over disjoint paths.
 //!
-//! Nothing here sends, waits or reads a clock. A protocol tells what came in, and is told what to
-//! do next; `rs2p-bytestag` is one such protocol. An address is a socket address, or any type that
-//! implements [`Address`].
+//! This crate does not send, wait or read a clock. The caller reports what it receives, and the
+//! return values specify what to do next. `rs2p-bytestag` is a protocol built this way. An address
+//! is a socket address, or any type that implements [`Address`].
 //!
-//! What comes from the network is bounded: buckets by `k`, spare nodes too, candidates of a lookup
-//! by eight times `k` a path, its questions by sixteen times `k`. There are no panics.
+//! All state that depends on network input is bounded. A bucket holds at most `k` nodes and `k`
+//! spare nodes. A lookup keeps at most `8 * k` candidates per path, and limits its queries to
+//! `16 * k`. No function panics.
 //!
-//! # A table and a lookup together
+//! # Example: a routing table and a lookup
 //!
-//! A network of nodes that are numbers, in one process. Asking is a look into the other's table
-//! here; in yours it is a datagram, and `failed` is what you say when no answer came in time.
+//! This network runs in one process, and its addresses are numbers. A query reads the other node's
+//! table directly. A real protocol sends a datagram instead, and calls `failed` on a timeout.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -77,9 +78,12 @@
 //! assert_eq!(found, wanted[..10]);
 //! ```
 //!
-//! What a program adds: a ping when [`update`](RoutingTable::update) asks for one, a deadline for
-//! each question, a lookup of the own key at the start and of a random one for each
-//! [stale](RoutingTable::stale) bucket from time to time.
+//! A real protocol must also:
+//!
+//! - send a ping when [`update`](RoutingTable::update) requests one;
+//! - set a timeout for each query;
+//! - look up its own key at startup;
+//! - periodically look up a random key in each [stale](RoutingTable::stale) bucket.
 
 mod bucket;
 mod key;

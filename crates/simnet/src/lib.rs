@@ -65,12 +65,12 @@
 //! | to | use |
 //! | --- | --- |
 //! | test a protocol in a few lines | [`Sim`], with [partitions](Sim::partition), crashes, and [`Rule`]s that delay or break links |
-//! | test one machine, message by message | [`TestBench`], with peers that the test plays |
+//! | test one machine, message by message | [`TestBench`], with peers that the test controls |
 //! | run scenarios from TOML files, search seeds, and write a report | [`Trial`] and [`main`] |
 //! | run scenarios from your own code | [`Catalog`] |
-//! | search the seed with which a test fails | [`explore`] |
+//! | find a seed that makes a test fail | [`explore`] |
 //! | make nodes misbehave | [`Tamper`] |
-//! | let nodes lose what they have not written to their disks | [`Disk`] |
+//! | lose unflushed writes in a crash | [`Disk`] |
 //! | run the same scenarios with real processes | [`Testbed`] and [`play`] |
 //!
 //! # Limits
