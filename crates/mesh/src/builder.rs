@@ -1,4 +1,4 @@
-//! How a node starts.
+//! The builder that configures and starts a mesh node.
 
 use std::io;
 use std::iter;
@@ -25,7 +25,7 @@ use crate::protocols::Protocols;
 use crate::revocations::Revocations;
 use crate::socket::{Hosting, MeshSocket};
 
-/// Options of a node that is about to be started.
+/// Configures and starts a mesh node.
 pub struct MeshBuilder {
     listen: Option<Endpoint>,
     advertise: Option<Endpoint>,
@@ -69,30 +69,30 @@ impl MeshBuilder {
         }
     }
 
-    /// Where to listen: at all addresses that the endpoint stands for. Default: a free port on
-    /// 127.0.0.1. `None`: nowhere; the node then only dials.
+    /// Sets the listening endpoint. The node listens on all addresses that it resolves to. With
+    /// `None`, the node only dials. Default: a free port on 127.0.0.1.
     #[must_use]
     pub fn listen(mut self, endpoint: impl Into<Option<Endpoint>>) -> Self {
         self.listen = endpoint.into();
         self
     }
 
-    /// The address that peers are told to dial. Default: where the node listens; when it
-    /// listens on all interfaces, the one that leads outside.
+    /// Sets the address that the node advertises to peers. Default: the listening address or, if
+    /// the node listens on all interfaces, the address of the default route.
     #[must_use]
     pub fn advertise(mut self, address: impl Into<Endpoint>) -> Self {
         self.advertise = Some(address.into());
         self
     }
 
-    /// The network's name. Default: the layer's, as the originals have it.
+    /// Sets the name of the network. Default: `mesh`, as in legacy peers.
     #[must_use]
     pub fn subnet(mut self, subnet: impl Into<String>) -> Self {
         self.subnet = subnet.into();
         self
     }
 
-    /// How bytes travel. Default TCP.
+    /// Sets the transport. Default: TCP.
     #[must_use]
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Arc::new(transport);
@@ -107,41 +107,43 @@ impl MeshBuilder {
         self
     }
 
-    /// Encrypts all links, and connects only to nodes that have the same key. Default: no encryption, as
-    /// legacy peers need it.
+    /// Encrypts all links, and connects only to nodes that have the same key. Default: no
+    /// encryption, because legacy peers do not support keys.
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
         self
     }
 
-    /// Lists of revoked nodes that an earlier run of the node had [adopted](Revocations::encode). They apply
-    /// beside those of the [key](Self::key), before the node has its first link. Without a key, ids prove
-    /// nothing, and the lists have no effect.
+    /// Restores the revocation lists that an earlier run of the node
+    /// [adopted](Revocations::encode). They apply in addition to those of the [key](Self::key),
+    /// from before the first link. Without a key, ids are not authenticated, and the lists have no
+    /// effect.
     #[must_use]
     pub fn revocations(mut self, lists: impl IntoIterator<Item = RevocationList>) -> Self {
         self.revoked.extend(lists);
         self
     }
 
-    /// The node's secret key, from which its id follows. Default: a new one at each start.
+    /// Sets the node's secret key, from which its id is derived. Default: a new one at each start.
     #[must_use]
     pub fn identity(mut self, identity: Identity) -> Self {
         self.identity = Some(identity);
         self
     }
 
-    /// Another id than that of the [identity](Self::identity), for a network without a [key](Self::key).
+    /// Overrides the id of the [identity](Self::identity). It requires a network without a
+    /// [key](Self::key) and without signatures.
     #[must_use]
     pub fn id(mut self, id: NodeId) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// Whether broadcasts are signed, and those of others are accepted only if their author has signed them.
-    /// All nodes of a network need the same value. Without signatures, a node with the key can send
-    /// broadcasts in the name of others. With them, a processor core handles some 10,000 broadcasts per second.
-    /// Default: yes in a network with a [key](Self::key).
+    /// Sets whether the node signs its broadcasts, and accepts only broadcasts that their author
+    /// has signed. All nodes of a network need the same value. Without signatures, any member can
+    /// send broadcasts in the name of another. With them, a processor core handles about 10,000
+    /// broadcasts per second. Default: `true` if the network has a [key](Self::key).
     #[must_use]
     pub fn signed(mut self, signed: bool) -> Self {
         self.signed = Some(signed);
@@ -191,8 +193,9 @@ impl MeshBuilder {
         self.signed.unwrap_or(self.key.is_some())
     }
 
-    /// Whether to find other nodes of the network in the local network, by multicast DNS. The node has to
-    /// [listen](Self::listen) on an address of the local network, or on all. Default: no.
+    /// Sets whether the node discovers peers on the local network by multicast DNS. The node has to
+    /// [listen](Self::listen) on an address of that network, or on all interfaces. Default:
+    /// `false`.
     #[cfg(feature = "lan")]
     #[must_use]
     pub fn lan(mut self, lan: bool) -> Self {
@@ -200,50 +203,52 @@ impl MeshBuilder {
         self
     }
 
-    /// Nodes to begin with; they are dialled in the background, again and again.
+    /// Adds seeds: addresses that the node dials in the background to join the network, and keeps
+    /// retrying.
     #[must_use]
     pub fn seeds(mut self, seeds: impl IntoIterator<Item = Endpoint>) -> Self {
         self.mesh.seeds.extend(seeds);
         self
     }
 
-    /// What a frame from a peer may cost.
+    /// Sets the limits for frames from peers.
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.mesh.link.limits = limits;
         self
     }
 
-    /// What the node's random choices are drawn from. Default: from the system.
+    /// Seeds the node's random number generator. Default: a seed from the operating system.
     #[must_use]
     pub fn rng_seed(mut self, seed: u64) -> Self {
         self.rng_seed = Some(seed);
         self
     }
 
-    /// All options of the mesh at once. Limits and seeds given before are replaced.
+    /// Replaces all options of the mesh, including limits and seeds that were set before.
     #[must_use]
     pub fn mesh_config(mut self, config: MeshConfig) -> Self {
         self.mesh = config;
         self
     }
 
-    /// All options of the sockets at once. [`NetConfig::limits`] is replaced by [`limits`](Self::limits).
+    /// Replaces all options of the driver. [`limits`](Self::limits) overrides
+    /// [`NetConfig::limits`].
     #[must_use]
     pub fn net_config(mut self, config: NetConfig) -> Self {
         self.net = config;
         self
     }
 
-    /// Bounds of the messages that wait for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB.
+    /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB.
     #[must_use]
     pub fn inbox(mut self, inbox: StreamConfig) -> Self {
         self.inbox = inbox;
         self
     }
 
-    /// Runs a [`Protocol`] on the node. Several can share it, each of another type and name.
-    /// [`MeshSocket::protocol`] gives access to it.
+    /// Adds a [`Protocol`] to the node. Protocols on one node need distinct types and names.
+    /// [`MeshSocket::protocol`] returns the handle to it.
     #[must_use]
     pub fn protocol<P: Protocol>(mut self, protocol: P) -> Self {
         self.protocols = self.protocols.and(protocol);
@@ -258,11 +263,12 @@ impl MeshBuilder {
         Ok(Handle::new(self.protocol(protocol).start().await?))
     }
 
-    /// Binds, and starts the node in the tokio runtime that runs this.
+    /// Binds the listeners, and starts the node on the current tokio runtime.
     ///
     /// # Errors
-    /// The address is in use or not this machine's; the system gives no random numbers; an id was given that
-    /// the node cannot prove or sign for.
+    /// The address is in use or does not belong to this machine; the transport, the local discovery
+    /// or the system's random number generator fails; or the node cannot prove or sign for the
+    /// given id.
     pub async fn start(self) -> Result<MeshSocket, StartError> {
         self.bind().await
     }
@@ -340,22 +346,21 @@ impl MeshBuilder {
     }
 }
 
-/// The options of the [`MeshBuilder`](crate::MeshBuilder) in a field: methods of a builder of another
-/// crate, with their documentation.
+/// Generates documented methods for another crate's builder, which forward to the
+/// [`MeshBuilder`](crate::MeshBuilder) in one of its fields.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! mesh_options {
     ($this:ident.$mesh:ident) => {
-        /// All options of the mesh node at once, but for its [subnet](Self::subnet). Those given before are
-        /// replaced.
+        /// Replaces all options of the mesh node, except for its [subnet](Self::subnet).
         #[must_use]
         pub fn mesh(mut $this, mesh: $crate::MeshBuilder) -> Self {
             $this.$mesh = mesh;
             $this
         }
 
-        /// Where to listen: at all addresses that the endpoint stands for. Default: a free port on
-        /// 127.0.0.1. `None`: nowhere; the node then only dials.
+        /// Sets the listening endpoint. The node listens on all addresses that it resolves to. With
+        /// `None`, the node only dials. Default: a free port on 127.0.0.1.
         #[must_use]
         pub fn listen(
             mut $this,
@@ -365,8 +370,8 @@ macro_rules! mesh_options {
             $this
         }
 
-        /// The address that peers are told to dial. Default: where the node listens; when it listens on
-        /// all interfaces, the one that leads outside.
+        /// Sets the address that the node advertises to peers. Default: the listening address or,
+        /// if the node listens on all interfaces, the address of the default route.
         #[must_use]
         pub fn advertise(
             mut $this,
@@ -376,7 +381,7 @@ macro_rules! mesh_options {
             $this
         }
 
-        /// How bytes travel. Default TCP.
+        /// Sets the transport. Default: TCP.
         #[must_use]
         pub fn transport(mut $this, transport: impl $crate::Transport) -> Self {
             $this.$mesh = $this.$mesh.transport(transport);
@@ -396,40 +401,41 @@ macro_rules! mesh_options {
             $this
         }
 
-        /// Encrypts all links, and connects only to nodes that have the same key. Default: no encryption,
-        /// as legacy peers need it.
+        /// Encrypts all links, and connects only to nodes that have the same key. Default: no
+        /// encryption, because legacy peers do not support keys.
         #[must_use]
         pub fn key(mut $this, key: $crate::NetworkKey) -> Self {
             $this.$mesh = $this.$mesh.key(key);
             $this
         }
 
-        /// The node's secret key, from which its id follows. Default: that of the file, if there is one, else
-        /// a new one.
+        /// Sets the node's secret key, from which its id is derived. Default: the one in the node's
+        /// file, or else a new one.
         #[must_use]
         pub fn identity(mut $this, identity: $crate::Identity) -> Self {
             $this.$mesh = $this.$mesh.identity(identity);
             $this
         }
 
-        /// Another id than that of the [identity](Self::identity), for a network without a
-        /// [key](Self::key). It is not kept in the file: give it at each start.
+        /// Overrides the id of the [identity](Self::identity), in a network without a
+        /// [key](Self::key). The file does not store it: set it at each start.
         #[must_use]
         pub fn id(mut $this, id: $crate::NodeId) -> Self {
             $this.$mesh = $this.$mesh.id(id);
             $this
         }
 
-        /// Whether broadcasts are signed, and those of others are accepted only if their author has signed
-        /// them: see [`MeshBuilder::signed`](rs2p_mesh::MeshBuilder::signed). Default: yes in a network with
-        /// a [key](Self::key).
+        /// Sets whether the node signs its broadcasts, and accepts only signed ones: see
+        /// [`MeshBuilder::signed`](rs2p_mesh::MeshBuilder::signed). Default: `true` if the network
+        /// has a [key](Self::key).
         #[must_use]
         pub fn signed(mut $this, signed: bool) -> Self {
             $this.$mesh = $this.$mesh.signed(signed);
             $this
         }
 
-        /// Nodes to begin with; they are dialled in the background, again and again.
+        /// Adds seeds: addresses that the node dials in the background to join the network, and
+        /// keeps retrying.
         #[must_use]
         pub fn seeds(
             mut $this,
@@ -439,35 +445,36 @@ macro_rules! mesh_options {
             $this
         }
 
-        /// What a frame from a peer may cost.
+        /// Sets the limits for frames from peers.
         #[must_use]
         pub fn limits(mut $this, limits: $crate::Limits) -> Self {
             $this.$mesh = $this.$mesh.limits(limits);
             $this
         }
 
-        /// What the node's random choices are drawn from. Default: from the system.
+        /// Seeds the node's random number generator. Default: a seed from the operating system.
         #[must_use]
         pub fn rng_seed(mut $this, seed: u64) -> Self {
             $this.$mesh = $this.$mesh.rng_seed(seed);
             $this
         }
 
-        /// All options of the mesh at once. Limits and seeds given before are replaced.
+        /// Replaces all options of the mesh, including limits and seeds that were set before.
         #[must_use]
         pub fn mesh_config(mut $this, config: $crate::MeshConfig) -> Self {
             $this.$mesh = $this.$mesh.mesh_config(config);
             $this
         }
 
-        /// All options of the sockets at once. `NetConfig::limits` is replaced by [`limits`](Self::limits).
+        /// Replaces all options of the driver. [`limits`](Self::limits) overrides
+        /// `NetConfig::limits`.
         #[must_use]
         pub fn net_config(mut $this, config: $crate::NetConfig) -> Self {
             $this.$mesh = $this.$mesh.net_config(config);
             $this
         }
 
-        /// Bounds of the users' messages that wait for [`MeshSocket::recv`](rs2p_mesh::MeshSocket::recv).
+        /// Sets the capacity of the queue for [`MeshSocket::recv`](rs2p_mesh::MeshSocket::recv).
         /// Default: 1,024 messages, 64 MiB.
         #[must_use]
         pub fn inbox(mut $this, inbox: $crate::StreamConfig) -> Self {
@@ -522,33 +529,33 @@ fn reachable(address: SocketAddr) -> Option<Endpoint> {
     (!ip.is_unspecified()).then(|| SocketAddr::new(ip, address.port()).into())
 }
 
-/// Why a node does not start.
+/// Why a node failed to start.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// It cannot listen.
+    /// The node cannot bind a listener.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// It was given an id that does not belong to its identity, in a network where that would be noticed.
+    /// The given id does not match the identity, and the network has a key or requires signatures.
     #[error(
         "in a network with a key or with signatures, the id of a node follows from its identity: give an \
          identity instead of an id"
     )]
     Id,
-    /// It cannot look for nodes in the local network.
+    /// Discovery on the local network failed to start.
     #[cfg(feature = "lan")]
     #[error("the local network cannot be searched: {0}")]
     Lan(io::Error),
-    /// It would accept nodes that it has refused before.
+    /// The node cannot read its stored revocations, so it would accept revoked nodes.
     #[error("the store has revocations in a form that this version cannot read: use a newer one")]
     Revocations,
-    /// Its transport cannot be used.
+    /// The transport failed to start.
     #[error("the transport cannot be used: {0}")]
     Transport(io::Error),
-    /// The system has no random numbers for it.
+    /// The system's random number generator failed.
     #[error("no random numbers from the system: {0}")]
     Random(#[from] getrandom::Error),
-    /// It stopped before it had begun.
+    /// The node stopped during its start.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }

@@ -31,11 +31,15 @@
 //!
 //! # Limits
 //!
-//! - Links are not encrypted, and any node can send under the id of another node.
+//! - By default, links are not encrypted, and any node can send under the id of another node. With
+//!   a network key (`MeshBuilder::key`), links are encrypted, ids are authenticated, and broadcasts
+//!   are signed.
 //! - Messages are not stored: nodes that are not connected do not receive them later.
-//! - By default, a broadcast has at most 1 MiB, and a message to one node 16 MiB. [`MeshConfig`] limits peers, addresses and memory.
+//! - By default, a broadcast has at most 1 MiB, and a message to one node 16 MiB. [`MeshConfig`]
+//!   limits peers, addresses and memory.
 //!
-//! py2p 0.7 and js2p 0.7 nodes can join the same network. `docs/tutorial/mesh.md` is the tutorial.
+//! Legacy peers (py2p 0.7 and js2p 0.7) can join networks without a key. `docs/tutorial/mesh.md` is
+//! the tutorial, and `docs/protocol/mesh.md` describes the protocol.
 
 mod address_book;
 mod backpressure;
@@ -117,7 +121,7 @@ pub use topics::{TopicMessage, Topics};
 pub use typed::{ConvertError, from_packet, to_packet};
 pub use versions::IncompatibleNode;
 
-// What stands in signatures of this crate, so that its users need no other one.
+// Types in this crate's signatures, so that its users need no other dependency.
 #[cfg(feature = "net")]
 pub use rs2p_base::net::{
     Connection, EventStream, NetConfig, Node, RecvError, Stopped, StreamConfig, TrafficCount,

@@ -1,4 +1,4 @@
-//! The one place where time comes from.
+//! The clock of the driver.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rs2p_wire::Limits;
 
-/// Limits and timeouts of the tokio driver. The page *Limits* of the book lists all limits of a node.
+/// Limits and timeouts of the tokio driver. `docs/limits.md` lists all limits of a node.
 #[derive(Clone, Debug)]
 pub struct NetConfig {
     /// Limits for frames of peers, equal to [`LinkConfig::limits`](crate::LinkConfig::limits).
@@ -21,19 +21,20 @@ pub struct NetConfig {
     /// Raise it if many nodes connect through one NAT. Loopback addresses are exempt, as programs on
     /// one machine often run many nodes, and need no protection from each other. Default 16.
     pub max_links_per_address: usize,
-    /// Maximum number of accepted links without a handshake. Further ones replace the oldest of the
-    /// address that has most of them, so that silent sockets keep nobody out. Default 256.
+    /// Maximum number of accepted links without a handshake. A further link replaces the oldest one
+    /// of the address that has the most, so that idle sockets cannot lock out other peers. Default
+    /// 256.
     pub max_links_without_handshake: usize,
-    /// Bytes of large frames, over 16 KiB, that can arrive at the same time on all links. Further ones
-    /// wait; those that stall meanwhile cost their link. Default 32 MiB.
+    /// Memory in bytes for incomplete frames of more than 16 KiB, on all links together. Further
+    /// frames wait for memory; meanwhile, the node closes links whose frames stall. Default 32 MiB.
     pub receive_memory: usize,
-    /// Bytes that can wait to be written to one link, before compression. A link that exceeds it
-    /// is closed as [`SlowReader`](crate::CloseReason::SlowReader). Should exceed
-    /// [`LinkConfig::soft_send_limit`](crate::LinkConfig::soft_send_limit) several times, so that a node's
-    /// own messages wait rather than cost a link. Default 16 MiB.
+    /// Maximum size of one link's send queue, in bytes before compression. A link that exceeds it
+    /// is closed as [`SlowReader`](crate::CloseReason::SlowReader). Set it to a multiple of
+    /// [`LinkConfig::soft_send_limit`](crate::LinkConfig::soft_send_limit), so that the node's own
+    /// messages wait instead of closing a link. Default 16 MiB.
     pub hard_send_limit: usize,
-    /// Bytes that can wait to be written to all links together, of messages for a single peer, such as
-    /// answers. A link that needs more than is still free is closed as
+    /// Memory in bytes for queued messages that go to a single peer, such as responses, on all
+    /// links together. A link that needs more than the free remainder is closed as
     /// [`SlowReader`](crate::CloseReason::SlowReader). Default 64 MiB.
     pub send_memory: usize,
     /// How long a dial can take, including the resolution of a name. All addresses of the name are
@@ -41,16 +42,16 @@ pub struct NetConfig {
     pub dial_timeout: Duration,
     /// How long a frame can take to arrive, plus one second for every 16 KiB. Default 60 s.
     pub frame_timeout: Duration,
-    /// How long frames that were accepted for sending can take to leave once a link is closing.
-    /// Default 5 s.
+    /// How long a closing link can take to write its queued frames. Default 5 s.
     pub flush_timeout: Duration,
     /// How long a closing link waits, after everything is written, for the peer to close its end.
     /// Closing with unread bytes would make the system discard what the peer has not read yet.
     /// Default 1 s.
     pub linger_timeout: Duration,
-    /// How long a full stream of events that is [paced](super::StreamConfig::backpressure) can keep the node
-    /// from reading its links. Nothing is received meanwhile, so keep it well below
-    /// [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). Default 1 s.
+    /// How long a full event stream with [back-pressure](super::StreamConfig::backpressure) can
+    /// stop the node from reading its links. The node receives nothing meanwhile, so keep it well
+    /// below [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). Default 1
+    /// s.
     pub backpressure_timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Bounded streams of events to a node's users.
+//! Bounded event streams from a node to its users.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -11,18 +11,18 @@ use futures_core::Stream;
 use thiserror::Error;
 use tokio::sync::Notify;
 
-/// How much of a stream may wait for its reader, and what happens then.
+/// The capacity of an event stream, and its behaviour when full.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamConfig {
-    /// Events that may wait. Default 1,024.
+    /// Maximum number of queued events. Default 1,024.
     pub events: usize,
-    /// What the waiting events may weigh in all, in bytes as the subscriber counts them; a single
-    /// event is kept whatever it weighs. Default 64 MiB.
+    /// Maximum total size of the queued events, in bytes as the subscriber counts them. A single
+    /// event is queued regardless of its size. Default 64 MiB.
     pub bytes: usize,
-    /// When the stream is full: whether the node stops reading from its links until there is room,
-    /// so that peers have to wait and nothing is lost. A reader that takes nothing for
-    /// [`backpressure_timeout`](super::NetConfig::backpressure_timeout) is no longer waited for. Default no: the
-    /// oldest event goes, and the reader is told.
+    /// Whether the node stops reading its links while the stream is full, so that peers wait and no
+    /// event is lost. The node stops waiting for a reader that takes no event for
+    /// [`backpressure_timeout`](super::NetConfig::backpressure_timeout). Default `false`: the
+    /// stream drops its oldest event and reports [`RecvError::Lagged`].
     pub backpressure: bool,
 }
 
@@ -61,20 +61,20 @@ struct Queue<T> {
     closed: bool,
 }
 
-/// Why there is no next event.
+/// Why a stream returned no event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecvError {
-    /// The reader was too slow. The stream goes on with the oldest event that is left.
+    /// The reader was too slow, and this many events were dropped. The stream continues with the
+    /// oldest remaining event.
     #[error("{0} events were dropped because they were not read in time")]
     Lagged(u64),
-    /// The node has stopped, and everything has been read.
+    /// The node has stopped, and the reader has received all events.
     #[error("the node has stopped")]
     Closed,
 }
 
 impl<T> EventStream<T> {
-    /// The next event, as soon as there is one. Cancel safe: no event is lost when the future is
-    /// dropped.
+    /// Waits for the next event. Cancel safe: dropping the future loses no event.
     ///
     /// # Errors
     /// Events were dropped, or the node has stopped.
@@ -97,8 +97,8 @@ impl<T> EventStream<T> {
         self.room.notify_waiters();
     }
 
-    /// Waits for an event, and takes what else is there, up to `limit` in all (one at least).
-    /// Cancel safe.
+    /// Waits for an event, and returns it with the other queued events: at least one, at most
+    /// `limit`. Cancel safe.
     ///
     /// # Errors
     /// As [`recv`](Self::recv).
@@ -114,7 +114,7 @@ impl<T> EventStream<T> {
         Ok(events)
     }
 
-    /// The next event, if there is one now.
+    /// Returns the next event without waiting, or `None` if none is queued.
     pub fn try_recv(&mut self) -> Option<Result<T, RecvError>> {
         self.next(&mut self.shared.lock())
     }
@@ -144,7 +144,7 @@ impl<T> EventStream<T> {
         Some(event)
     }
 
-    /// How many events wait to be read.
+    /// The number of queued events.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.shared.lock().events.len()

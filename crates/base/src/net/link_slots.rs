@@ -1,7 +1,7 @@
-//! Places for the links that peers open.
+//! Slots for incoming links.
 //!
-//! Sockets that say nothing cost their owner little, so they must not keep other peers out: they have
-//! a share of the places, and make room when it is full.
+//! Idle sockets are cheap for an attacker, so they must not lock out other peers. Sockets without a
+//! handshake get a share of the slots, and are evicted when it is full.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The lock of a machine. A thread that would wait for itself panics.
+//! The lock around a state machine. Locking it twice on one thread panics.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};

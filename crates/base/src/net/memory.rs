@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
 
-/// A network of its own without sockets: clones of one `Memory` reach each other, others do not.
+/// An in-process network without sockets. Only clones of the same `Memory` reach each other.
 ///
-/// Addresses are made up; port 0 picks a free one.
+/// Its addresses are virtual. Port 0 picks a free port.
 #[derive(Clone, Debug)]
 pub struct Memory {
     listeners: Arc<Mutex<BTreeMap<SocketAddr, mpsc::Sender<Connection>>>>,
@@ -26,7 +26,7 @@ impl Memory {
     /// Peers that may wait to be accepted.
     const BACKLOG: usize = 128;
 
-    /// An empty network that passes for TCP.
+    /// Creates an empty network. It has the same protocol id as TCP.
     #[must_use]
     pub fn new() -> Self {
         Self { listeners: Arc::default() }

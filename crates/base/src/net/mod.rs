@@ -1,19 +1,20 @@
-//! The tokio driver: any [`Machine`](crate::Machine) on real sockets.
+//! The tokio driver, which runs any [`Machine`](crate::Machine) on sockets.
 //!
-//! [`NodeBuilder`] binds, [`NodeBuilder::start`] sets a machine running, and [`Node`] is the handle
-//! to it. Bytes come and go over a [`Transport`]: [`Tcp`], or [`Memory`] within one process. [`Noise`], `Tls`
-//! and `WebSocket` (features `tls` and `websocket`) wrap another transport.
+//! [`NodeBuilder`] binds the sockets, [`NodeBuilder::start`] starts a machine, and [`Node`] is the
+//! handle to it. A [`Transport`] carries the bytes: [`Tcp`], or [`Memory`] within one process.
+//! [`Noise`], `Tls` and `WebSocket` (features `tls` and `websocket`) wrap another transport.
 //!
-//! A node has one task for deadlines, one for each address at which it accepts peers, and two for
-//! each link, which do the framing, hashing and compression. They and the handles take turns with
-//! the machine under a lock that is never held across a wait. Every queue between them is bounded:
-//! see [`NetConfig`] and [`StreamConfig`].
+//! A node has one task for deadlines, one for each listening address, and two for each link, which
+//! do the framing, hashing and compression. Tasks and handles share the machine through a lock that
+//! is never held across an `await`. Every queue between them is bounded: see [`NetConfig`] and
+//! [`StreamConfig`].
 //!
 //! # What is counted
 //!
-//! Each link's tasks run in a `tracing` span `link` with its number and address. Where the node
-//! listens is an event at level info, as is the end of a [`NetProblem`], whose start is a warning;
-//! opening, closing and failed dials are at level debug. Through the `metrics` facade:
+//! Each link's tasks run in a `tracing` span `link` with its number and address. The node logs the
+//! start of a [`NetProblem`] as a warning; its listening addresses and the end of a problem at
+//! level info; and opened links, closed links and failed dials at level debug. It reports these
+//! counters through the `metrics` facade:
 //!
 //! | metric | counts |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! Counters at the seams; the module's documentation has the table.
+//! Traffic counters and metrics. The documentation of `net` lists them.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use super::link_slots::Refused;
 use crate::machine::CloseReason;
 use rs2p_machine::Origin;
 
-/// What has passed over a node's links since it started, as counted by
+/// The traffic on a node's links since it started, as returned by
 /// [`Node::traffic`](super::Node::traffic).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,7 +20,7 @@ pub struct TrafficCount {
     pub bytes_received: u64,
     /// Frames dropped unread because their message was known.
     pub duplicates: u64,
-    /// Good frames that held no message.
+    /// Valid frames that contained no valid message.
     pub malformed: u64,
     /// Frames written.
     pub frames_sent: u64,

@@ -1,5 +1,5 @@
-//! Faults of this machine and its name servers that keep a node from its network: one line when one starts, one when it
-//! ends, and a list in between.
+//! Tracks faults of this machine and its name servers that keep a node from its network. The node
+//! logs the start and the end of each, and lists the current ones.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -13,31 +13,30 @@ use tracing::{info, warn};
 
 use crate::endpoint::Endpoint;
 
-/// A fault of this machine that keeps a node from its network, as
-/// [`Node::problems`](super::Node::problems) lists them. The node goes on trying, and the problem
-/// ends by itself once its cause is gone.
+/// A local fault that keeps a node from its network, as listed by
+/// [`Node::problems`](super::Node::problems). The node keeps retrying, and the problem ends when
+/// its cause is gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NetProblem {
-    /// What is at fault.
+    /// The kind of fault.
     pub fault: NetFault,
-    /// The system's own words for it.
+    /// The error message of the operating system.
     pub error: Arc<str>,
 }
 
-/// What can be at fault.
+/// The kinds of [`NetProblem`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NetFault {
-    /// The process has as many files and sockets open as it may (`ulimit -n`). Peers wait to be
+    /// The process has reached its limit of open files and sockets (`ulimit -n`). Peers wait to be
     /// accepted, and dials fail.
     NoDescriptors,
-    /// The system knows no way to other machines: the network is down, or not up yet.
+    /// The system has no route to other machines: the network is down, or not up yet.
     NoRoute,
-    /// A socket of the node accepts no peers or receives no datagrams.
+    /// A socket of the node fails to accept peers or to receive datagrams.
     Socket,
-    /// This host name cannot be resolved, and was tried at least twice: it is wrong, or no name
-    /// server answers.
+    /// This host name failed to resolve at least twice: it is wrong, or no name server responds.
     Name(Arc<str>),
     /// A WebSocket has refused a web page within the last 15 minutes, because its origin is not
     /// allowed. The error names the latest one.
@@ -45,7 +44,7 @@ pub enum NetFault {
 }
 
 impl NetFault {
-    /// The fault as programs read it: `no_descriptors`, `no_route`, `socket`, `name` or
+    /// The machine-readable name: `no_descriptors`, `no_route`, `socket`, `name` or
     /// `foreign_origin`.
     #[must_use]
     pub const fn code(&self) -> &'static str {

@@ -1,4 +1,4 @@
-//! From an endpoint to the addresses that it stands for.
+//! Resolves endpoints to socket addresses.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
@@ -10,9 +10,9 @@ use tokio::time::timeout;
 
 use crate::endpoint::Endpoint;
 
-/// The addresses of an endpoint, each once, in the order in which the system would try them. A name
-/// is looked up each time, since its addresses may change while a node runs; `localhost` is always
-/// 127.0.0.1 and `::1`.
+/// Resolves an endpoint to distinct addresses, in the system's order of preference. Names are not
+/// cached, because their addresses can change while a node runs. `localhost` is always 127.0.0.1
+/// and `::1`.
 ///
 /// # Errors
 /// [`NotFound`](ErrorKind::NotFound): the name has no address, or no name server answers within 7 s.

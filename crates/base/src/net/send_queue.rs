@@ -1,4 +1,4 @@
-//! Frames that wait to be written to a link.
+//! The send queue of a link.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -14,7 +14,7 @@ use super::resolve::resolve;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use crate::endpoint::Endpoint;
 
-/// TCP without delay: small frames leave at once.
+/// TCP with `TCP_NODELAY`, so that small frames are sent immediately.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 

@@ -33,12 +33,12 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// TLS as py2p and js2p use it: each node creates a certificate when it starts, and nobody verifies it.
-    /// So it keeps messages from those who only listen, but not from those who can redirect connections.
-    /// [`Noise`](super::Noise) protects from both.
+    /// Creates TLS as legacy peers use it: each node generates a certificate at its start, and no
+    /// peer verifies it. This protects against passive eavesdroppers, but not against an attacker
+    /// who can redirect connections. [`Noise`](super::Noise) protects against both.
     ///
     /// # Errors
-    /// The certificate cannot be created: the system gives no random numbers.
+    /// The certificate cannot be generated, because the system's random number generator failed.
     pub fn unverified(transport: impl Transport) -> io::Result<Self> {
         let created = generate_simple_self_signed(["rs2p".to_owned()]);
         let CertifiedKey { cert, signing_key } = created.map_err(io::Error::other)?;

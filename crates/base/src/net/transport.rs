@@ -1,4 +1,4 @@
-//! What a byte stream to a peer is made of.
+//! The interface of transports, which open byte streams to peers.
 
 #[cfg(feature = "websocket")]
 use std::error::Error;
@@ -22,14 +22,16 @@ use crate::endpoint::Endpoint;
 use crate::identity::Identity;
 use crate::node_id::NodeId;
 
-/// A way to open byte streams: TCP, the in-memory one of tests, and whatever wraps them.
+/// Opens byte streams. Implementations include TCP, an in-memory transport for tests, and wrappers
+/// of other transports.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
-    /// The protocol's name for it, part of the protocol id: `Plaintext`, `SSL`, `ws` or `wss`.
+    /// The name of the transport in the protocol id, such as `Plaintext`, `noise`, `SSL`, `ws` or
+    /// `wss`.
     fn encryption(&self) -> &'static str;
 
-    /// Prepares the transport for the node with this identity, before anything else. Default: nothing has to be
-    /// done.
+    /// Prepares the transport for the node with this identity, before it listens or dials. The
+    /// default does nothing.
     ///
     /// # Errors
     /// The transport cannot be used.
@@ -38,7 +40,7 @@ pub trait Transport: Send + Sync + 'static {
         Ok(())
     }
 
-    /// The address at which peers reach the node, if that is not the one at which it listens.
+    /// The address at which peers reach the node, if it differs from the listening address.
     fn advertised(&self) -> Option<Endpoint> {
         None
     }
@@ -46,19 +48,20 @@ pub trait Transport: Send + Sync + 'static {
     /// Listens for peers. Port 0 picks a free one.
     ///
     /// # Errors
-    /// The address is in use, or not this machine's.
+    /// The address is in use, or does not belong to this machine.
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>>;
 
-    /// Opens a stream to a host, whose name is looked up each time. Dropping the future cancels the
-    /// attempt.
+    /// Opens a stream to a host, and resolves its name on each call. Dropping the future cancels
+    /// the attempt.
     ///
     /// # Errors
-    /// The name has no address, or none of them has answered by the deadline. The caller drops an
-    /// attempt that lasts longer, and then knows no reason.
+    /// The name does not resolve, or no address responds by the deadline. The caller drops an
+    /// attempt that takes longer, and can then report only a timeout.
     async fn dial(&self, to: &Endpoint, deadline: Instant) -> io::Result<Connection>;
 
-    /// Completes a stream that a peer has opened, but not at a [listener](Self::listen) of this transport:
-    /// see [`Node::accept`](super::Node::accept). Default: nothing has to be done.
+    /// Runs the transport's handshake on a stream that was not accepted by one of its
+    /// [listeners](Self::listen): see [`Node::accept`](super::Node::accept). The default returns
+    /// the stream unchanged.
     ///
     /// # Errors
     /// The peer uses another transport, or has no access.
@@ -94,46 +97,47 @@ impl Transport for Arc<dyn Transport> {
     }
 }
 
-/// Takes in streams that peers open.
+/// Accepts incoming streams.
 #[async_trait]
 pub trait Listener: Send {
-    /// Where it listens; the real port where 0 was asked for.
+    /// The bound address. If port 0 was requested, it has the assigned port.
     ///
     /// # Errors
-    /// The system cannot tell.
+    /// The system cannot report the address.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 
-    /// The next peer. Cancel safe: a peer is not lost when the future is dropped.
+    /// Waits for the next peer. Cancel safe: dropping the future loses no peer.
     ///
     /// # Errors
-    /// This one could not be taken; the next may well be.
+    /// Accepting failed. A later call can succeed.
     async fn accept(&mut self) -> io::Result<Incoming>;
 }
 
-/// A peer at the door.
+/// An incoming stream before the handshake of its transport.
 pub struct Incoming {
-    /// Its address, for the limits of links per address. The [`Connection`] has the one to report.
+    /// The peer's address, for the limit of links per address. The node reports the address in the
+    /// [`Connection`] instead.
     pub remote: SocketAddr,
-    /// What it takes until bytes can flow: nothing for TCP, a handshake of its own for others. It
-    /// runs apart from the accept loop, so a silent peer holds nobody up.
+    /// Runs the handshake of the transport, if it has one. It runs outside the accept loop, so a
+    /// stalled peer does not delay others.
     pub opening: Pin<Box<dyn Future<Output = io::Result<Connection>> + Send>>,
 }
 
 /// An open byte stream.
 pub struct Connection {
-    /// What comes from the peer.
+    /// The receiving half.
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
-    /// What goes to the peer. Shutting it down tells the peer that nothing more comes.
+    /// The sending half. Shutting it down signals the end of the stream to the peer.
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
-    /// The address at the other end.
+    /// The peer's address.
     pub remote: Endpoint,
-    /// The node at the other end, if the transport has proof of that. The link ends if the peer claims to
-    /// be another one.
+    /// The peer's id, if the transport has authenticated it. The link is closed if the peer claims
+    /// another id.
     pub peer: Option<NodeId>,
 }
 
 impl Connection {
-    /// A stream to a peer that may be any node.
+    /// Creates a stream to an unauthenticated peer.
     pub fn new(
         reader: impl AsyncRead + Send + Unpin + 'static,
         writer: impl AsyncWrite + Send + Unpin + 'static,
@@ -143,8 +147,8 @@ impl Connection {
         Self { reader, writer, remote: remote.into(), peer: None }
     }
 
-    /// A stream whose bytes arrive and leave in messages, such as those of a WebSocket that a web server has
-    /// accepted. Where a message begins and ends has no meaning.
+    /// Creates a byte stream from a stream and a sink of messages, such as a WebSocket that a web
+    /// server has accepted. Message boundaries have no meaning.
     ///
     /// A message is in memory before the node sees it, and no limit of the node covers that memory. Limit the
     /// size of messages, or use [`from_websocket`](Self::from_websocket), which assembles none.

@@ -61,9 +61,9 @@ impl WebSocket {
         self
     }
 
-    /// Maximum size of a message that can arrive, in bytes; a peer that announces a larger one is
-    /// disconnected. js2p sends each of its frames as one message. Default: no limit besides that of
-    /// frames, since messages take no memory of their own.
+    /// Sets the maximum size of a received message, in bytes. The node disconnects a peer that
+    /// announces a larger one. js2p sends each frame as one message. Default: only the frame limit
+    /// applies, because messages are not buffered.
     #[must_use]
     pub fn max_message(mut self, bytes: usize) -> Self {
         self.max_message = bytes as u64;
@@ -89,8 +89,8 @@ impl Transport for WebSocket {
 }
 
 impl Connection {
-    /// The WebSocket on a stream whose upgrade a web server has answered with the status 101, without
-    /// extensions. The limits of the node apply as they do to [`WebSocket`].
+    /// Creates a connection from a stream whose WebSocket upgrade a web server has answered with
+    /// status 101, without extensions. The limits of the node apply as they do to [`WebSocket`].
     ///
     /// The web server has to [check the origin](WebOrigin::check) before it answers.
     pub fn from_websocket(

@@ -1,4 +1,4 @@
-//! The driver with a machine that does next to nothing.
+//! Tests of the driver with a minimal state machine.
 
 use super::*;
 use crate::net::events::{StreamConfig, stream};

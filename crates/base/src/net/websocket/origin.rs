@@ -1,15 +1,15 @@
-//! Which web pages can connect.
+//! Checks the origin of web pages that connect.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-/// Where web pages come from ([RFC 6454](https://www.rfc-editor.org/rfc/rfc6454)), written as
-/// `https://app.example.org` or `http://192.168.1.5:3000`. `*` stands for all origins.
+/// The origin of web pages ([RFC 6454](https://www.rfc-editor.org/rfc/rfc6454)), written as
+/// `https://app.example.org` or `http://192.168.1.5:3000`. `*` matches all origins.
 ///
-/// A browser lets every page open a WebSocket to every address that it reaches, and only tells the server
-/// the origin of the page. Without a [check](Self::check), any site that a user visits can use the user's
-/// nodes.
+/// A browser lets every page open a WebSocket to any reachable address, and only reports the page's
+/// origin to the server. Without a [check](Self::check), any site that a user visits can use the
+/// user's nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebOrigin(Option<Site>);
 
@@ -21,11 +21,11 @@ struct Site {
     port: Option<u16>,
 }
 
-/// A text is no [`WebOrigin`].
+/// Why a string is not a valid [`WebOrigin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WebOriginError {
-    /// It does not begin with a scheme.
+    /// The scheme is missing or invalid.
     #[error("an origin begins with its scheme, as in https://app.example.org")]
     Scheme,
     /// The host is missing or invalid.
@@ -40,7 +40,7 @@ pub enum WebOriginError {
     /// A path, query or fragment follows the host.
     #[error("an origin ends with its host or port: leave out the path")]
     Path,
-    /// It is `null`, or that of local files.
+    /// The origin is `null`, or that of local files.
     #[error(
         "local files have the origin null, which any site can give its pages: serve the page from \
          http://localhost, or allow all origins with *"
