@@ -1,26 +1,26 @@
-//! Addresses: one form for each, and which of them are passed on to whom.
+//! Canonical addresses, and the rules for which addresses a peer receives.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 
 use crate::packet::Contact;
 
-/// The IP versions that a node sends over.
+/// The IP versions that a node can send over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IpVersions {
-    /// Over IPv4.
+    /// Whether the node can send over IPv4.
     pub v4: bool,
-    /// Over IPv6.
+    /// Whether the node can send over IPv6.
     pub v6: bool,
 }
 
 impl IpVersions {
-    /// IPv4 alone, as every legacy peer.
+    /// IPv4 only, like every legacy peer.
     pub const V4: Self = Self { v4: true, v6: false };
 
-    /// Both.
+    /// IPv4 and IPv6.
     pub const BOTH: Self = Self { v4: true, v6: true };
 
-    /// Whether a datagram can be sent there.
+    /// Returns `true` if the IP version of `address` is enabled.
     #[must_use]
     pub const fn reach(self, address: &SocketAddr) -> bool {
         match address {
@@ -55,9 +55,9 @@ pub(crate) fn is_for(node: &SocketAddr, to: &SocketAddr, versions: IpVersions) -
         && (!is_link_local(node) || is_link_local(to) && zone(node) == zone(to))
 }
 
-/// A node that a peer at `from` reports, as this node reaches it; nothing if it cannot be right
-/// (spec, D18). Zones have a meaning on one machine alone, so none is ever sent: a link-local node
-/// is on the link by which it was reported.
+/// Converts a contact reported by the peer at `from` to an address that this node can use, or
+/// `None` if it is invalid (D18 in `docs/protocol/bytestag.md`). Zones are local to a machine and
+/// never sent, so a link-local contact gets the zone of the reporting peer.
 pub(crate) fn reported(node: &Contact, from: &SocketAddr, versions: IpVersions) -> Option<Contact> {
     let mut address = canonical(node.address);
     if let SocketAddr::V6(v6) = &mut address

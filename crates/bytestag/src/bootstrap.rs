@@ -1,4 +1,4 @@
-//! Addresses by which a node gets into its network, and back into it.
+//! The addresses through which a node joins and rejoins its network.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Questions that wait for an answer.
+//! Requests that await a response.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,11 +8,11 @@ use bytes::Bytes;
 use rs2p_base::{Deadlines, RequestId, Time};
 use rs2p_kad::Key;
 
-/// The questions under way, by what their answers repeat.
+/// The requests in flight, by request id.
 ///
-/// Each is sent twice at most, as the same datagram (spec, section 4). An answer that comes after the
-/// operation has stopped waiting still counts: it shows that the node is there. The number of
-/// questions is bounded by that of operations and by a few for each.
+/// Each is sent at most twice, as the same datagram. A response that arrives after the operation
+/// has stopped waiting still shows that the peer is alive. Each operation has only a few requests
+/// in flight, so the limit on operations bounds their number.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     open: BTreeMap<Key, Call>,

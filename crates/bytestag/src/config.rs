@@ -1,4 +1,4 @@
-//! What a node may be told.
+//! The options of a node.
 
 use std::time::Duration;
 
@@ -7,89 +7,104 @@ use rs2p_kad::{LookupConfig, TableConfig};
 
 use crate::address::IpVersions;
 
-/// Limits and timeouts of a node. The defaults are those of the reference where it has any (spec,
-/// section 1).
+/// The limits and timeouts of a node. Where Bytestag has a default, the same one applies here.
 #[derive(Clone, Debug)]
 pub struct DhtConfig {
-    /// The routing table.
+    /// The size limits of the routing table.
     pub table: TableConfig,
-    /// The IP versions that datagrams can be sent over; the node asks for no addresses of another.
-    /// [`DhtNode`](crate::DhtNode) takes them from where it listens. Default: IPv4 alone.
+    /// The IP versions that the node can send over. It requests no contacts of other versions.
+    /// [`DhtNode`](crate::DhtNode) derives this from its listen address. Default: IPv4 only.
     pub ip_versions: IpVersions,
-    /// Whether the node only uses the network: rs2p nodes answer it, but do not enter it in their
-    /// routing tables, so none of them waits for it once it has gone. For nodes that run for seconds,
-    /// or that others cannot reach. What it publishes is kept by other nodes alone. `false`.
+    /// Whether the node uses the network without serving it. Default: `false`.
+    ///
+    /// rs2p nodes respond to a client, but do not add it to their routing tables, so they never
+    /// wait for it after it exits. Use this for short-lived or unreachable nodes. Only other nodes
+    /// serve the values that a client publishes.
     pub is_client: bool,
-    /// Searches.
+    /// The options of lookups.
     pub lookup: LookupConfig,
-    /// Nodes to join by: tried for as long as no other node answers, and from time to time after
-    /// that, so that parts of a network that were cut off from each other meet again. Names are
-    /// resolved for each attempt. None by default, 1,024 at most.
+    /// The nodes to join through, at most 1,024. Default: none.
+    ///
+    /// The node retries them while no other node responds, and occasionally afterwards, so that a
+    /// partitioned network merges again. It resolves names for each attempt.
     pub seeds: Vec<Endpoint>,
-    /// How long to wait at most for the answer to a question before it is sent once more, and how
-    /// long after that. 1 s and 3 s. After the first, another node is asked as well. Once round trips
-    /// have been measured, lookups wait for as long as these take, and go on without a late answer;
-    /// a node that gives none within the sum of these times is dropped from the table.
+    /// The maximum wait for a response before and after the one retransmission. Default: 1 s, 3 s.
+    ///
+    /// After the first timeout, a lookup also queries another node. Once round-trip times are
+    /// measured, lookups wait only that long, and continue without late responses. A peer that does
+    /// not respond within the sum of both timeouts is removed from the routing table.
     pub timeouts: [Duration; 2],
-    /// The same for a question whether a value may be stored, which old nodes take seconds to
-    /// answer. 5 s each.
+    /// The same timeouts for store requests, which legacy peers take seconds to answer. Default: 5
+    /// s each.
     pub store_timeouts: [Duration; 2],
-    /// How long to wait for the confirmation of a piece before it is sent once more, and how long
-    /// after that, among nodes without the windowed transfer. 5 s each.
+    /// The wait for a piece's acknowledgement before and after the one retransmission, for peers
+    /// without the windowed transfer. Default: 5 s each.
     pub chunk_timeouts: [Duration; 2],
-    /// How long a transfer may be silent before it is given up. 10 s.
+    /// The time without progress after which a transfer is aborted. Default: 10 s.
     pub idle: Duration,
-    /// How long after a node's leave to send a value, or its wish to have one, the first piece
-    /// leaves: old nodes often miss one that comes at once (spec, D2). Also how long they have to
-    /// file a value before they are asked for it. 40 ms; not used between nodes of rs2p.
+    /// The delay before the first piece of a transfer to a legacy peer. Default: 40 ms.
+    ///
+    /// Legacy peers often miss a piece that immediately follows their request or permission (D2 in
+    /// `docs/protocol/bytestag.md`). They also get this long to store a value before the node
+    /// checks for it. The delay does not apply between rs2p nodes.
     pub legacy_delay: Duration,
-    /// Nodes a value is stored on. 20, the `k` of Kademlia.
+    /// The number of nodes that store each value. Default: 20, Kademlia's `k`.
     pub copies: usize,
-    /// Nodes that are sent the same value at a time. 3.
+    /// The number of nodes to which one value is transferred concurrently. Default: 3.
     pub parallel: usize,
-    /// How long values live (86,490 s), from their last publication on; values far from their
-    /// place live shorter.
+    /// The lifetime of a value after its last publication. Default: 86,490 s. Values expire sooner
+    /// on nodes far from their key.
     pub expire: Duration,
-    /// How often a node's own values are published. 86,400 s, a little less than values live.
+    /// The interval at which the node republishes its own values. Default: 86,400 s, slightly less
+    /// than their lifetime.
     pub republish: Duration,
-    /// How often values of others are passed on to the nodes nearest to them. 3,600 s.
+    /// The interval at which the node replicates other nodes' values to the nodes closest to their
+    /// keys. Default: 3,600 s.
     pub replicate: Duration,
-    /// How long a bucket may go without news before a key in it is looked up. 3,600 s.
+    /// The time without activity after which a bucket is refreshed by a lookup. Default: 3,600 s.
     pub refresh: Duration,
-    /// How long nothing may be heard of other nodes before a contact is pinged, then more of them
-    /// until one answers. 60 s; longer saves a datagram a minute and notices an outage later.
+    /// The time without incoming datagrams after which the node pings a contact, and then more
+    /// contacts until one responds. Default: 60 s. A longer time saves up to one datagram per
+    /// minute, but detects outages later.
     pub keep_alive: Duration,
-    /// Bytes of others' values that are kept: 256 MiB, since they may be in memory. A node with a
-    /// [store](crate::DhtNodeBuilder::store) uses a tenth of the free disk instead. With 0 every one is
-    /// refused, and the node still serves its own, which have no limit. Each value also counts 192
-    /// bytes of bookkeeping, which together may exceed the capacity by a 64th, or by 64 KiB.
+    /// The number of bytes available for other nodes' values. Default: 256 MiB, because they may be
+    /// in memory. A node with a [store](crate::DhtNodeBuilder::store) defaults to a tenth of the
+    /// free disk space instead.
+    ///
+    /// With 0, the node rejects all such values. Its own values have no limit, and are still
+    /// served. Each value also counts 192 bytes of overhead. In total, the overhead may exceed the
+    /// capacity by 1/64, or by 64 KiB.
     pub capacity: u64,
-    /// How many values of others are kept, whatever their size: each takes some 300 bytes of
-    /// memory. 1,000,000.
+    /// The maximum number of other nodes' values, regardless of size. Each takes about 300 bytes of
+    /// memory. Default: 1,000,000.
     pub max_values: usize,
-    /// How many values of others are kept under the key of a file, and how many of them from one
-    /// [network](rs2p_kad::Address::prefix): 64 and 4. A file has one description, or a few, but any
-    /// node can store false ones. At the limit, the network with most values loses one.
+    /// The maximum number of other nodes' values under one file's key: in total, and from one
+    /// [network](rs2p_kad::Address::prefix). Default: 64 and 4.
+    ///
+    /// A file has only one or a few descriptions, but any node can store false ones. At the limit,
+    /// the node evicts a value of the network that has the most.
     pub max_values_per_key: [usize; 2],
-    /// Whether a value is kept under a key that is neither its SHA-1 nor that of the file it
-    /// describes. Nothing ties such a value to its key (spec, D21). `false`.
+    /// Whether to accept a value whose key is neither its own SHA-1 hash nor that of the file it
+    /// describes. Such a key cannot be verified (D21 in `docs/protocol/bytestag.md`). Default:
+    /// `false`.
     pub keeps_foreign_keys: bool,
-    /// Values that are being sent to legacy peers, at most: 64, and 8 to one address. A request beyond
-    /// is not answered, as by a busy node.
+    /// The maximum number of concurrent uploads to legacy peers: in total, and per address.
+    /// Default: 64 and 8. Further requests get no response, as from a busy node.
     pub uploads: [usize; 2],
-    /// Values of others that are being received at the same time, at most: 64, and 8 from one
-    /// address. Beyond that, stores are refused.
+    /// The maximum number of other nodes' values being received concurrently: in total, and per
+    /// address. Default: 64 and 8. Further store requests are rejected.
     pub incoming: [usize; 2],
-    /// Operations of the user that are under way at the same time: 16,384. One more fails at once.
+    /// The maximum number of concurrent operations. Further ones fail immediately. Default: 16,384.
     pub operations: usize,
-    /// Datagrams a second that are taken from one address, and as many at once after a pause.
-    /// 5,000; the loopback network counts by port. Those that decompress to more than 2 KiB count as
-    /// several.
+    /// The datagrams per second accepted from one address, and also the burst size. Default: 5,000.
+    ///
+    /// On loopback, each port counts as one address. A datagram that decompresses to more than 2
+    /// KiB counts as several.
     pub rate: u32,
-    /// Whether the extensions of rs2p are spoken to nodes that know them. `true`.
+    /// Whether to use the rs2p protocol extension with peers that support it. Default: `true`.
     pub extended: bool,
-    /// Whether a value that was fetched is stored on the nearest node that was asked and lacks it
-    /// (Kademlia, section 2.3). `true`.
+    /// Whether to cache a fetched value on the closest queried node that lacks it (Kademlia,
+    /// section 2.3). Default: `true`.
     pub caches: bool,
 }
 
@@ -127,5 +142,5 @@ impl Default for DhtConfig {
     }
 }
 
-/// The longest value, in bytes: a receiver takes no more (spec, section 1).
+/// The maximum size of a value in bytes. Receivers, including legacy peers, accept no more.
 pub const MAX_VALUE: usize = 1 << 20;

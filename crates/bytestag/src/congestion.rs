@@ -1,11 +1,10 @@
-//! How many pieces may be in flight to one address.
+//! Congestion control: the number of pieces in flight to one address.
 //!
-//! Counting losses, as TCP does, would make a radio link that loses two datagrams in a hundred a
-//! hundred times slower than it is. So this goes by the round trip time, as FAST TCP and Vegas do:
-//! pieces beyond what the path holds only wait in the queue before its slowest link, which the
-//! growing round trip time shows. Each round trip the window becomes what has been delivered, less
-//! the part that waited, plus a queue of some 50 ms. Losses matter only where they are many: then the
-//! queue does not fit where it has to wait.
+//! Loss-based control, as in classic TCP, would slow a radio link with 2 % loss by a factor of a
+//! hundred. This controller uses the round-trip time instead, like FAST TCP and Vegas. Pieces
+//! beyond the path's capacity queue at its slowest link, which increases the round-trip time. Once
+//! per round trip, the window is set to the amount delivered, minus the part that was queued, plus
+//! a queue of about 50 ms. Only heavy loss matters: it shows that this queue overflows a buffer.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Where the bytes of values are kept.
+//! Storage backends for the bytes of values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,29 +9,28 @@ use crate::error::ContentsError;
 use crate::value::ValueId;
 use crate::values::Record;
 
-/// Where the bytes of values are kept: in memory ([`MemoryContents`]), in a file
-/// ([`DiskContents`](crate::DiskContents)), or in something of one's own.
+/// A storage backend for values: memory ([`MemoryContents`]), a file
+/// ([`DiskContents`](crate::DiskContents)), or a custom implementation.
 ///
-/// What is kept and for how long is decided elsewhere; this only holds bytes. It is called while
-/// the node waits, so it should answer from memory or within a few milliseconds, and hand slow
-/// work to a thread.
+/// The backend only holds bytes; the node decides what to store and for how long. Calls block the
+/// node, so they should return within a few milliseconds and move slow work to a thread.
 pub trait Contents: Send {
-    /// What was kept before the node started.
+    /// Returns the records of the values stored before the node started.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the records cannot be read.
     fn records(&self) -> Result<Vec<(ValueId, Record)>, ContentsError>;
 
-    /// The bytes of a value; nothing if they are not here.
+    /// Returns the bytes of a value, or `None` if it is not stored.
     ///
     /// # Errors
-    /// They cannot be read.
+    /// Fails if the bytes cannot be read.
     fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ContentsError>;
 
-    /// Keeps the bytes of a value, or replaces what is noted of it when there are none.
+    /// Stores a value with its record. If `value` is `None`, replaces only the record.
     ///
     /// # Errors
-    /// There is no room for it.
+    /// Fails if the value cannot be stored, for example for lack of space.
     fn write(
         &mut self,
         id: &ValueId,
@@ -39,11 +38,11 @@ pub trait Contents: Send {
         value: Option<&Bytes>,
     ) -> Result<(), ContentsError>;
 
-    /// Forgets a value.
+    /// Removes a value.
     fn remove(&mut self, id: &ValueId);
 }
 
-/// Values in memory: gone with the node.
+/// An in-memory backend, whose values are lost when the node stops.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryContents(BTreeMap<ValueId, Bytes>);
 
@@ -73,12 +72,12 @@ impl Contents for MemoryContents {
     }
 }
 
-/// Values that lie somewhere else and are only read: the parts of shared files.
+/// A read-only source of values that are stored elsewhere, such as the parts of shared files.
 pub trait Library: Send + Sync {
-    /// The bytes of a value; nothing if they are not there any more.
+    /// Returns the bytes of a value, or `None` if they are no longer available.
     ///
     /// # Errors
-    /// They cannot be read.
+    /// Fails if the bytes cannot be read.
     fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ContentsError>;
 }
 

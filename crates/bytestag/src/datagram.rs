@@ -12,30 +12,30 @@ use crate::members;
 /// A JSON object, as a datagram holds it.
 pub(crate) type Object = Map<String, Value>;
 
-/// The most that is read, in bytes: what fits into a UDP datagram over IPv4.
+/// The maximum size of a received datagram in bytes: the largest UDP payload over IPv4.
 pub const MAX_RECEIVED: usize = 65_507;
 
-/// The most that a datagram may hold once it is decompressed, in bytes: as much as the longest one without
-/// compression.
+/// The maximum decompressed size of a datagram in bytes, about that of the largest uncompressed
+/// datagram.
 pub const MAX_INFLATED: usize = 64 * 1024;
 
-/// The most that is sent, in bytes: old nodes read no more (spec, section 15, rule 3).
+/// The maximum size of a sent datagram in bytes. Legacy peers read no more.
 pub const MAX_SENT: usize = 8_192;
 
-/// Why a datagram is none of this protocol. It is dropped, and costs its sender nothing else.
+/// An error decoding a datagram. The node drops the datagram, and does not penalise its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DatagramError {
-    /// Longer than [`MAX_RECEIVED`].
+    /// The datagram is longer than [`MAX_RECEIVED`].
     #[error("longer than {MAX_RECEIVED} bytes")]
     TooLong,
-    /// It is no zlib stream, or one that was cut or damaged.
+    /// The datagram is not a zlib stream, or is truncated or corrupt.
     #[error("no whole zlib stream")]
     Compression,
-    /// It inflates to more than [`MAX_INFLATED`].
+    /// The datagram decompresses to more than [`MAX_INFLATED`].
     #[error("inflates to more than {MAX_INFLATED} bytes")]
     TooLarge,
-    /// What was compressed is no JSON object.
+    /// The decompressed data is not a JSON object.
     #[error("no JSON object")]
     Json,
 }

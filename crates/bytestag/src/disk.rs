@@ -1,4 +1,4 @@
-//! The bytes of values in a file.
+//! The storage backend that keeps values in a file.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -12,12 +12,14 @@ use crate::error::ContentsError;
 use crate::value::ValueId;
 use crate::values::Record;
 
-/// Values in a file, of which what is noted and the bytes are entries of their own: noting that a
-/// value was published again does not write it again.
+/// A backend that stores values in a file.
 ///
-/// Writing is left to a thread, so a value is durable some milliseconds after it was accepted. While
-/// the disk fails, values of other nodes are refused, which find room elsewhere. Values published
-/// here are kept in memory, and written when the disk works again.
+/// A value's record and bytes are separate entries, so republishing does not rewrite the bytes. A
+/// background thread does the writing, so a value becomes durable a few milliseconds after it is
+/// accepted.
+///
+/// While writes fail, the backend rejects other nodes' values, which are then stored elsewhere. It
+/// keeps the node's own values in memory, and writes them when the disk recovers.
 pub struct DiskContents {
     writer: Writer,
     /// Closed with the writer.
@@ -27,13 +29,13 @@ pub struct DiskContents {
 }
 
 impl DiskContents {
-    /// What a file of this kind is called: see [`Store::open`].
+    /// The store kind of this backend: see [`Store::open`].
     pub const KIND: &str = "bytestag 1";
 
-    /// Values in this file. Closing [its writer](Self::writer) closes the file.
+    /// Creates a backend on `store`. Closing [its writer](Self::writer) closes the file.
     ///
     /// # Errors
-    /// The system has no room for a thread.
+    /// Fails if the writer thread cannot be spawned.
     pub fn new(store: Store) -> Result<Self, StoreError> {
         let store = Arc::new(store);
         let opened = Arc::downgrade(&store);
@@ -41,15 +43,17 @@ impl DiskContents {
         Ok(Self { writer, store: opened, is_reserving: false })
     }
 
-    /// Never uses the last GiB of the disk for values of others, or the last tenth of a small one.
+    /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
     #[must_use]
     pub const fn reserving(mut self) -> Self {
         self.is_reserving = true;
         self
     }
 
-    /// How many bytes of other nodes' values the disk has room for, where so many are stored already: a
-    /// tenth of what they and the free part have together. Nothing if the system does not say.
+    /// Returns a capacity in bytes for other nodes' values, given that `stored` bytes are in use.
+    ///
+    /// The capacity is at most a tenth of `stored` plus the free space. Returns `None` if the
+    /// system does not report free space.
     #[must_use]
     pub fn room(&self, stored: u64) -> Option<u64> {
         let disk = Disk::of(self.writer.path())?;
@@ -62,7 +66,7 @@ impl DiskContents {
         disk.is_some_and(|disk| disk.free < disk.reserved() + value.len() as u64)
     }
 
-    /// What writes to the file.
+    /// Returns the writer of the file.
     #[must_use]
     pub const fn writer(&self) -> &Writer {
         &self.writer

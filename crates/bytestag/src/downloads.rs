@@ -1,4 +1,4 @@
-//! Values on their way in.
+//! Incoming transfers of values.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What can go wrong with an operation.
+//! The errors of operations.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,11 +10,11 @@ use thiserror::Error;
 use crate::config::MAX_VALUE;
 use crate::value::ValueId;
 
-/// Why a ping or a join came to nothing.
+/// An error from a ping or a join.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReachError {
-    /// Nobody answered, in two attempts each.
+    /// No address responded to either of two attempts.
     #[error("no node answers at {}: is one running there, and do datagrams get through?", list(.0))]
     Silent(Vec<SocketAddr>),
     /// None of the names can be resolved.
@@ -23,91 +23,91 @@ pub enum ReachError {
     /// No address was given.
     #[error("no address to join by: name a node that is in the network")]
     NoAddress,
-    /// The node has no socket for addresses of this IP version, or none that reaches other machines.
+    /// The node has no socket for this IP version, or none that reaches other machines.
     #[error("{} cannot be reached from where this node listens: listen on [::]:0, for IPv4 and IPv6", list(.0))]
     IpVersion(Vec<SocketAddr>),
-    /// Too much is under way. Wait for some of it to end.
+    /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
 }
 
-/// Why a value could not be fetched.
+/// An error fetching a value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum GetError {
-    /// No node is known: join first.
+    /// The node has no responsive contacts. Join a network first.
     #[error("no node is known: join a network first")]
     Alone,
-    /// The nodes nearest to the key were asked, and none has it.
+    /// None of the nodes closest to the key has the value.
     #[error("no value under {key}: the {asked} nearest nodes that answered have none")]
     Absent {
-        /// Where it should be.
+        /// The requested key.
         key: Key,
-        /// How many answered.
+        /// The number of nodes that responded.
         asked: usize,
     },
-    /// It was part of a file that has changed where it is shared, and no other node has it.
+    /// The value was part of a shared file that has changed, and no other node has it.
     #[error("{id} was part of a file that has changed at the node that shares it")]
     Changed {
-        /// The value.
+        /// The id of the value.
         id: ValueId,
     },
-    /// Nodes say that they have it, and none of them sent it whole and right.
+    /// Some nodes list the value, but none sent a complete and correct copy.
     #[error(
         "{id} is said to be at {sources} nodes, but {wrong} of them sent something else and the others nothing"
     )]
     Unavailable {
-        /// The value.
+        /// The id of the value.
         id: ValueId,
-        /// Nodes that said they have it.
+        /// The number of nodes that listed the value.
         sources: usize,
-        /// Nodes that sent bytes of another SHA-1.
+        /// The number of nodes that sent data with the wrong SHA-1 hash.
         wrong: usize,
     },
-    /// Too much is under way. Wait for some of it to end.
+    /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
 }
 
-/// Why a value could not be published.
+/// An error publishing a value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PutError {
-    /// It is too long. Nothing has changed; share it as a file instead.
+    /// The value is too large. Nothing has changed; share it as a file instead.
     #[error("a value of {0} bytes, where {MAX_VALUE} are the most: share it as a file")]
     TooLong(usize),
-    /// Its place for contents failed. Nothing has changed.
+    /// The storage backend failed. Nothing has changed.
     #[error("the value cannot be kept here: {0}")]
     Contents(String),
-    /// It is kept here and will be published once a node is known; none is now.
+    /// No other node accepted the value. This node keeps it and retries in the background.
     #[error(
         "no node took the value: {refused} refused, {silent} were silent. It is kept here and tried again"
     )]
     Nowhere {
-        /// Nodes that refused.
+        /// The number of nodes that rejected the value.
         refused: usize,
-        /// Nodes that were silent or lost the value on the way.
+        /// The number of nodes that timed out or lost the value in transfer.
         silent: usize,
     },
-    /// Too much is under way. Wait for some of it to end.
+    /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
 }
 
-/// The bytes of a value cannot be read or written.
+/// An error reading or writing the bytes of a value.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ContentsError {
-    /// A file.
+    /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A store.
+    /// The store failed.
     #[error("{0}")]
     Store(String),
-    /// A shared file.
+    /// A shared file cannot be read.
     #[error("{0}")]
     Library(String),
-    /// Too many values of one peer, or of all, are under the same key.
+    /// The key has reached its limit of values, in total or for one publisher.
     #[error("no more values are kept under this key")]
     Full,
 }

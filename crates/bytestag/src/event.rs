@@ -1,4 +1,4 @@
-//! What a node tells its user.
+//! The events and results that a node emits.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -9,131 +9,132 @@ use crate::error::{GetError, PutError, ReachError};
 use crate::packet::{Contact, Entry};
 use crate::value::ValueId;
 
-/// What a node tells its user.
+/// An event that a node emits.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum DhtEvent {
-    /// A node was pinged.
+    /// A ping has finished.
     Pinged {
-        /// The request.
+        /// The id of the request.
         request: RequestId,
-        /// Who answered, if anybody did.
+        /// The node that responded, or the error.
         result: Result<Contact, ReachError>,
     },
-    /// No other node answers any more, or none has answered yet. It is told once: the node goes on
-    /// trying, at least once in 20 s, until it has [joined](Self::Joined).
+    /// No other node responds, or none has responded yet. The node emits this once, and retries at
+    /// least every 20 s until it has [joined](Self::Joined).
     Isolated {
-        /// How many addresses the last attempt has tried.
+        /// The number of addresses in the last attempt.
         tried: usize,
     },
-    /// Seeds are wanted whose names have to be resolved, which the machine cannot: its driver
-    /// answers with [`Dht::resolved`](crate::Dht::resolved).
+    /// The state machine needs the addresses of named seeds. The driver resolves the names and
+    /// calls [`Dht::resolved`](crate::Dht::resolved).
     Resolve {
-        /// The seeds.
+        /// The seeds to resolve.
         names: Vec<Endpoint>,
     },
-    /// Another node answers under this node's id: the file of one was copied, or its machine cloned.
-    /// Both nodes emit this, once. Both go on working, but others find only the one that they have
-    /// known longer. Give one of them another id.
+    /// Another node uses this node's id, because a store was copied or a machine was cloned.
+    ///
+    /// Both nodes emit this once and keep working, but each peer only finds the one that it saw
+    /// first. Give one of them a new id.
     SameId {
-        /// Where the other one is.
+        /// The address of the other node.
         address: SocketAddr,
     },
-    /// Contacts receive this node's datagrams from another address than before. They learn the new
-    /// one by that.
+    /// Contacts see this node's datagrams come from a new address. They learn the new address from
+    /// those datagrams.
     AddressChanged {
-        /// The address that was replaced.
+        /// The previous address.
         before: IpAddr,
-        /// The address now.
+        /// The new address.
         address: IpAddr,
     },
-    /// The network was joined: the own neighbourhood was looked up.
+    /// A join has finished, including the lookup of the node's own id.
     Joined {
-        /// The request; nothing when the node joined by itself, at first or after it was
-        /// [isolated](Self::Isolated).
+        /// The id of the request, or `None` if the node joined automatically: at startup, or after
+        /// it was [isolated](Self::Isolated).
         request: Option<RequestId>,
-        /// How many nodes are known now.
+        /// The number of contacts in the routing table, or the error.
         result: Result<usize, ReachError>,
     },
-    /// The nodes nearest to a key were looked up.
+    /// A lookup has finished.
     Found {
-        /// The request.
+        /// The id of the request.
         request: RequestId,
-        /// What was looked up.
+        /// The result of the lookup.
         found: Found,
     },
-    /// A value was fetched, or not.
+    /// A fetch of a value has finished.
     Got {
-        /// The request.
+        /// The id of the request.
         request: RequestId,
-        /// The value.
+        /// The value, or the error.
         result: Result<Got, GetError>,
     },
-    /// A value of this node was published, or not.
+    /// An attempt to publish one of this node's values has finished.
     Published {
-        /// The request; nothing when it was due by itself.
+        /// The id of the request, or `None` for an automatic publication.
         request: Option<RequestId>,
-        /// The value.
+        /// The id of the value.
         id: ValueId,
-        /// Where it is now.
+        /// The number of copies, or the error.
         result: Result<Copies, PutError>,
     },
-    /// A value of another was stored here.
+    /// This node stored another node's value.
     Stored {
-        /// The value.
+        /// The id of the value.
         id: ValueId,
-        /// Its length in bytes.
+        /// The size of the value in bytes.
         size: u64,
     },
-    /// A value of another was dropped: it was not published again in time, or made room for that of
-    /// another publisher under the same key.
+    /// This node removed another node's value. It was not republished in time, or was evicted for
+    /// another publisher's value under the same key.
     Expired {
-        /// The value.
+        /// The id of the value.
         id: ValueId,
     },
-    /// The bytes of a value cannot be read. It is not served until that is mended.
+    /// The bytes of a value cannot be read. The node does not serve it until they are readable.
     Failing {
-        /// The value.
+        /// The id of the value.
         id: ValueId,
-        /// What is wrong.
+        /// The error message.
         reason: String,
     },
 }
 
-/// What a lookup found.
+/// The result of a lookup.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// The nodes nearest to the key that answered, nearest first: 20 at most.
+    /// The closest nodes that responded, closest first: at most `k`, 20 by default.
     pub nodes: Vec<Contact>,
-    /// Values under the key, as those nodes told of them: what each told once, with how many told
-    /// it.
+    /// The distinct entries that nodes reported under the key, each with the number of nodes that
+    /// reported it.
     pub values: Vec<(Entry, usize)>,
-    /// Over how many nodes the nearest one was found: see [`rs2p_kad::Lookup::hops`].
+    /// The number of hops to the closest node: see [`rs2p_kad::Lookup::hops`].
     pub hops: u32,
-    /// How many nodes were asked.
+    /// The number of nodes queried.
     pub asked: usize,
 }
 
-/// A value that was fetched.
+/// A fetched value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Got {
-    /// Which value it is.
+    /// The id of the value.
     pub id: ValueId,
-    /// Its bytes; their SHA-1 is the index.
+    /// The bytes of the value. Their SHA-1 hash equals the index.
     pub value: Bytes,
-    /// The node that sent the last of it; nothing if it was here.
+    /// The node that sent the last piece, or `None` if the value was stored locally.
     pub from: Option<Contact>,
 }
 
-/// How many nodes hold a value after it was published.
+/// The outcome of publishing a value, in numbers of nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
-    /// Nodes that have it now and did not before.
+    /// Nodes that newly stored the value.
     pub stored: usize,
-    /// Nodes that had it.
+    /// Nodes that already had the value.
     pub had: usize,
-    /// Nodes that refused it.
+    /// Nodes that rejected the value.
     pub refused: usize,
-    /// Nodes that were silent, or lost it on the way.
+    /// Nodes that timed out or lost the value in transfer.
     pub silent: usize,
 }

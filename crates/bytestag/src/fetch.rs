@@ -1,4 +1,4 @@
-//! Fetching files by a link.
+//! Fetching files by magnet link.
 
 mod description;
 mod files;
@@ -25,90 +25,90 @@ use crate::error::GetError;
 use crate::node::{Boxed, DhtError, DhtNode, blocking};
 use crate::share::{FileInfo, Magnet, MagnetError, Topic, safe_path};
 
-/// How far a fetch has come.
+/// The progress of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FetchProgress<'a> {
-    /// The file that is fetched, where it will lie.
+    /// The destination of the file being fetched.
     pub path: &'a Path,
-    /// Files in all.
+    /// The total number of files.
     pub files: usize,
-    /// Files that are whole.
+    /// The number of completed files.
     pub files_done: usize,
-    /// Bytes in all, as far as the descriptions tell.
+    /// The total size in bytes, as far as the descriptions state it.
     pub bytes: u64,
-    /// Bytes that are there, those found from an earlier attempt included.
+    /// The number of bytes completed, including those from an earlier attempt.
     pub bytes_done: u64,
 }
 
 /// A callback that receives the progress of a fetch.
 pub(crate) type Progress<'a> = dyn FnMut(FetchProgress<'_>) + Send + 'a;
 
-/// What was fetched: see [`DhtNode::fetch`].
+/// The result of [`DhtNode::fetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Fetched {
-    /// The file, or the directory of a collection.
+    /// The path of the file, or of a collection's directory.
     pub path: PathBuf,
-    /// The files, in the order in which they were described.
+    /// The paths of the files, in the order of the description.
     pub files: Vec<PathBuf>,
-    /// Their bytes.
+    /// The total size in bytes.
     pub size: u64,
 }
 
-/// Files could not be fetched. What is there of them is kept beside their places, in files whose
-/// names end in `.bytestag-incomplete`, and used by the next attempt.
+/// An error fetching files. Partial data stays next to its destination, under a name that ends in
+/// `.bytestag-incomplete`, and the next attempt resumes from it.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FetchError {
-    /// The link makes no sense.
+    /// The link is invalid.
     #[error(transparent)]
     Magnet(#[from] MagnetError),
-    /// The link is of a kind that this network does not hold.
+    /// The link refers to a torrent, which this network cannot fetch.
     #[error("{0} names a torrent by its info hash; only urn:bstagih links can be fetched here")]
     Torrent(Key),
-    /// The value with this key describes no file, and is none.
+    /// The value under this key is neither a file nor a description of one.
     #[error("the value {0} describes no file")]
     NoFile(Key),
-    /// A description refers to a value that is not what it should be.
+    /// A description refers to an invalid value.
     #[error("the description refers to {0}, which is not what it should be")]
     BadReference(Key),
-    /// A collection whose names and hashes would take too much memory.
+    /// The names and hashes of a collection would take too much memory.
     #[error("a collection of more than {limit} {what}")]
     TooLarge {
-        /// What it has too many of.
+        /// The kind of item that exceeds the limit.
         what: &'static str,
-        /// How many it may have.
+        /// The maximum number of such items.
         limit: usize,
     },
-    /// All parts came, but together they are not what the description says.
+    /// All parts arrived, but the assembled file does not match its description.
     #[error("{} is not the file it is described as: its parts were put together by somebody else", path.display())]
     WrongFile {
-        /// Where it would have been.
+        /// The destination of the file.
         path: PathBuf,
     },
-    /// A part that every other one must be as long as is longer or shorter.
+    /// A part has the wrong length.
     #[error("part {part} of {} has {found} bytes, where {expected} are due", path.display())]
     WrongPart {
-        /// Where the file would have been.
+        /// The destination of the file.
         path: PathBuf,
-        /// Which part, from 0 on.
+        /// The zero-based index of the part.
         part: usize,
-        /// Bytes it has.
+        /// The actual length in bytes.
         found: usize,
-        /// Bytes it should have.
+        /// The expected length in bytes.
         expected: usize,
     },
-    /// Something else has this path. It is not changed.
+    /// The destination exists and has other content. It is left unchanged.
     #[error("{} exists already and is something else: choose another path", path.display())]
     Occupied {
-        /// The path.
+        /// The destination.
         path: PathBuf,
     },
-    /// Another fetch writes there.
+    /// Another fetch is writing to the same destination.
     #[error("{} is being fetched already: wait for that fetch, or choose another path", path.display())]
     InProgress {
-        /// Where the file or directory will be.
+        /// The destination of the file or directory.
         path: PathBuf,
     },
     /// The file was changed after it was shared, and no other node has the old version.
@@ -117,37 +117,37 @@ pub enum FetchError {
         path.display()
     )]
     Changed {
-        /// Where the file would have been.
+        /// The destination of the file.
         path: PathBuf,
-        /// Parts that could not be fetched.
+        /// The number of parts that could not be fetched.
         missing: usize,
-        /// Parts in all.
+        /// The total number of parts.
         parts: usize,
     },
-    /// Parts could not be fetched, in several attempts. What has arrived is kept.
+    /// Some parts could not be fetched in several attempts. The other parts are kept.
     #[error(
         "{missing} of {parts} parts of {} are missing: {source}. The others are kept: fetch it again when a node that shares it is online",
         path.display()
     )]
     Missing {
-        /// Where the file would have been.
+        /// The destination of the file.
         path: PathBuf,
-        /// Parts that could not be fetched.
+        /// The number of parts that could not be fetched.
         missing: usize,
-        /// Parts in all.
+        /// The total number of parts.
         parts: usize,
-        /// Why the last one could not be fetched.
+        /// The error of the last missing part.
         source: GetError,
     },
-    /// The disk.
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Which file or directory.
+        /// The affected file or directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The network.
+    /// A DHT operation failed.
     #[error(transparent)]
     Node(#[from] DhtError),
 }
@@ -176,22 +176,22 @@ impl FetchError {
 }
 
 impl DhtNode {
-    /// Fetches the file or collection that a link names, from as many nodes as have parts of it,
-    /// and checks every part and the whole.
+    /// Fetches the file or collection of a magnet link from the nodes that have its parts. Verifies
+    /// every part and every complete file.
     ///
-    /// `to` is the path that the file, or the directory of a collection, is to have. If it is an
-    /// existing directory or ends in a separator, the fetch creates the file or directory in it. Its
-    /// name is then that of the description or link, made [safe](safe_path), with a number if
-    /// something else has that name. A collection always gets a directory of its own.
+    /// `to` is the destination of the file, or of a collection's directory. If `to` is an existing
+    /// directory or ends in a separator, the fetch creates its result inside it. The name then
+    /// comes from the description or link, is made [safe](safe_path), and gets a number if it is
+    /// taken. A collection always gets its own directory.
     ///
-    /// Until it is complete, the name ends in `.bytestag-incomplete`. Dropping the future stops the
-    /// fetch, and the next one of the same link continues it. What is there already and is the right
-    /// file or directory counts as fetched. Nothing else is ever overwritten, and no links are
-    /// followed.
+    /// The name ends in `.bytestag-incomplete` until the fetch completes. Dropping the future stops
+    /// the fetch, and the next fetch of the same link resumes it. An existing file or directory
+    /// with the right content counts as fetched. The fetch never overwrites anything else, and does
+    /// not follow symbolic links.
     ///
     /// # Errors
-    /// The link cannot be used, a part cannot be fetched, the whole is not what was described, the
-    /// path is in use, or the disk fails.
+    /// Fails if the link is unusable, a part is unavailable, the result does not match its
+    /// description, the destination is in use, or a disk operation fails.
     pub async fn fetch(
         &self,
         magnet: &Magnet,

@@ -1,5 +1,5 @@
-//! Fetching a value: finds its holders, then requests the bytes from one holder after the other, and from
-//! several at the same time while they arrive slowly.
+//! Fetches a value: finds its holders and requests it from one at a time, or from several at once
+//! if they are slow.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -76,9 +76,10 @@ struct Fetching {
 }
 
 impl Dht {
-    /// Fetches a value: of this index, or any under the key. Those in `from` are asked first: nodes
-    /// that had a value near to it, such as another part of the same file. The result is a
-    /// [`DhtEvent::Got`].
+    /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
+    ///
+    /// `from` lists nodes to try first, such as those that had another part of the same file. The
+    /// result is a [`DhtEvent::Got`].
     pub fn get(
         &mut self,
         now: Time,
@@ -364,7 +365,7 @@ impl Get {
         if fetching.offset > 0 {
             data.splice(..0, self.data.iter().take(fetching.offset).copied());
         }
-        // If only the end was lost, all is there (spec, section 15, rule 9).
+        // The value is complete if only the end marker was lost.
         if id.fits(&data) {
             self.data = data;
             return Settled::Right;

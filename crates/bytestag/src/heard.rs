@@ -1,4 +1,4 @@
-//! Which nodes have sent something of late: they are alive, even if a question to them got lost.
+//! Tracks which peers sent a datagram recently, and so are alive even if a request was lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

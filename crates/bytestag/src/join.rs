@@ -1,4 +1,4 @@
-//! Joining a network, and coming back to it.
+//! Joining and rejoining a network.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -65,7 +65,7 @@ impl Joiner {
 }
 
 impl Dht {
-    /// Asks who is at an address. The result is a [`DhtEvent::Pinged`].
+    /// Pings `address` to learn the id of its node. The result is a [`DhtEvent::Pinged`].
     pub fn ping(&mut self, now: Time, address: SocketAddr) -> RequestId {
         let request = self.next_request();
         let address = address::canonical(address);
@@ -79,9 +79,11 @@ impl Dht {
         request
     }
 
-    /// Joins the network by these nodes, of which at least one has to answer, then looks up the
-    /// own neighbourhood and the rest of the table. The result is a [`DhtEvent::Joined`]. They are
-    /// not tried again: see [`add_seed`](Self::add_seed).
+    /// Joins the network through `addresses`, at least one of which must respond.
+    ///
+    /// The node then looks up its own id and refreshes its buckets. The result is a
+    /// [`DhtEvent::Joined`]. The addresses are not retried: use [`add_seed`](Self::add_seed) for
+    /// that.
     pub fn join(
         &mut self,
         now: Time,
@@ -99,16 +101,15 @@ impl Dht {
         request
     }
 
-    /// Adds a node to join by, which is tried for as long as no other node answers, and from time
-    /// to time after that: as [`DhtConfig::seeds`].
+    /// Adds a seed, as in [`DhtConfig::seeds`]. The node retries it while no other node responds,
+    /// and occasionally afterwards.
     pub fn add_seed(&mut self, now: Time, seed: Endpoint) {
         if self.joiner.bootstrap.add_seed(seed) && !self.joiner.is_member {
             self.joiner.next = Some(now);
         }
     }
 
-    /// Takes the addresses that the names of a [`DhtEvent::Resolve`] stand for: none if they could
-    /// not be resolved.
+    /// Supplies the addresses for a [`DhtEvent::Resolve`]. Pass none if resolution failed.
     pub fn resolved(&mut self, now: Time, addresses: &[SocketAddr]) {
         self.joiner.bootstrap.set_resolved(addresses);
         if !self.table.is_empty() {
@@ -121,8 +122,8 @@ impl Dht {
         }
     }
 
-    /// Addresses by which this node can come back into the network after a restart: those of its
-    /// nearest contacts, one of each bucket, and if these are few, of contacts it has lost.
+    /// Returns addresses through which this node can rejoin after a restart: its closest contacts,
+    /// one contact per bucket and, if these are few, contacts that stopped responding.
     #[must_use]
     pub fn known_addresses(&self) -> BTreeSet<SocketAddr> {
         let nearest = self.table.closest(&self.id).take(SAVED / 2);
@@ -134,15 +135,15 @@ impl Dht {
         known
     }
 
-    /// Takes [addresses](Self::known_addresses) of an earlier run, to be tried beside the seeds.
+    /// Adds the [addresses](Self::known_addresses) of an earlier run, to be tried with the seeds.
     pub fn remember(&mut self, addresses: impl IntoIterator<Item = SocketAddr>) {
         for address in addresses {
             self.joiner.bootstrap.note_lost(address::canonical(address));
         }
     }
 
-    /// Why no node has been reached by the seeds and former contacts so far. `own` is where this node
-    /// listens.
+    /// Returns the reason why no seed or former contact has been reached so far. `own` is this
+    /// node's listen address.
     #[must_use]
     pub fn unreached(&self, own: &SocketAddr) -> ReachError {
         let bootstrap = &self.joiner.bootstrap;

@@ -1,4 +1,4 @@
-//! Questions to contacts when nothing has been heard of anybody for a while.
+//! Pings contacts after a period without incoming datagrams.
 
 use rs2p_base::Time;
 use rs2p_kad::Key;

@@ -1,4 +1,4 @@
-//! The departure of a node that is stopped in order.
+//! Announces a graceful shutdown to peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -41,9 +41,10 @@ impl Informed {
 }
 
 impl Dht {
-    /// Tells the nodes that may know this one that it stops, so that none waits for its answers. It
-    /// takes one datagram for each, and no answer. Legacy peers find out as they do after a crash.
-    /// From then on the node ignores what it receives.
+    /// Announces this node's shutdown, so that peers do not wait for its responses.
+    ///
+    /// Each peer that may have this node as a contact gets one unacknowledged datagram. Legacy
+    /// peers detect the shutdown by timeout, like a crash. Afterwards, the node ignores all input.
     pub fn leave(&mut self) {
         self.has_left = true;
         if self.config.is_client {

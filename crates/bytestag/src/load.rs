@@ -1,10 +1,10 @@
-//! How much this node asks of each other node at a time.
+//! Limits the concurrent transfers to and from each peer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-/// Values sent to or fetched from one legacy peer at a time: more would hold up all its other work
-/// (spec, section 15, rules 7 and 8).
+/// Concurrent transfers to or from one legacy peer. More would block all its other work (rules 7
+/// and 8 in `docs/protocol/bytestag.md`).
 const LEGACY: usize = 3;
 
 /// Values fetched from one rs2p node at a time. It sends one after the other; the rest keep it busy

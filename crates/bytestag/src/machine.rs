@@ -1,4 +1,4 @@
-//! The node: what comes in, and where it goes.
+//! The node's state machine, which dispatches inputs and timeouts.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -54,12 +54,12 @@ const GIVEN_UP: Duration = Duration::from_secs(10);
 /// Own values that are published at a time, and others' that are passed on.
 const PUBLISHED_AT_ONCE: usize = 4;
 
-/// A node of the Kademlia DHT of Bytestag, over datagrams: a state machine without I/O.
+/// A node of Bytestag's Kademlia DHT, as a state machine without I/O.
 ///
 /// Operations ([`ping`](Self::ping), [`join`](Self::join), [`find`](Self::find),
-/// [`find_value`](Self::find_value), [`get`](Self::get), [`put`](Self::put)) give a number at once
-/// and their result later as a [`DhtEvent`] with that number. Each ends by itself: whoever is
-/// silent is given up after [`DhtConfig::timeouts`].
+/// [`find_value`](Self::find_value), [`get`](Self::get), [`put`](Self::put)) return a request id
+/// immediately. The result arrives later as a [`DhtEvent`] with that id. Every operation
+/// terminates, because requests time out after [`DhtConfig::timeouts`].
 pub struct Dht {
     pub(crate) id: Key,
     pub(crate) config: DhtConfig,
@@ -115,8 +115,8 @@ pub(crate) enum Operation {
 }
 
 impl Dht {
-    /// A node with this id, whose random choices are drawn from `seed`. Its values are kept in
-    /// memory: see [`with_contents`](Self::with_contents).
+    /// Creates a node whose random choices derive from `seed`. It stores values in memory, unless
+    /// you call [`with_contents`](Self::with_contents).
     #[must_use]
     pub fn new(id: Key, config: DhtConfig, seed: u64) -> Self {
         let values = Values::new(Box::new(MemoryContents::default()));
@@ -159,11 +159,11 @@ impl Dht {
         }
     }
 
-    /// Keeps values there, and takes up what lies there already. Own ones are published again as
-    /// soon as somebody is known.
+    /// Stores values in `contents`, and loads those already there. The node republishes its own
+    /// values as soon as it has a contact.
     ///
     /// # Errors
-    /// What lies there cannot be read.
+    /// Fails if the existing records cannot be read.
     pub fn with_contents(
         mut self,
         now: Time,
@@ -180,33 +180,33 @@ impl Dht {
         Ok(self)
     }
 
-    /// Begins: joins by the seeds of the configuration, if there are any.
+    /// Starts the node, which joins through the configured seeds, if any.
     pub fn start(&mut self, now: Time) {
         self.called = now;
         self.look_for_others(now);
         self.pump(now);
     }
 
-    /// The node's id.
+    /// Returns the node's id.
     #[must_use]
     pub const fn id(&self) -> Key {
         self.id
     }
 
-    /// The nodes it knows.
+    /// Returns the routing table.
     #[must_use]
     pub const fn table(&self) -> &RoutingTable<SocketAddr> {
         &self.table
     }
 
-    /// Looks up the nodes nearest to a key. The result is a [`DhtEvent::Found`], of nobody asked if
-    /// nobody is known or [too much](DhtConfig::operations) is under way.
+    /// Looks up the nodes closest to `key`. The result is a [`DhtEvent::Found`], which is empty if
+    /// the node has no contacts or [too many](DhtConfig::operations) operations are in progress.
     pub fn find(&mut self, now: Time, key: Key) -> RequestId {
         self.look_up(now, key, Wants::Nodes)
     }
 
-    /// Looks up who has values under a key, of this index or any, and does not stop at the first.
-    /// The result is a [`DhtEvent::Found`].
+    /// Looks up the values under `key`, optionally only the one with `index`. The lookup does not
+    /// stop at the first holder. The result is a [`DhtEvent::Found`].
     pub fn find_value(&mut self, now: Time, key: Key, index: Option<Key>) -> RequestId {
         self.look_up(now, key, Wants::Values(index))
     }
@@ -237,8 +237,8 @@ impl Dht {
         }
     }
 
-    /// Shares what lies elsewhere: from now on the node serves and publishes these values, whose
-    /// lengths are given, and no others of an earlier call.
+    /// Serves and publishes `values`, which maps ids to sizes, reading their bytes from `library`.
+    /// This replaces the values of any earlier call.
     pub fn share(&mut self, now: Time, library: Arc<dyn Library>, values: BTreeMap<ValueId, u64>) {
         self.failing = None;
         let [added, removed] = self.values.share(library, values);
@@ -252,18 +252,18 @@ impl Dht {
         self.pump(now);
     }
 
-    /// Whether a value is here.
+    /// Returns `true` if this node has the value.
     #[must_use]
     pub fn has(&self, id: &ValueId) -> bool {
         self.values.get(id).is_some()
     }
 
-    /// All values that are here.
+    /// Returns the ids of all values that this node has.
     pub fn values(&self) -> impl Iterator<Item = ValueId> {
         self.values.all()
     }
 
-    /// How the node is.
+    /// Returns a snapshot of the node's state and counters.
     #[must_use]
     pub fn status(&self) -> DhtStatus {
         let (foreign, foreign_bytes) = self.values.foreign_count();

@@ -1,4 +1,4 @@
-//! What a node does by itself: look into buckets, publish, pass on, forget.
+//! Periodic work: refreshing buckets, republishing, replicating and expiring values.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::machine::{Dht, Operation};
 use crate::put::Cause;
 use crate::search::{Search, Wants};
 
-/// How often buckets are looked through (spec, section 6).
+/// The interval between checks for stale buckets.
 const CHECK: Duration = Duration::from_secs(900);
 
 /// How long after a join, at most, the own neighbourhood is looked into once more: those who joined

@@ -1,7 +1,7 @@
-//! Reads the JSON object of a datagram, and decodes nothing but what this protocol knows.
+//! Parses the JSON object of a datagram, and decodes only the members that this protocol defines.
 //!
-//! Everything else is skipped, however long it is or deeply nested, so that it costs neither memory nor
-//! much time.
+//! Other members are skipped, however long or deeply nested, so they cost no memory and little
+//! time.
 
 use std::fmt;
 

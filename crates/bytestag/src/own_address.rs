@@ -1,4 +1,4 @@
-//! Under which addresses other nodes see this one.
+//! Tracks the addresses at which peers see this node.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -55,8 +55,10 @@ impl Dht {
         }
     }
 
-    /// This node has got another address, or a way into the network again: its contacts are told by
-    /// its questions. Drivers call this when they notice; otherwise contacts report it.
+    /// Reports that this node's address has changed or its connectivity has returned.
+    ///
+    /// The node rejoins, and its requests show contacts the new address. Drivers call this when
+    /// they detect a change; otherwise the node learns of it from its contacts.
     pub fn network_changed(&mut self, now: Time) {
         self.reset_backoff(now);
         self.rejoin(now, None);

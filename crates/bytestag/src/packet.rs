@@ -1,4 +1,4 @@
-//! What datagrams mean: requests, replies, and the pieces of transfers (spec, sections 4 and 5).
+//! Encodes and decodes requests, replies and transfer pieces: see `docs/protocol/bytestag.md`.
 
 mod nodes;
 
@@ -18,20 +18,20 @@ use crate::tokens::Token;
 use crate::value::ValueId;
 use crate::versions::{self, PROTOCOL_VERSION};
 
-/// A node of this network as others know it.
+/// The id and socket address of a node.
 pub type Contact = Node<SocketAddr>;
 
-/// The name by which packets of this network are told from others.
+/// The network id (`netid`) that identifies this protocol's packets.
 pub const NETWORK: &str = "BYTESTAG";
 
 /// Nodes in a reply, at most.
 pub(crate) const MAX_NODES: usize = 20;
 
-/// Entries of values in a reply that is sent. Old nodes that are told of some three hundred never
-/// read the reply (spec, D1).
+/// The most value entries in a sent reply. Legacy peers never read a reply with about 300 entries
+/// (D1 in `docs/protocol/bytestag.md`).
 pub(crate) const MAX_ENTRIES: usize = 20;
 
-/// Values of no more bytes travel within a packet between nodes that know how.
+/// The maximum size in bytes of a value that rs2p nodes embed in a request or reply.
 pub const MAX_INLINE: usize = 700;
 
 /// The member with the sender's version of the extension. Legacy peers skip unknown members.
@@ -447,8 +447,8 @@ impl Answer {
         object
     }
 
-    /// Reads a reply. `nodes` and `entries` are nothing when they are missing or hold anything
-    /// that they should not: such a list is thrown away as a whole (spec, section 5).
+    /// Parses a reply. `nodes` and `entries` are `None` if they are missing or contain an invalid
+    /// item: like legacy peers, the node discards the whole list.
     pub(crate) fn read(body: &Object) -> Self {
         let version = versions::of_answer(body);
         // A later version may give these members another meaning.
@@ -495,14 +495,14 @@ pub(crate) fn confirmation(transfer: &str, request_id: Value) -> Bytes {
     datagram::encode(&object)
 }
 
-/// What is told of a value that a node has.
+/// The metadata that a node reports for one of its values.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Entry {
-    /// Which value.
+    /// The id of the value.
     pub id: ValueId,
-    /// Its length in bytes, if that is told.
+    /// The size in bytes, if reported.
     pub size: Option<i64>,
-    /// When it was last published, in seconds since the Unix epoch, if that is told.
+    /// The time of the last publication in seconds since the Unix epoch, if reported.
     pub stamp: Option<f64>,
 }
 

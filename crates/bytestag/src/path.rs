@@ -1,4 +1,4 @@
-//! The pieces in flight to one address, and which of them are lost.
+//! Tracks the pieces in flight to one address, and detects losses.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How fast other nodes answer, and which of them may be gone.
+//! Tracks the round-trip times of peers, and which peers are suspect.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Places for transfers: so many in all, of which each peer gets a few.
+//! Transfer slots, limited in total and per peer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! A port of a router that leads to a node: asked for by UPnP, renewed, given back.
+//! Requests, renews and releases a router's port mapping by UPnP.
 
 mod discovery;
 mod service;
@@ -15,22 +15,22 @@ use tokio::time::sleep;
 
 use self::service::{AskError, Service};
 
-/// How a router is asked to forward a port.
+/// The options for requesting a port mapping from a router.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortMappingConfig {
-    /// How long routers may take to say that they are there. Default 3 s, 100 ms to 60 s; in a
-    /// busy wireless network, less can miss one.
+    /// The time to wait for routers to respond to discovery. Default: 3 s; range: 100 ms to 60 s.
+    /// Shorter times can miss a router on a busy wireless network.
     pub search: Duration,
-    /// How long a router may take for each answer after that. Default 5 s, 100 ms to 60 s.
+    /// The timeout of each later request to a router. Default: 5 s; range: 100 ms to 60 s.
     pub answer: Duration,
-    /// How long a mapping lasts when nobody renews it, as after a crash. It is renewed at half
-    /// time. Default 1 h, 1 s to 7 days. A router that knows only lasting mappings gets one, which
-    /// a crash leaves behind.
+    /// The lifetime of a mapping that is not renewed, as after a crash. Default: 1 h; range: 1 s to
+    /// 7 days. The mapping is renewed after half this time. A router that only supports permanent
+    /// mappings gets one of those, which remains after a crash.
     pub lease: Duration,
-    /// How long to wait after a failure before the next attempt. Default 5 min, 100 ms to 7 days.
+    /// The delay before retrying after a failure. Default: 5 min; range: 100 ms to 7 days.
     pub retry: Duration,
-    /// Where the search goes. Default `239.255.255.250:1900`, to which all routers listen that
-    /// speak UPnP; the address of one router asks that one only.
+    /// The destination of discovery requests. Default: `239.255.255.250:1900`, the multicast
+    /// address of all UPnP routers. Set a router's address to query only that router.
     pub search_address: SocketAddrV4,
 }
 
@@ -63,41 +63,41 @@ impl PortMappingConfig {
 /// The longest lease that routers have to grant.
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// How a mapping is.
+/// The state of a port mapping.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum PortMappingState {
-    /// A router is looked for and asked.
+    /// Discovery or the first request is in progress.
     Searching,
     /// The router forwards the port.
     Mapped(MappedPort),
-    /// It does not. The next attempt follows by itself.
+    /// The last attempt failed. The next one follows automatically.
     Failed(Arc<PortMappingError>),
-    /// The mapping has been closed: the port has been given back, as far as the router answered.
+    /// The mapping is closed. The port has been released, if the router responded.
     Closed,
 }
 
 /// A port that a router forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MappedPort {
-    /// The router.
+    /// The address of the router.
     pub gateway: SocketAddrV4,
-    /// Where it forwards to.
+    /// The local address that the router forwards to.
     pub internal: SocketAddrV4,
-    /// The port outside, which is that of the node.
+    /// The external port, which equals the node's port.
     pub port: u16,
-    /// The router's own address outside, if it tells. When it is a private one, there is another
-    /// router behind this one, and nobody outside reaches the node.
+    /// The router's external address, if it reports one. A private address indicates a second NAT,
+    /// so the node is still unreachable from outside.
     pub external: Option<Ipv4Addr>,
-    /// How long it lasts unless it is renewed. None: until the router restarts.
+    /// The lifetime of the mapping without renewal. `None` means until the router restarts.
     pub lease: Option<Duration>,
 }
 
-/// A router's port that leads to a node, held open in the background for as long as this lives.
-/// Dropped, it is given back by a task of its own, if the runtime lasts: [`close`](Self::close)
-/// waits for that.
+/// A port mapping on a router, renewed in the background while this handle exists.
 ///
-/// Nodes take one with [`DhtNodeBuilder::port_mapping`](crate::DhtNodeBuilder::port_mapping).
+/// Dropping the handle releases the mapping in a background task, if the runtime runs long enough.
+/// [`close`](Self::close) waits for the release. To give a node a mapping, use
+/// [`DhtNodeBuilder::port_mapping`](crate::DhtNodeBuilder::port_mapping).
 #[derive(Debug)]
 pub struct PortMapping {
     states: watch::Receiver<PortMappingState>,
@@ -105,12 +105,13 @@ pub struct PortMapping {
 }
 
 impl PortMapping {
-    /// Begins to have the UDP port of `local` forwarded, under the same number. An unspecified
-    /// address stands for the one by which this machine reaches the router. Routers forward IPv4:
-    /// an IPv6 address needs no mapping, and gets none.
+    /// Starts mapping the UDP port of `local` to the same external port.
+    ///
+    /// An unspecified address stands for the local address that reaches the router. Routers only
+    /// forward IPv4: an IPv6 address needs no mapping, and gets none.
     ///
     /// # Panics
-    /// Outside a tokio runtime with I/O and time.
+    /// Panics outside a tokio runtime with I/O and time enabled.
     #[must_use]
     pub fn open(local: SocketAddr, config: PortMappingConfig) -> Self {
         let (state, states) = watch::channel(PortMappingState::Searching);
@@ -131,13 +132,13 @@ impl PortMapping {
         Self { states, closing }
     }
 
-    /// How it is now.
+    /// Returns the current state.
     #[must_use]
     pub fn state(&self) -> PortMappingState {
         self.states.borrow().clone()
     }
 
-    /// What becomes of it, from its state now.
+    /// Returns a stream of states, starting with the current one.
     #[must_use]
     pub fn changes(&self) -> PortMappingChanges {
         let mut states = self.states.clone();
@@ -145,10 +146,10 @@ impl PortMapping {
         PortMappingChanges { states }
     }
 
-    /// Waits until the router forwards the port, or says no, or does not say anything. Cancel safe.
+    /// Waits until the router forwards the port, rejects the request or times out. Cancel safe.
     ///
     /// # Errors
-    /// The last attempt has failed, or the mapping has been closed.
+    /// Fails if the last attempt failed, or the mapping is closed.
     pub async fn settled(&self) -> Result<MappedPort, Arc<PortMappingError>> {
         let mut changes = self.changes();
         while let Some(state) = changes.next().await {
@@ -162,8 +163,7 @@ impl PortMapping {
         Err(Arc::new(PortMappingError::Closed))
     }
 
-    /// Gives the port back and stops. Returns when the router has answered, or has not within the
-    /// time it has.
+    /// Releases the mapping and stops renewing it. Returns when the router responds or times out.
     pub async fn close(&self) {
         self.closing.send_replace(true);
         let mut states = self.states.clone();
@@ -172,25 +172,25 @@ impl PortMapping {
     }
 }
 
-/// The states of a mapping, one after the other. A slow reader sees only the latest.
+/// A stream of the states of a mapping. A slow reader sees only the latest state.
 #[derive(Clone, Debug)]
 pub struct PortMappingChanges {
     states: watch::Receiver<PortMappingState>,
 }
 
 impl PortMappingChanges {
-    /// The next state, or none after the last. Cancel safe.
+    /// Waits for the next state. Returns `None` after the last one. Cancel safe.
     pub async fn next(&mut self) -> Option<PortMappingState> {
         self.states.changed().await.ok()?;
         Some(self.states.borrow_and_update().clone())
     }
 }
 
-/// Why no router forwards the port.
+/// An error creating or renewing a port mapping.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum PortMappingError {
-    /// The node can be reached from its own machine only.
+    /// The node listens on a loopback address.
     #[error(
         "no router can forward a port to {0}: have the node listen on 0.0.0.0, or on this \
          machine's address in the local network"
@@ -199,63 +199,63 @@ pub enum PortMappingError {
     /// The node listens on an IPv6 address, to which routers forward no ports.
     #[error("{0} is an IPv6 address, which needs no port forwarding")]
     Ipv6(SocketAddrV6),
-    /// This machine cannot search.
+    /// The discovery request could not be sent.
     #[error("cannot search for a router from {from}: {error}: is this machine in a network?")]
     Search {
-        /// The address that was used.
+        /// The local address used.
         from: Ipv4Addr,
-        /// What the system says.
+        /// The underlying error.
         #[source]
         error: io::Error,
     },
-    /// No router has answered.
+    /// No router responded to discovery.
     #[error(
         "no router has answered within {waited:?}: switch UPnP on in the router's settings, or \
          have it forward UDP port {port} to this machine by hand"
     )]
     NoGateway {
-        /// How long the search took.
+        /// The duration of the discovery.
         waited: Duration,
         /// The port of the node.
         port: u16,
     },
-    /// What calls itself a router gives no usable answer.
+    /// The router sent no usable response.
     #[error(
         "the router at {gateway} {what}: restart it, or have it forward UDP port {port} to this \
          machine by hand"
     )]
     Unusable {
-        /// Who.
+        /// The address of the router.
         gateway: SocketAddrV4,
         /// The port of the node.
         port: u16,
-        /// What is wrong with its answer.
+        /// A description of the problem.
         what: String,
     },
-    /// The router forwards this port to another machine.
+    /// The router already forwards this port to another machine or program.
     #[error(
         "the router at {gateway} forwards UDP port {port} already, to another machine or program: \
          have the node listen on another port"
     )]
     Taken {
-        /// The router.
+        /// The address of the router.
         gateway: SocketAddrV4,
         /// The port of the node.
         port: u16,
     },
-    /// The router says no.
+    /// The router rejected the request.
     #[error(
         "the router at {gateway} does not forward UDP port {port} (error {code}: {text}): allow \
          it in the router's settings, or have it forward the port by hand"
     )]
     Refused {
-        /// The router.
+        /// The address of the router.
         gateway: SocketAddrV4,
         /// The port of the node.
         port: u16,
-        /// The error code of UPnP.
+        /// The UPnP error code.
         code: u16,
-        /// What the router says to it, at most 100 characters.
+        /// The router's error description, at most 100 characters.
         text: String,
     },
     /// The mapping has been closed.

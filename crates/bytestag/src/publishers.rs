@@ -1,7 +1,7 @@
-//! Which peers have stored values under a key that is not their SHA-1.
+//! Tracks which peers stored values under a key other than the value's SHA-1 hash.
 //!
-//! Anybody can describe a file that he has never seen. So the places of a key are shared out among those
-//! who store values there, and nobody can fill them alone.
+//! Any peer can publish a description of a file that it does not have. The slots of a key are
+//! therefore divided among publishers, so that no single one can fill them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Publishing a value: the nodes nearest to its key that lack it, then the bytes to each.
+//! Publishes a value: finds the closest nodes that lack it, then transfers it to each.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -61,12 +61,13 @@ struct Target {
 }
 
 impl Dht {
-    /// Publishes a value of at most [`MAX_VALUE`] bytes under its SHA-1, or under the key of the
-    /// file that it describes. It is kept here as well, and published again every day. The result
-    /// is a [`DhtEvent::Published`].
+    /// Publishes a value of at most [`MAX_VALUE`] bytes under its SHA-1 hash, or under the `key` of
+    /// the file that it describes. The node also keeps the value, and republishes it daily. The
+    /// result is a [`DhtEvent::Published`].
     ///
     /// # Errors
-    /// It is too long, cannot be kept here, or too much is under way. Nothing has changed.
+    /// Fails if the value is too large or cannot be stored locally, or if too many operations are
+    /// in progress. Nothing has changed then.
     pub fn put(
         &mut self,
         now: Time,
@@ -92,8 +93,8 @@ impl Dht {
         Ok((request, id))
     }
 
-    /// Stops publishing a value and keeps it no longer. Nodes that have it keep it until it
-    /// expires. Whether it was there.
+    /// Stops publishing a value and removes the local copy. Returns `true` if there was one. Other
+    /// nodes keep their copies until these expire.
     pub fn withdraw(&mut self, id: &ValueId) -> bool {
         self.publisher.remove(id);
         self.values.remove(id).is_some()
@@ -282,7 +283,8 @@ impl Dht {
         self.advance_put(now, request, put);
     }
 
-    /// Asks an old node, which does not say whether it kept the value (spec, section 15, rule 6).
+    /// Checks whether a legacy peer stored the value, because it sends no confirmation (rule 6 in
+    /// `docs/protocol/bytestag.md`).
     fn verify(&mut self, now: Time, request: RequestId, put: &Put, node: Contact) {
         let (key, index) = (put.id.key, Some(put.id.index));
         let ask = Ask::FindValue { key, index, wants_nodes: false };

@@ -1,4 +1,4 @@
-//! How many datagrams an address may send.
+//! Limits the rate of datagrams from each address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! A value that arrives in pieces, in any order.
+//! Reassembles a value from pieces that arrive in any order.
 
 use crate::frame::{PIECE, Piece};
 

@@ -1,4 +1,4 @@
-//! Answers to this node's questions, and questions that nobody answers.
+//! Handles responses to this node's requests, and their timeouts.
 
 use std::net::SocketAddr;
 

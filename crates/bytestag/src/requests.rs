@@ -1,4 +1,4 @@
-//! Answers to what other nodes ask.
+//! Handles requests from other nodes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -31,8 +31,8 @@ const REMEMBERED: usize = 1_024;
 /// How long an answer to a store is remembered: a sender asks twice within 10 s.
 const MEMORY: Duration = Duration::from_secs(20);
 
-/// The answers to stores of late. Answered anew, a question that came twice would open a second
-/// transfer that nobody feeds (spec, D4).
+/// Recent responses to store requests. Without them, a duplicate request would open a second
+/// transfer that never receives data (D4 in `docs/protocol/bytestag.md`).
 #[derive(Debug, Default)]
 pub(crate) struct Remembered {
     answers: BTreeMap<(SocketAddr, String), Bytes>,
@@ -193,8 +193,8 @@ impl Dht {
         self.send(to, Frame::Challenge { transfer, token }.write());
     }
 
-    /// The nodes nearest to a key that are known: never none, since old nodes take an empty list
-    /// for silence (spec, section 15, rule 12).
+    /// Returns the closest contacts to a key. The list is never empty, because legacy peers treat
+    /// an empty list as no response (rule 12 in `docs/protocol/bytestag.md`).
     fn nearest(&self, key: &Key, asker: &Asker) -> Vec<Contact> {
         let tellable = |node: &&Contact| {
             is_for(&node.address, &asker.address, asker.ip_versions)

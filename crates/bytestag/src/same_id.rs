@@ -1,4 +1,4 @@
-//! Another node that runs under this node's id: its file was copied, or its machine cloned.
+//! Detects another node with this node's id, the result of a copied store or a cloned machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! When values are published again, and when those of others are passed on.
+//! Schedules the republication of own values and the replication of other nodes' values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,8 +14,8 @@ const RETRY: Duration = Duration::from_secs(30);
 /// How long after a failure it is tried again at most.
 const LONGEST_RETRY: Duration = Duration::from_secs(3_600);
 
-/// Values with a time at which something is due, some of it at a time: one for the publisher of a
-/// node's own values, one for the replicator of others' (spec, section 11).
+/// The deadlines of values, of which only a few are processed at a time. A node has one schedule
+/// for republishing its own values, and one for replicating those of other nodes.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     due: Deadlines<ValueId>,

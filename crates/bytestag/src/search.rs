@@ -1,4 +1,4 @@
-//! Lookups: of the nodes nearest to a key, and of the values under it.
+//! Lookups of the nodes closest to a key, and of the values under it.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! A k-bucket: the nodes at one range of distances, the one longest unheard of first.
+//! A k-bucket: the nodes in one range of distances, least recently seen first.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use crate::key::Key;
 use crate::node::Node;
 
-/// A k-bucket: at most `k` nodes, the one longest unheard of first, and as many spare ones that
-/// were heard of while there was no room (Kademlia, sections 2.2 and 4.1).
+/// A k-bucket: up to `k` nodes, least recently seen first, and up to `k` spare nodes that were seen
+/// while the bucket was full (Kademlia, sections 2.2 and 4.1).
 ///
-/// Nodes that live long tend to live longer, so a newcomer takes nobody's place unless that one
-/// is silent. In a full bucket [`update`](Self::update) asks for a ping of the oldest node; the
-/// outcome is told by [`keep_old`](Self::keep_old) or [`keep_new`](Self::keep_new).
+/// Long-lived nodes tend to stay online, so a new node only replaces an unresponsive one. When the
+/// bucket is full, [`update`](Self::update) requests a ping of the oldest node. Report the outcome
+/// with [`keep_old`](Self::keep_old) or [`keep_new`](Self::keep_new).
 #[derive(Clone, Debug)]
 pub struct Bucket<A, const N: usize = 20> {
     /// Oldest first.
@@ -29,35 +29,35 @@ struct Check<A, const N: usize> {
     newcomer: Node<A, N>,
 }
 
-/// What became of a node that was heard of.
+/// The result of updating a bucket or routing table with a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Update<A, const N: usize = 20> {
-    /// It is new, and there was room.
+    /// The node is new, and was added.
     Added,
-    /// It was there, and is the one heard of last now.
+    /// The node was already present, and is now the most recently seen.
     Refreshed,
-    /// There is no room, or it is known under another address. Ping this node, at this address;
-    /// then say [`keep_old`] or [`keep_new`].
-    /// Until then the bucket asks for no further ping.
+    /// The bucket is full, or holds the same id with another address. Ping the contained node, then
+    /// call [`keep_old`] or [`keep_new`]. Until then, the bucket requests no other ping.
     ///
     /// [`keep_old`]: crate::RoutingTable::keep_old
     /// [`keep_new`]: crate::RoutingTable::keep_new
     Ping(Node<A, N>),
-    /// There is no room, and a ping is under way already. It is remembered as a spare node.
+    /// A ping is already in flight. The node becomes a spare, unless the bucket holds its id.
     Spare,
-    /// It is the table's own key, or one node too many of its network.
+    /// The node has the table's own key, or its network has reached the per-prefix limit.
     Refused,
 }
 
 impl<A: Clone + PartialEq, const N: usize> Bucket<A, N> {
-    /// An empty bucket.
+    /// Creates an empty bucket.
     #[must_use]
     pub const fn new() -> Self {
         Self { nodes: VecDeque::new(), spares: VecDeque::new(), check: None, changed: None }
     }
 
-    /// Takes note that a node was heard of: a datagram from it, not a word about it. `k` is how
-    /// many nodes there is room for, and as many spare ones.
+    /// Records a datagram received from `node`. Do not call it for nodes that a peer only reported.
+    ///
+    /// The bucket holds up to `k` nodes and `k` spare nodes.
     pub fn update(&mut self, now: Duration, node: Node<A, N>, k: usize) -> Update<A, N> {
         if let Some(at) = self.position(&node.id) {
             if self.nodes[at].address == node.address {
@@ -99,24 +99,28 @@ impl<A: Clone + PartialEq, const N: usize> Bucket<A, N> {
         }
     }
 
-    /// The node that was to be pinged answered: it is the one heard of last now, and the newcomer
-    /// a spare node, unless there is room by now. Nothing happens unless a ping of it is under way.
+    /// Reports that the pinged node responded, which makes it the most recently seen.
+    ///
+    /// The new node is added if there is room, and becomes a spare otherwise. Does nothing unless a
+    /// ping of `id` is in flight.
     pub fn keep_old(&mut self, now: Duration, id: &Key<N>, k: usize) {
         if let Some(newcomer) = self.settle_for_old(now, id, k) {
             self.fill(Some(newcomer), |_| true);
         }
     }
 
-    /// The node that was to be pinged is silent: the newcomer takes its place. Nothing happens
-    /// unless a ping of it is under way.
+    /// Reports that the ping timed out, and replaces the pinged node with the new one.
+    ///
+    /// Does nothing unless a ping of `id` is in flight.
     pub fn keep_new(&mut self, now: Duration, id: &Key<N>) {
         if let Some((_, newcomer)) = self.settle_for_new(now, id) {
             self.fill(Some(newcomer), |_| true);
         }
     }
 
-    /// A node was asked something and is silent: it loses its place to the newcomer that waits for
-    /// it, else to the spare node heard of last.
+    /// Removes an unresponsive node and returns it.
+    ///
+    /// The new node that waits for its slot replaces it, or else the most recently seen spare.
     pub fn remove(&mut self, now: Duration, id: &Key<N>) -> Option<Node<A, N>> {
         let (removed, waiting) = self.take(now, id)?;
         self.fill(waiting, |_| true);
@@ -185,35 +189,35 @@ impl<A: Clone + PartialEq, const N: usize> Bucket<A, N> {
         self.nodes.back()
     }
 
-    /// The nodes, the one longest unheard of first.
+    /// Returns the nodes, least recently seen first.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = &Node<A, N>> {
         self.nodes.iter()
     }
 
-    /// The spare nodes, the one longest unheard of first.
+    /// Returns the spare nodes, least recently seen first.
     pub fn spares(&self) -> impl ExactSizeIterator<Item = &Node<A, N>> {
         self.spares.iter()
     }
 
-    /// How many nodes there are, without the spare ones.
+    /// Returns the number of nodes, excluding spares.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the bucket holds no nodes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// The node that is to be pinged, if a ping is under way.
+    /// Returns the id of the node being pinged, if any.
     #[must_use]
     pub fn pinged(&self) -> Option<&Key<N>> {
         self.check.as_ref().map(|check| &check.of)
     }
 
-    /// When a node was last heard of, added or dropped; nothing if never.
+    /// Returns when a node was last seen, added or removed, or `None` if that never happened.
     #[must_use]
     pub const fn changed(&self) -> Option<Duration> {
         self.changed

@@ -9,57 +9,60 @@ use thiserror::Error;
 
 use crate::text;
 
-/// The name of a node or of a value: `N` bytes, 20 unless told otherwise, read as one big-endian
-/// number.
+/// The identifier of a node or value: a big-endian number of `N` bytes, 20 by default.
 ///
-/// Keys are as far apart as the number that their exclusive or makes (Maymounkov and Mazières,
-/// "Kademlia", 2002, section 2.1): [`distance`](Self::distance).
+/// The [`distance`](Self::distance) between two keys is their XOR (Maymounkov and Mazières,
+/// "Kademlia", 2002, section 2.1).
 ///
-/// As text a key is written in lower-case hexadecimal. It is read from hexadecimal in any case,
-/// else from base32 (RFC 4648, any case), else from base64 (standard alphabet): the first of the
-/// three whose decoder takes the text decides, and the length must then fit.
+/// A key is displayed as lower-case hexadecimal. Parsing tries hexadecimal (any case), base32 (RFC
+/// 4648, any case) and base64 (standard alphabet), in that order. The first decoder that accepts
+/// the text is used, and its output must have `N` bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key<const N: usize = 20>([u8; N]);
 
 impl<const N: usize> Key<N> {
-    /// The length of a key in bits, which is the number of buckets of a table as well.
+    /// The length of a key in bits, which is also the maximum number of buckets in a table.
     pub const BITS: u32 = 8 * N as u32;
 
-    /// The key of these bytes.
+    /// Creates a key from its bytes.
     #[must_use]
     pub const fn new(bytes: [u8; N]) -> Self {
         Self(bytes)
     }
 
-    /// A key drawn at random.
+    /// Generates a random key.
     pub fn random(rng: &mut impl Rng) -> Self {
         let mut bytes = [0; N];
         rng.fill(&mut bytes[..]);
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// Returns the bytes of the key.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; N] {
         &self.0
     }
 
-    /// How far another key is: zero from itself, the same in both directions, and no two keys are
-    /// equally far from a third.
+    /// Returns the XOR distance to `other`.
+    ///
+    /// The distance is symmetric, and zero only for equal keys. No two keys have the same distance
+    /// from a third.
     #[must_use]
     pub fn distance(&self, other: &Self) -> Distance<N> {
         Distance(array::from_fn(|i| self.0[i] ^ other.0[i]))
     }
 
-    /// How many of the first bits both keys have in common; this is the number of the bucket in
-    /// which either keeps the other. [`BITS`](Self::BITS) for the same key, which has no bucket.
+    /// Returns the number of leading bits that both keys share.
+    ///
+    /// This is the index of the bucket in which each stores the other. Equal keys return
+    /// [`BITS`](Self::BITS), which is not a bucket index.
     #[must_use]
     pub fn common_prefix(&self, other: &Self) -> u32 {
         self.distance(other).leading_zeros()
     }
 
-    /// A random key that shares exactly the first `bucket` bits with this one, for the refresh of
-    /// that bucket. Nothing beyond the last bucket, [`BITS`](Self::BITS) - 1.
+    /// Generates a key that shares exactly `bucket` leading bits with this one, for refreshing that
+    /// bucket. Returns `None` if `bucket` is [`BITS`](Self::BITS) or more.
     pub fn random_in_bucket(&self, bucket: u32, rng: &mut impl Rng) -> Option<Self> {
         if bucket >= Self::BITS {
             return None;
@@ -74,13 +77,13 @@ impl<const N: usize> Key<N> {
         Some(Self(bytes))
     }
 
-    /// The text form of the Bytestag wire: base64 in the standard alphabet, padded.
+    /// Encodes the key as padded standard base64, the form used on the Bytestag wire.
     #[must_use]
     pub fn to_base64(&self) -> String {
         text::base64(&self.0)
     }
 
-    /// Base32 (RFC 4648) in upper case, padded; magnet links carry it.
+    /// Encodes the key as padded upper-case base32 (RFC 4648), the form used in magnet links.
     #[must_use]
     pub fn to_base32(&self) -> String {
         text::base32(&self.0)
@@ -123,35 +126,35 @@ impl<const N: usize> fmt::Debug for Key<N> {
     }
 }
 
-/// Why a text or some bytes are no [`Key`].
+/// An error converting text or bytes to a [`Key`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// No decoder takes the text.
+    /// The text is not valid hexadecimal, base32 or base64.
     #[error("not a key: neither hexadecimal, nor base32, nor padded base64")]
     NotAKey,
-    /// It decodes to another number of bytes.
+    /// The input has the wrong length.
     #[error("a key of {found} bytes, where {expected} are due")]
     Length {
-        /// Bytes that came out.
+        /// The number of bytes after decoding.
         found: usize,
-        /// Bytes of a key.
+        /// The number of bytes in a key.
         expected: usize,
     },
 }
 
-/// The distance between two keys, as a number. Distances compare; nothing else is done with them.
+/// The XOR distance between two keys. Distances are ordered, but support no arithmetic.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Distance<const N: usize = 20>([u8; N]);
 
 impl<const N: usize> Distance<N> {
-    /// Its bytes, the most significant first.
+    /// Returns the bytes, most significant first.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; N] {
         &self.0
     }
 
-    /// The number of zero bits before the first one.
+    /// Returns the number of leading zero bits.
     #[must_use]
     pub fn leading_zeros(&self) -> u32 {
         let whole = self.0.iter().take_while(|byte| **byte == 0).count();

@@ -1,4 +1,4 @@
-//! The search for the nodes nearest to a key.
+//! The iterative lookup of the nodes closest to a key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
@@ -7,21 +7,23 @@ use crate::key::{Distance, Key};
 use crate::node::{Address, Node};
 use crate::spread::Spread;
 
-/// How a [`Lookup`] searches.
+/// The options of a [`Lookup`].
 #[derive(Clone, Copy, Debug)]
 pub struct LookupConfig {
-    /// How many nodes are searched for, and how many of an answer are taken. 20 by default, as in
-    /// a bucket.
+    /// The number of nodes to find, and the most nodes used from one response. Default: 20, the
+    /// size of a bucket.
     pub k: NonZeroUsize,
-    /// How many questions each path keeps under way. 3 by default; more hide silent nodes better
-    /// and cost that many more datagrams.
+    /// The number of concurrent queries per path. Default: 3. Higher values reduce the delay that
+    /// unresponsive nodes cause, but send more datagrams.
     pub alpha: NonZeroUsize,
-    /// How many paths search side by side (S/Kademlia, Baumgart and Mies, 2007). One by default. No
-    /// path learns from the answers of another, so a liar spoils only the path it is on.
+    /// The number of disjoint paths (S/Kademlia, Baumgart and Mies, 2007). Default: 1. Paths do not
+    /// share responses, so a malicious node only affects its own path.
     pub paths: NonZeroUsize,
-    /// How many nodes of one [network](Address::prefix) the search prefers to those of others. 2 by
-    /// default: further ones are only asked while fewer than `k` others are known, so that one owner of
-    /// many addresses cannot take all places. `None` asks the nearest nodes wherever they are.
+    /// The number of nodes per [network](Address::prefix) that get normal priority. Default: 2.
+    ///
+    /// The lookup queries further nodes of that network only while it has fewer than `k` other
+    /// candidates, so one owner of many addresses cannot fill the result. With `None`, the lookup
+    /// orders nodes by distance alone.
     pub per_prefix: Option<NonZeroUsize>,
 }
 
@@ -38,21 +40,19 @@ const fn at_least(number: usize) -> NonZeroUsize {
     NonZeroUsize::MIN.saturating_add(number - 1)
 }
 
-/// The search for the `k` live nodes nearest to a key (Kademlia, section 2.3).
+/// An iterative lookup of the `k` live nodes closest to a key (Kademlia, section 2.3).
 ///
-/// It sends nothing: [`next`](Self::next) says whom to ask, and the answers are told by
-/// [`answered`](Self::answered), [`delayed`](Self::delayed) and [`failed`](Self::failed). The
-/// nearest known node is always asked next. The search [is done](Self::is_done) when the `k`
-/// nearest nodes that have not failed have all answered.
+/// The lookup performs no I/O. [`next`](Self::next) returns the closest node that is still to be
+/// queried. Report each outcome with [`answered`](Self::answered), [`delayed`](Self::delayed) or
+/// [`failed`](Self::failed). The lookup [is done](Self::is_done) when the `k` closest nodes that
+/// have not failed have all responded.
 ///
-/// Nodes may report one id at several addresses, and only one of these may be right. So a node that
-/// fails is asked at the next address that was reported for it, and a wrong address does not hide a
-/// node. One question to a node is open at a time.
+/// Peers may report several addresses for one id. If a query fails, the lookup tries the next
+/// address, so a wrong address cannot hide a node. Each node has at most one query in flight.
 ///
-/// Liars could name ever nearer nodes without end. So a path asks at most sixteen times `k`
-/// questions and one more for each bit of a key, far more than honest nodes make it ask. Memory is
-/// bounded by that: one entry for each question, and eight times `k` candidates a path, with four
-/// addresses each.
+/// Malicious nodes could report ever closer nodes forever. Each path therefore sends at most
+/// `16 * k` queries plus one per key bit, far more than an honest network requires. This also
+/// bounds memory: one entry per query, and `8 * k` candidates per path with four addresses each.
 ///
 /// ```
 /// use rs2p_kad::{Key, Lookup, LookupConfig, Node};
@@ -130,7 +130,7 @@ enum Progress {
 }
 
 impl<A: Address, const N: usize> Lookup<A, N> {
-    /// A search that starts from these nodes: the nearest ones of a table.
+    /// Creates a lookup. `start` is usually the routing table's closest nodes to `target`.
     pub fn new(
         target: Key<N>,
         config: LookupConfig,
@@ -148,13 +148,13 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         lookup
     }
 
-    /// What is searched for.
+    /// Returns the key being looked up.
     #[must_use]
     pub const fn target(&self) -> &Key<N> {
         &self.target
     }
 
-    /// Leaves out a node, such as the one that searches, whoever tells of it. Say so at the start.
+    /// Excludes a node, usually the local one, even if peers report it. Call this at the start.
     pub fn exclude(&mut self, id: Key<N>) {
         self.settle(&id, State::Failed);
         let distance = self.target.distance(&id);
@@ -164,8 +164,10 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         }
     }
 
-    /// Whom to ask now; it counts as asked from here on. Nothing while `alpha` questions are under
-    /// way on each path, or when nobody is left to ask, or no path may ask any more.
+    /// Returns the next node to query, and marks the query as in flight.
+    ///
+    /// Returns `None` if every path has `alpha` queries in flight, has no candidate to query, or
+    /// has reached its query limit. A later call may return a node again.
     #[expect(clippy::should_implement_trait, reason = "nothing now does not mean nothing ever")]
     pub fn next(&mut self) -> Option<Node<A, N>> {
         for _ in 0..self.paths.len() {
@@ -188,8 +190,10 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         None
     }
 
-    /// A node answered with these nodes, of which `k` are taken. A late answer counts, also after
-    /// the node has [failed](Self::failed). Nothing happens if it was not asked.
+    /// Records a response from `id`, and uses the first `k` of its `nodes`.
+    ///
+    /// A late response counts, even after the query has [failed](Self::failed). Does nothing if
+    /// `id` was not queried.
     pub fn answered(&mut self, id: &Key<N>, nodes: impl IntoIterator<Item = Node<A, N>>) {
         let Some(question) = self.settle(id, State::Answered) else { return };
         let Question { node, path, hops, .. } = question.clone();
@@ -204,14 +208,14 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         self.paths[path].shed(self.config.k.get().saturating_mul(CANDIDATES_PER_K));
     }
 
-    /// A node takes long to answer: others are asked in its stead, and the search waits for it only
-    /// at the end.
+    /// Marks the query to `id` as slow. The lookup queries other nodes in the meantime, and only
+    /// waits for this one at the end.
     pub fn delayed(&mut self, id: &Key<N>) {
         self.settle(id, State::Delayed);
     }
 
-    /// A node does not answer, or answered what it should not: it is asked at another address if one
-    /// was reported, and no longer searched for otherwise.
+    /// Reports a timeout or an invalid response from `id`. The lookup tries the node's next
+    /// reported address, or drops the node if there is none.
     pub fn failed(&mut self, id: &Key<N>) {
         let Some(question) = self.settle(id, State::Failed) else { return };
         let address = question.node.address.clone();
@@ -225,28 +229,32 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         }
     }
 
-    /// Whether the `k` nearest nodes that have not failed have all answered, on every path that may
-    /// still ask; on the others, whether nobody near is awaited.
+    /// Returns `true` if, on every path, the `k` closest nodes that have not failed have responded.
+    ///
+    /// A path that has reached its query limit only waits for those of them that it has queried.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.paths.iter().all(|path| path.is_done(&self.questions, &self.config))
     }
 
-    /// The nodes that answered, from the nearest to the farthest, each at the first address at which
-    /// it did.
+    /// Returns the nodes that responded, closest first, each with its first working address.
     pub fn closest(&self) -> impl Iterator<Item = &Node<A, N>> {
         self.answers().map(|question| &question.node)
     }
 
-    /// The nodes that answered in the order in which a value is to be stored on them: the nearest first,
-    /// but those beyond [`per_prefix`](LookupConfig::per_prefix) of one network after all others.
+    /// Returns the nodes that responded, in the order in which to store a value on them.
+    ///
+    /// The closest come first, but nodes beyond the [`per_prefix`](LookupConfig::per_prefix) limit
+    /// of their network come last.
     pub fn spread(&self) -> impl Iterator<Item = &Node<A, N>> {
         let nodes = self.closest().map(|node| (node.address.prefix(), node));
         Spread::new(self.config.per_prefix, nodes)
     }
 
-    /// Over how many nodes the nearest one that answered was found: 1 if it was known at the
-    /// start, 2 if one of those told of it, and so on; 0 if nobody answered.
+    /// Returns the number of hops to the closest node that responded.
+    ///
+    /// The result is 1 for a start node, 2 for a node that a start node reported, and so on. It is
+    /// 0 if no node responded.
     #[must_use]
     pub fn hops(&self) -> u32 {
         self.answers().next().map_or(0, |question| question.hops)

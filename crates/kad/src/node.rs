@@ -1,34 +1,35 @@
-//! A node as others know it.
+//! Node ids with their addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
 use crate::key::Key;
 
-/// A node as others know it: its key, and where it is reached.
+/// The contact information of a node: its id and address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Node<A, const N: usize = 20> {
-    /// What its distances are measured from.
+    /// The node's position in the key space.
     pub id: Key<N>,
-    /// Where it is reached.
+    /// The address at which the node is reachable.
     pub address: A,
 }
 
 impl<A, const N: usize> Node<A, N> {
-    /// A node.
+    /// Creates a node from its id and address.
     pub const fn new(id: Key<N>, address: A) -> Self {
         Self { id, address }
     }
 }
 
-/// What a table asks of an address: socket addresses have it, and so has any type of one's own
-/// that implements it with nothing to add.
+/// The address of a node. Socket addresses implement this trait, and an empty `impl` is enough for
+/// a custom type.
 pub trait Address: Clone + PartialEq {
-    /// The network it lies in, for a [cap](crate::TableConfig::per_prefix) on nodes of one
-    /// network; nothing when the cap is not to count it.
+    /// Returns the network of this address, for the [limit](crate::TableConfig::per_prefix) on
+    /// nodes per network. `None` exempts the address from the limit.
     ///
-    /// Socket addresses are in the network of their owner: a /24 of IPv4, or a /48 of IPv6. An IPv6
-    /// address that stands for an IPv4 address counts as that one. Nodes of a private network share
-    /// its prefix, so each address counts alone there. Those of this machine are not counted.
+    /// For socket addresses, the network is the IPv4 /24 or the IPv6 /48. An IPv6 address that
+    /// embeds an IPv4 address (mapped, NAT64 or 6to4) counts as that address. Each private address
+    /// is its own network, because all nodes of a LAN share one prefix. Loopback addresses are
+    /// exempt.
     fn prefix(&self) -> Option<IpAddr> {
         None
     }
@@ -37,7 +38,7 @@ pub trait Address: Clone + PartialEq {
 /// For nodes without an address.
 impl Address for () {}
 
-/// A name, whose network is not known.
+/// A name, which is exempt from per-network limits.
 impl Address for String {}
 
 impl Address for SocketAddrV4 {

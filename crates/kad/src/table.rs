@@ -1,4 +1,4 @@
-//! The routing table: a bucket for each length of common prefix.
+//! The routing table, with one bucket per common prefix length.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -10,14 +10,14 @@ use crate::bucket::{Bucket, Update};
 use crate::key::{Distance, Key};
 use crate::node::{Address, Node};
 
-/// How large a [`RoutingTable`] may grow.
+/// The size limits of a [`RoutingTable`].
 #[derive(Clone, Copy, Debug)]
 pub struct TableConfig {
-    /// Nodes in a bucket, and spare ones beside them. 20, the `k` of Kademlia; fewer lose touch
-    /// in a crash, more cost memory and nothing else.
+    /// The maximum number of nodes per bucket, and also of spare nodes. Default: 20, Kademlia's
+    /// `k`. Lower values risk losing connectivity when nodes crash; higher values only cost memory.
     pub k: NonZeroUsize,
-    /// How many nodes of one [network](Address::prefix) the table takes; any number with `None`. 10 by
-    /// default, so that one owner of many addresses does not fill the table.
+    /// The maximum number of nodes from one [network](Address::prefix), or `None` for no limit.
+    /// Default: 10, so that one owner of many addresses cannot fill the table.
     pub per_prefix: Option<NonZeroUsize>,
 }
 
@@ -27,11 +27,10 @@ impl Default for TableConfig {
     }
 }
 
-/// The nodes that a node knows, in buckets by distance: many of those near to it, few of the many
-/// far away (Kademlia, section 2.2).
+/// A node's contacts, grouped into buckets by distance (Kademlia, section 2.2).
 ///
-/// It reads no clock: `now` is the time since any moment that stays the same. What it holds is
-/// bounded by `k` nodes and `k` spare ones for each bit of a key.
+/// The table holds most of the nearby nodes and few of the distant ones: at most `k` nodes and `k`
+/// spare nodes per key bit. It reads no clock: `now` is the time since any fixed instant.
 ///
 /// ```
 /// use std::time::Duration;
@@ -56,20 +55,20 @@ pub struct RoutingTable<A, const N: usize = 20> {
 }
 
 impl<A: Address, const N: usize> RoutingTable<A, N> {
-    /// An empty table around a node's own key.
+    /// Creates an empty table for the node with the key `own`.
     #[must_use]
     pub const fn new(own: Key<N>, config: TableConfig) -> Self {
         Self { own, config, buckets: Vec::new(), of_prefix: BTreeMap::new() }
     }
 
-    /// The key around which it is built; it is never in it.
+    /// Returns the local node's key, which the table never contains.
     #[must_use]
     pub const fn own(&self) -> &Key<N> {
         &self.own
     }
 
-    /// Takes note that a node was heard of: a datagram came from it. Nodes that others only told
-    /// of are to be asked before.
+    /// Records a datagram received from `node`. Do not call it for nodes that a peer only reported:
+    /// query them first.
     pub fn update(&mut self, now: Duration, node: Node<A, N>) -> Update<A, N> {
         let Some(number) = self.bucket_of(&node.id) else { return Update::Refused };
         let is_crowded = is_crowded(self.config.per_prefix, &self.of_prefix, &node);
@@ -87,7 +86,7 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         update
     }
 
-    /// The node that was to be pinged answered.
+    /// Reports that the pinged node responded, so it keeps its slot.
     pub fn keep_old(&mut self, now: Duration, id: &Key<N>) {
         let k = self.config.k.get();
         let Some(number) = self.existing(id) else { return };
@@ -96,7 +95,7 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         }
     }
 
-    /// The node that was to be pinged is silent.
+    /// Reports that the ping timed out, so the pinged node is replaced.
     pub fn keep_new(&mut self, now: Duration, id: &Key<N>) {
         let Some(number) = self.existing(id) else { return };
         if let Some((silent, newcomer)) = self.buckets[number].settle_for_new(now, id) {
@@ -105,8 +104,7 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         }
     }
 
-    /// A node was asked something and is silent: a spare node takes its place. Gives back what was
-    /// known of it.
+    /// Removes an unresponsive node and returns it. A spare node takes its slot, if there is one.
     pub fn remove(&mut self, now: Duration, id: &Key<N>) -> Option<Node<A, N>> {
         let number = self.existing(id)?;
         let (removed, waiting) = self.buckets[number].take(now, id)?;
@@ -140,8 +138,9 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         }
     }
 
-    /// The nodes of the table from the nearest to a key to the farthest: exactly in that order,
-    /// whatever the key. Take as many as are wanted; the rest is not sorted.
+    /// Returns all nodes in exact order of distance to `target`, closest first.
+    ///
+    /// The iterator is lazy: it only sorts the buckets that it reaches.
     pub fn closest(&self, target: &Key<N>) -> Closest<'_, A, N> {
         Closest {
             table: self,
@@ -152,8 +151,8 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         }
     }
 
-    /// How many nodes of the table are nearer to a key than the own key is. It takes no comparison:
-    /// they are whole buckets.
+    /// Returns the number of nodes that are closer to `target` than the local node. This only adds
+    /// up bucket sizes, and compares no nodes.
     #[must_use]
     pub fn count_closer(&self, target: &Key<N>) -> usize {
         let from_own = self.own.distance(target);
@@ -161,22 +160,23 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         nearer.map_while(|bit| self.buckets.get(bit as usize)).map(Bucket::len).sum()
     }
 
-    /// What is known of a node, if it is in the table.
+    /// Returns the node with this id, if the table contains it.
     #[must_use]
     pub fn get(&self, id: &Key<N>) -> Option<&Node<A, N>> {
         let bucket = self.buckets.get(self.bucket_of(id)?)?;
         bucket.nodes().find(|node| node.id == *id)
     }
 
-    /// The buckets, from that of the farthest nodes up to the last one that ever held a node.
+    /// Returns the buckets, from the farthest to the closest one that has ever held a node.
     #[must_use]
     pub fn buckets(&self) -> &[Bucket<A, N>] {
         &self.buckets
     }
 
-    /// The buckets in which nothing changed for so long, by number: look up a
-    /// [random key](Key::random_in_bucket) of each (Kademlia, section 2.3). An empty bucket counts
-    /// as long as one beyond it holds nodes.
+    /// Returns the indices of the buckets that have not changed for `age`.
+    ///
+    /// Refresh each by looking up a [random key](Key::random_in_bucket) in it (Kademlia, section
+    /// 2.3). An empty bucket is included if a closer bucket has ever held a node.
     pub fn stale(&self, now: Duration, age: Duration) -> impl Iterator<Item = u32> {
         let is_stale = move |bucket: &Bucket<A, N>| {
             bucket.changed().is_none_or(|changed| now.saturating_sub(changed) >= age)
@@ -185,21 +185,21 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         numbered.filter(move |(_, bucket)| is_stale(bucket)).map(|(number, _)| number as u32)
     }
 
-    /// A bucket was looked into: it is not [stale](Self::stale) until as much time has passed
-    /// again, even if nobody was found.
+    /// Marks a bucket as refreshed, even if the lookup found no node. This resets the age at which
+    /// it becomes [stale](Self::stale).
     pub fn touch(&mut self, now: Duration, bucket: u32) {
         if let Some(bucket) = self.buckets.get_mut(bucket as usize) {
             bucket.touch(now);
         }
     }
 
-    /// How many nodes there are, without the spare ones.
+    /// Returns the number of nodes, excluding spares.
     #[must_use]
     pub fn len(&self) -> usize {
         self.buckets.iter().map(Bucket::len).sum()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the table holds no nodes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buckets.iter().all(Bucket::is_empty)
@@ -226,12 +226,12 @@ fn is_crowded<A: Address, const N: usize>(
     held.is_some_and(|held| *held >= cap.get())
 }
 
-/// The nodes of a table from the nearest to a key on: see [`RoutingTable::closest`].
+/// An iterator over a table's nodes by distance to a key: see [`RoutingTable::closest`].
 ///
-/// All nodes of a bucket share the first bits of their distance to any key, so buckets follow upon
-/// each other whole. Where the distance between the own key and the target has a bit set, the
-/// bucket of that bit holds nodes nearer to the target than the own key, the higher the bit the
-/// nearer; the others hold nodes farther away, the lower the bit the nearer.
+/// All nodes of a bucket share the leading bits of their distance to any key, so the iterator
+/// yields one whole bucket at a time. Each set bit in the distance from the local key to the target
+/// marks a bucket that is closer to the target than the local key. These buckets come first, most
+/// significant bit first. The others follow, least significant bit first.
 #[derive(Clone, Debug)]
 pub struct Closest<'a, A, const N: usize = 20> {
     table: &'a RoutingTable<A, N>,

@@ -1,4 +1,4 @@
-//! The text forms of keys, and the order in which they are tried (spec, section 2).
+//! Text encodings of keys. Parsing tries hexadecimal, then base32, then base64.
 
 /// The bytes of a text, by the first decoder that takes it: hexadecimal, base32, base64.
 pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {

@@ -1,4 +1,4 @@
-//! The files of a fetch: several small ones at a time.
+//! Fetches the files of a link, several small ones at a time.
 
 use std::path::{Path, PathBuf};
 

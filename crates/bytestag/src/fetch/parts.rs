@@ -1,6 +1,6 @@
-//! The download of the parts of a file, many at a time.
+//! Downloads the parts of a file concurrently.
 //!
-//! A part that cannot be fetched holds up nothing: the others go on, and it is tried again later.
+//! A failed part does not block the others, and is retried later.
 
 use std::collections::VecDeque;
 use std::time::Duration;

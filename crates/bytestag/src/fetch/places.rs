@@ -1,4 +1,4 @@
-//! Where a fetch writes: names that are free, and access to the disk that follows no links.
+//! The destinations of a fetch: unused names, and disk access that follows no symbolic links.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

@@ -1,4 +1,4 @@
-//! Real datagrams, and lists of nodes and values, as the reference wrote and read them.
+//! Tests against datagrams, node lists and value lists captured from Bytestag.
 
 use serde_json::json;
 

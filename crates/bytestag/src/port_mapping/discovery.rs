@@ -1,4 +1,4 @@
-//! Which routers there are: a search by datagram (SSDP), and what those that answer describe.
+//! Discovers routers by SSDP, and reads their device descriptions.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,4 +1,4 @@
-//! A router's service that forwards ports, asked over HTTP.
+//! The HTTP client for a router's port forwarding service.
 
 use std::error::Error as _;
 use std::net::{Ipv4Addr, SocketAddrV4};

@@ -1,5 +1,5 @@
-//! What UPnP writes and reads as XML. Answers are scanned for the few elements that matter, without
-//! a tree: nothing that a router nests can exhaust the stack.
+//! The XML of UPnP. Responses are scanned for the few relevant elements without building a tree, so
+//! deep nesting cannot overflow the stack.
 
 /// The contents of the first element of this name, whatever its namespace.
 pub(super) fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {

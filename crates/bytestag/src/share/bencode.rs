@@ -1,42 +1,42 @@
-//! Bencode, the notation of torrent documents, read strictly.
+//! A strict parser for bencode, the encoding of torrent files.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-/// A bencoded value, which borrows its texts and numbers from the bytes it was read from.
+/// A bencoded value that borrows its strings and numbers from the input.
 ///
-/// The reader is strict about numbers: no `-0`, no leading zeros, no `+`, no `_`. Integers are of
-/// any size, so they are kept as text. Members of a dictionary may come in any order, and the last
-/// of repeated ones counts; they are written in order. Hash the bytes as received, not these.
+/// The parser rejects `-0`, leading zeros, `+` and `_` in numbers. Integers have arbitrary size, so
+/// they are kept as text. Dictionary keys may come in any order, and the last duplicate wins.
+/// Encoding sorts the keys, so compute hashes from the original bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bencode<'a> {
-    /// A number in decimal digits, with a `-` before it if it is negative.
+    /// An integer in decimal digits, with a leading `-` if it is negative.
     Integer(&'a str),
-    /// A string, which is bytes.
+    /// A byte string.
     Bytes(&'a [u8]),
-    /// Values in order.
+    /// A list of values.
     List(Vec<Self>),
-    /// Values by name.
+    /// A map from byte strings to values.
     Dictionary(BTreeMap<&'a [u8], Self>),
 }
 
 impl<'a> Bencode<'a> {
-    /// The longest document in bytes.
+    /// The maximum size of a document in bytes.
     pub const MAX_BYTES: usize = 8 << 20;
 
-    /// How deep lists and dictionaries may lie in each other.
+    /// The maximum nesting depth of lists and dictionaries.
     pub const MAX_DEPTH: usize = 64;
 
-    /// The most values of a document, those within others included.
+    /// The maximum number of values in a document, including nested ones.
     pub const MAX_VALUES: usize = 1 << 18;
 
-    /// Reads one value, which must fill the bytes.
+    /// Parses one value, which must span all of `bytes`.
     ///
     /// # Errors
     ///
-    /// Something else than a value, something after it, or more than one of the limits of this
-    /// type; the error says what and at which byte.
+    /// Fails if the input is malformed, has trailing bytes, or exceeds a limit of this type. The
+    /// error states the cause and the byte offset.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BencodeError> {
         if bytes.len() > Self::MAX_BYTES {
             return Err(BencodeError::TooLong { found: bytes.len(), limit: Self::MAX_BYTES });
@@ -49,7 +49,7 @@ impl<'a> Bencode<'a> {
         }
     }
 
-    /// The value in its canonical form: members of dictionaries sorted by name.
+    /// Encodes the value in canonical form, with sorted dictionary keys.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
@@ -81,7 +81,7 @@ impl<'a> Bencode<'a> {
         }
     }
 
-    /// The member of this name, if this is a dictionary that has it.
+    /// Returns the entry for `name`, if this is a dictionary that contains it.
     #[must_use]
     pub fn member(&self, name: &[u8]) -> Option<&Self> {
         match self {
@@ -90,7 +90,7 @@ impl<'a> Bencode<'a> {
         }
     }
 
-    /// The number, if this is one that 64 bits hold.
+    /// Returns the integer, if this is one that fits into an `i64`.
     #[must_use]
     pub fn as_integer(&self) -> Option<i64> {
         match self {
@@ -99,7 +99,7 @@ impl<'a> Bencode<'a> {
         }
     }
 
-    /// The bytes, if this is a string.
+    /// Returns the bytes, if this is a byte string.
     #[must_use]
     pub const fn as_bytes(&self) -> Option<&'a [u8]> {
         match self {
@@ -109,64 +109,64 @@ impl<'a> Bencode<'a> {
     }
 }
 
-/// Why bytes are no [`Bencode`].
+/// An error parsing [`Bencode`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BencodeError {
-    /// More bytes than are read.
+    /// The input is too long.
     #[error("{found} bytes of bencode, where {limit} are allowed")]
     TooLong {
-        /// Bytes there are.
+        /// The length in bytes.
         found: usize,
-        /// Bytes there may be.
+        /// The maximum length in bytes.
         limit: usize,
     },
-    /// The bytes end within a value.
+    /// The input ends inside a value.
     #[error("bencode ends at byte {at}, within a value")]
     CutShort {
-        /// Where.
+        /// The byte offset.
         at: usize,
     },
-    /// Bytes follow after the value.
+    /// The input continues after the value.
     #[error("bencode: something follows after the value, at byte {at}")]
     Trailing {
-        /// Where.
+        /// The byte offset.
         at: usize,
     },
-    /// A byte with which no value begins.
+    /// A byte cannot start a value.
     #[error("bencode: no value begins with the byte {found:#04x}, at byte {at}")]
     NotAValue {
-        /// The byte.
+        /// The unexpected byte.
         found: u8,
-        /// Where.
+        /// The byte offset.
         at: usize,
     },
-    /// A number that is none, or not in its one form.
+    /// A number is malformed or not canonical.
     #[error("bencode: not a number in its shortest decimal form, at byte {at}")]
     NotANumber {
-        /// Where it begins.
+        /// The byte offset of the number.
         at: usize,
     },
-    /// The name of a member is no string.
+    /// A dictionary key is not a string.
     #[error("bencode: a member's name must be a string, at byte {at}")]
     NotAName {
-        /// Where.
+        /// The byte offset.
         at: usize,
     },
-    /// Lists or dictionaries in each other too often.
+    /// Lists or dictionaries are nested too deeply.
     #[error("bencode nested deeper than {limit}, at byte {at}")]
     TooDeep {
-        /// Where.
+        /// The byte offset.
         at: usize,
-        /// How deep they may be.
+        /// The maximum depth.
         limit: usize,
     },
-    /// Too many values.
+    /// The document has too many values.
     #[error("bencode of more than {limit} values, at byte {at}")]
     TooMany {
-        /// Where.
+        /// The byte offset.
         at: usize,
-        /// Values there may be.
+        /// The maximum number of values.
         limit: usize,
     },
 }

@@ -1,7 +1,8 @@
-//! The one way in which the description of a file is written as JSON.
+//! The canonical JSON encoding of file descriptions.
 //!
-//! Members are sorted by name, nothing is spaced, and every character outside U+0020 to U+007E is
-//! escaped. The SHA-1 of these bytes names the document, so there is no other way to write it.
+//! Members are sorted by name, there is no whitespace, and every character outside U+0020 to U+007E
+//! is escaped. The SHA-1 hash of these bytes identifies the document, so the encoding must be
+//! unique.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! All shared files, and the values they give.
+//! The index of shared files and their values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf, absolute};
@@ -12,13 +12,11 @@ use super::scan::{Known, Scan};
 use super::shared_file::{Piece, SharedFile};
 use crate::value::ValueId;
 
-/// The shared files and the values they give: their descriptions and their parts.
+/// An index of the shared files and the values that they provide: descriptions and parts.
 ///
-/// It lives in memory and holds names only; bytes are read from the files when they are wanted.
-/// A value that several files give is there until the last of them goes. [`Scan`] finds the files,
-/// [`apply`](Self::apply) takes them in and tells what became of the values.
-///
-/// It grows with what its user shares: about 100 bytes for each part.
+/// The catalog keeps only paths and hashes in memory, about 100 bytes per part, and reads content
+/// from the files on demand. A value remains until the last file that provides it is removed.
+/// [`Scan`] finds files, and [`apply`](Self::apply) adds them and reports the changes.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     files: BTreeMap<PathBuf, u64>,
@@ -30,22 +28,22 @@ pub struct Catalog {
     next: u64,
 }
 
-/// What became of a [`Catalog`] by a scan.
+/// The changes that a scan made to a [`Catalog`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogChanges {
-    /// Values that were not there before, in order.
+    /// The new values, sorted.
     pub added: Vec<ValueId>,
-    /// Values that no file gives any more, in order.
+    /// The values that no file provides any more, sorted.
     pub removed: Vec<ValueId>,
-    /// Files that are new, or not what they were, in order of their paths.
+    /// The new and changed files, sorted by path.
     pub files_added: Vec<Arc<SharedFile>>,
-    /// Files that are gone, in order.
+    /// The paths of the removed files, sorted.
     pub files_removed: Vec<PathBuf>,
 }
 
 impl Catalog {
-    /// A catalog of files that were known before, from [`SharedFile::from_record`]. Of several
-    /// with one path the last counts.
+    /// Creates a catalog from known files, such as those from [`SharedFile::from_record`]. If
+    /// several have the same path, the last one wins.
     #[must_use]
     pub fn of(files: impl IntoIterator<Item = SharedFile>) -> Self {
         let mut catalog = Self::default();
@@ -56,8 +54,8 @@ impl Catalog {
         catalog
     }
 
-    /// Takes in what a scan has found. After a scan that ran to its end only the files it found
-    /// are shared; one that was stopped adds to what is there.
+    /// Applies the result of a scan. A complete scan replaces the set of shared files. An
+    /// interrupted scan only adds to it.
     pub fn apply(&mut self, scan: Scan) -> CatalogChanges {
         let mut changes = CatalogChanges::default();
         let mut touched = BTreeMap::new();
@@ -88,25 +86,25 @@ impl Catalog {
         changes
     }
 
-    /// What a scan need not hash again if it is unchanged.
+    /// Returns the files that a scan need not hash again if they are unchanged.
     #[must_use]
     pub fn known(&self) -> Known {
         self.files().map(|file| (file.path().to_owned(), Arc::clone(file))).collect()
     }
 
-    /// The shared files, in order of their paths.
+    /// Returns the shared files, sorted by path.
     pub fn files(&self) -> impl Iterator<Item = &Arc<SharedFile>> {
         self.files.values().filter_map(|number| self.numbered.get(number))
     }
 
-    /// The shared file at this path, spelled as the scan spells it.
+    /// Returns the shared file at `path`, which must be spelled as the scan reported it.
     #[must_use]
     pub fn file(&self, path: &Path) -> Option<&Arc<SharedFile>> {
         self.numbered.get(self.files.get(path)?)
     }
 
-    /// The shared files in a directory and below it, or the one file at this path, in order. Whole
-    /// components count: `shared-too/x` is not below `shared`.
+    /// Returns the shared files at or below `path`, sorted. Paths are compared by component, so
+    /// `shared-too/x` is not below `shared`.
     pub fn files_under<'a>(
         &'a self,
         path: &Path,
@@ -119,13 +117,13 @@ impl Catalog {
         below.filter_map(|(_, number)| self.numbered.get(number))
     }
 
-    /// Whether a shared file gives this value.
+    /// Returns `true` if a shared file provides this value.
     #[must_use]
     pub fn contains(&self, id: &ValueId) -> bool {
         self.info_of(id).is_some() || self.places(id).next().is_some()
     }
 
-    /// The values under a key, in order: descriptions of files with this key, and the part.
+    /// Returns the values under `key`, sorted: descriptions of files, and the part with this hash.
     pub fn values_of(&self, key: &Key) -> impl Iterator<Item = ValueId> + use<> {
         let index = |byte| ValueId { key: *key, index: Key::new([byte; 20]) };
         let infos = self.infos.range((index(0), 0)..=(index(u8::MAX), u64::MAX));
@@ -137,13 +135,13 @@ impl Catalog {
         values.into_iter()
     }
 
-    /// All values once: the descriptions of files in order, then the parts in order.
+    /// Returns each value once: first the descriptions, then the parts, each sorted.
     pub fn originals(&self) -> impl Iterator<Item = ValueId> {
         distinct(self.infos.iter().map(|(id, _)| *id))
             .chain(distinct(self.pieces.iter().map(|(key, ..)| ValueId::plain(*key))))
     }
 
-    /// Where a value comes from, to be read elsewhere. It does not block.
+    /// Returns the source of a value without blocking, so that another thread can read it.
     #[must_use]
     pub fn locate(&self, id: &ValueId) -> Option<PartSource> {
         if let Some(file) = self.info_of(id) {
@@ -166,12 +164,12 @@ impl Catalog {
         PartSource::piece(*id, places)
     }
 
-    /// The bytes of a value, nothing if no shared file gives it. It blocks on the disk; see
+    /// Reads a value, or returns `None` if no shared file provides it. This blocks on the disk: see
     /// [`PartSource::read`].
     ///
     /// # Errors
     ///
-    /// The files that gave it have changed, or cannot be read.
+    /// Fails if the files that provided the value have changed or cannot be read.
     pub fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ReadError> {
         self.locate(id).map(|source| source.read()).transpose()
     }

@@ -1,4 +1,4 @@
-//! Paths for the files of a collection, no two of which are the same.
+//! Unique paths for the files of a collection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,14 +8,13 @@ use unicode_normalization::UnicodeNormalization as _;
 
 use super::file_name::{MAX_BYTES, cut, safe_names};
 
-/// Paths below a directory for the files of a collection, in the order of its description.
+/// Returns unique relative paths for the files of a collection, in the order of its description.
 ///
-/// Each component is made safe as [`safe_path`](crate::safe_path) does it. Different names can
-/// become the same that way, and a file can get the name of a directory. The later one then gets a
-/// number before its extension: `who_.txt`, `who_ (2).txt`. The same descriptions always get the
-/// same paths, so that a fetch continues where an earlier one stopped.
+/// Each component is sanitised as by [`safe_path`](crate::safe_path). If two files, or a file and a
+/// directory, then have the same name, the later one gets a number before its extension:
+/// `who_.txt`, `who_ (2).txt`. The result is deterministic, so an interrupted fetch can resume.
 ///
-/// `folds_case` says whether the file system treats `A` and `a` as one name.
+/// Set `folds_case` if the file system is case-insensitive.
 pub fn safe_paths<'a>(
     files: impl IntoIterator<Item = (&'a [String], &'a Key)>,
     folds_case: bool,

@@ -1,20 +1,24 @@
-//! Names of files that strangers chose, made harmless.
+//! Sanitises untrusted file names.
 
 use std::path::PathBuf;
 
 use rs2p_kad::Key;
 
-/// A path below a directory, from the names that a description gives
+/// Builds a safe relative path from the untrusted components in a description
 /// ([`FileInfo::filename`](crate::FileInfo::filename)).
 ///
-/// The path is relative and stays below its directory: no component is empty, `.` or `..`, or has
-/// a separator, a control character, or one with a meaning on some system. Names that Windows
-/// reserves for devices get a `_` before them, and none ends in a dot, a space, or the suffix of
-/// incomplete files. A component has at most 200 bytes, so that a suffix can follow; the extension
-/// survives the cut. Of a path with more than 128 components or 2,000 bytes only the last component
-/// is used. Where nothing is left of a name, the key in hexadecimal takes its place.
+/// The path cannot escape its directory:
 ///
-/// The files of a collection get their paths together: [`safe_paths`](crate::safe_paths).
+/// - No component is empty, `.` or `..`, or contains a separator, a control character, or a
+///   character that is special on some system.
+/// - Windows device names get the prefix `_`. No name ends in a dot, a space, or the suffix of
+///   incomplete files.
+/// - A component is truncated to at most 200 bytes, leaving room for a suffix. It keeps its
+///   extension.
+/// - A path with more than 128 components or 2,000 bytes is reduced to its last component.
+/// - If nothing remains of the file name, `key` in hexadecimal replaces it.
+///
+/// For the files of a collection, use [`safe_paths`](crate::safe_paths).
 #[must_use]
 pub fn safe_path(names: &[String], key: &Key) -> PathBuf {
     safe_names(names, key).into_iter().map(|(_, safe)| safe).collect()

@@ -6,22 +6,23 @@ use std::str::FromStr;
 use rs2p_kad::{Key, KeyError};
 use thiserror::Error;
 
-/// A magnet link: what it is about, and whatever else it says.
+/// A magnet link: its topics and other parameters.
 ///
-/// A link can have several topics (`xt`), for the networks that the same content is in; those
-/// numbered `xt.1`, `xt.2` count as `xt` in the order in which they come. A key may be written in each form that [`Key`] reads, and is written in base32.
+/// A link can have several topics (`xt`), one for each network that has the content. Numbered
+/// topics (`xt.1`, `xt.2`) count as `xt`, in order of appearance. Keys are parsed in any form that
+/// [`Key`] accepts, and written in base32.
 ///
-/// The form `urn:bstagih:` does not say what its key is the key of. [`new`](Self::new) is meant
-/// for the key of a file, under which its description lies. A description is best asked for with
-/// its index (an old node that shares the file cannot be asked without), so the link can carry
-/// that as well, in a parameter that other programs ignore: [`with_index`](Self::with_index).
+/// A `urn:bstagih:` topic does not state what its key identifies. [`new`](Self::new) expects the
+/// key of a file, under which its description is stored. Requests for a description should include
+/// its index, because a legacy peer that shares the file cannot answer without it.
+/// [`with_index`](Self::with_index) adds the index as a parameter that other programs ignore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Magnet {
     /// Name and value as they come, numbers of names taken off.
     parameters: Vec<(String, String)>,
 }
 
-/// What a magnet link is about.
+/// The content that a magnet link refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Topic {
@@ -32,43 +33,42 @@ pub enum Topic {
 }
 
 impl Magnet {
-    /// The longest link in bytes.
+    /// The maximum length of a link in bytes.
     pub const MAX_BYTES: usize = 16 << 10;
 
-    /// The most parameters of a link.
+    /// The maximum number of parameters in a link.
     pub const MAX_PARAMETERS: usize = 256;
 
-    /// A link to this key.
+    /// Creates a link to `key`.
     #[must_use]
     pub fn new(key: Key) -> Self {
         Self { parameters: Vec::new() }.with("xt", format!("{BYTESTAG}{}", key.to_base32()))
     }
 
-    /// The same with the index of the value that lies under the key (`x.index`).
+    /// Sets the index of the value under the key (`x.index`).
     #[must_use]
     pub fn with_index(self, index: Key) -> Self {
         self.with(INDEX, index.to_base32())
     }
 
-    /// The same with a name to show (`dn`). Beyond 255 bytes it is cut.
+    /// Sets the display name (`dn`), truncated to 255 bytes.
     #[must_use]
     pub fn with_name(self, name: &str) -> Self {
         let end = name.floor_char_boundary(255);
         self.with("dn", name[..end].to_owned())
     }
 
-    /// The same with the size in bytes (`xl`).
+    /// Sets the size in bytes (`xl`).
     #[must_use]
     pub fn with_size(self, size: u64) -> Self {
         self.with("xl", size.to_string())
     }
 
-    /// What the link is about: its first topic that can be fetched here, else the first one that is
-    /// known, else the first.
+    /// Returns the first Bytestag topic, or else the first valid topic of another known kind.
     ///
     /// # Errors
     ///
-    /// It has no topic, or none that is a key of a known kind. The error describes the first one.
+    /// Fails if the link has no valid topic of a known kind. The error describes the first topic.
     pub fn topic(&self) -> Result<Topic, MagnetError> {
         let topics = || self.parameters("xt").map(Self::topic_of);
         let bytestag = topics().find(|topic| matches!(topic, Ok(Topic::Bytestag(_))));
@@ -88,32 +88,32 @@ impl Magnet {
         }
     }
 
-    /// The index of the value that is meant, if the link tells one.
+    /// Returns the index of the value, if the link has one.
     #[must_use]
     pub fn index(&self) -> Option<Key> {
         self.parameter(INDEX)?.parse().ok()
     }
 
-    /// The name to show, any text whatsoever. For a place on disk take
-    /// [`safe_path`](crate::safe_path).
+    /// Returns the display name. It is untrusted: use [`safe_path`](crate::safe_path) to get a path
+    /// on disk.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.parameter("dn")
     }
 
-    /// The size in bytes, if the link tells one. Nothing ties it to the content.
+    /// Returns the stated size in bytes, if any. It is not verified.
     #[must_use]
     pub fn size(&self) -> Option<u64> {
         self.parameter("xl")?.parse().ok()
     }
 
-    /// The first parameter of this name, decoded.
+    /// Returns the decoded value of the first parameter called `name`.
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters(name).next()
     }
 
-    /// All parameters of this name, in order, decoded.
+    /// Returns the decoded values of all parameters called `name`, in order.
     pub fn parameters(&self, name: &str) -> impl Iterator<Item = &str> {
         let of_name = move |(own, _): &&(String, String)| own.eq_ignore_ascii_case(name);
         self.parameters.iter().filter(of_name).map(|(_, value)| value.as_str())
@@ -171,43 +171,43 @@ impl fmt::Display for Magnet {
     }
 }
 
-/// Why a text is no magnet link, or of no use here.
+/// An error parsing a magnet link or its topic.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MagnetError {
-    /// Another scheme, or none.
+    /// The scheme is missing or is not `magnet`.
     #[error("not a magnet link: it must begin with \"magnet:?\"")]
     NotAMagnet,
-    /// No question mark.
+    /// The link has no `?`.
     #[error("a magnet link without parameters: nothing follows after \"magnet:\" and \"?\"")]
     NoParameters,
-    /// More bytes than are read.
+    /// The link is too long.
     #[error("a magnet link of {found} bytes, where {limit} are allowed")]
     TooLong {
-        /// Bytes there are.
+        /// The length in bytes.
         found: usize,
-        /// Bytes there may be.
+        /// The maximum length in bytes.
         limit: usize,
     },
-    /// More parameters than are read.
+    /// The link has too many parameters.
     #[error("a magnet link of more than {limit} parameters")]
     TooMany {
-        /// Parameters there may be.
+        /// The maximum number of parameters.
         limit: usize,
     },
-    /// No `xt`.
+    /// The link has no `xt` parameter.
     #[error("a magnet link without a topic: \"xt=urn:bstagih:KEY\" is missing")]
     NoTopic,
-    /// A topic of another kind.
+    /// The topic is of an unknown kind.
     #[error("the topic \"{topic}\" is neither \"urn:bstagih:KEY\" nor \"urn:btih:KEY\"")]
     UnknownTopic {
-        /// The topic, cut after 64 bytes.
+        /// The topic, truncated to 64 bytes.
         topic: String,
     },
-    /// A topic whose key cannot be read.
+    /// The key of the topic cannot be parsed.
     #[error("the topic of the magnet link: {source}")]
     BadKey {
-        /// What is wrong with it.
+        /// The underlying error.
         source: KeyError,
     },
 }

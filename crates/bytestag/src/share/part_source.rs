@@ -1,4 +1,4 @@
-//! Where the bytes of a shared value come from.
+//! Reads shared values from their files.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::shared_file::{Piece, SharedFile};
 use crate::value::ValueId;
 
-/// A shared value that has been found, to be read where blocking is allowed.
+/// The location of a shared value. Read it on a thread that may block.
 #[derive(Clone, Debug)]
 pub struct PartSource {
     id: ValueId,
@@ -27,7 +27,7 @@ enum Origin {
 }
 
 impl PartSource {
-    /// How many files are tried for one part. Equal parts may lie in any number of them.
+    /// The maximum number of files tried for one part. Any number of files may contain it.
     pub const MAX_PLACES: usize = 8;
 
     pub(super) fn info(id: ValueId, file: Arc<SharedFile>) -> Self {
@@ -39,13 +39,13 @@ impl PartSource {
         (!places.is_empty()).then_some(Self { id, origin: Origin::Piece(places) })
     }
 
-    /// The value's name.
+    /// Returns the id of the value.
     #[must_use]
     pub const fn id(&self) -> ValueId {
         self.id
     }
 
-    /// The value's size in bytes.
+    /// Returns the size of the value in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         match &self.origin {
@@ -57,12 +57,12 @@ impl PartSource {
         }
     }
 
-    /// The value's bytes. It blocks on the disk. Bytes are given out only if they still have the
-    /// SHA-1 that names them; if a file has changed, the next one with that part is tried.
+    /// Reads the value and verifies its SHA-1 hash. This blocks on the disk. If a file has changed,
+    /// the next file that contains the part is tried.
     ///
     /// # Errors
     ///
-    /// No file has the part any more. The error is that of the last file tried.
+    /// Fails if no file has the part any more. The error is that of the last file tried.
     pub fn read(&self) -> Result<Bytes, ReadError> {
         let places = match &self.origin {
             Origin::Info(file) => return Ok(file.info().to_bytes().into()),
@@ -88,22 +88,22 @@ impl PartSource {
     }
 }
 
-/// Why the bytes of a shared value cannot be had. The next scan of its directory puts it right.
+/// An error reading a shared value. The next scan of its directory updates the catalog.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// The file is not what was hashed, so it is not given out under the old name.
+    /// The file has changed since it was hashed, so it is not served under the old id.
     #[error("{} has changed since it was shared: scan its directory again", path.display())]
     Changed {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// The file cannot be read, or is gone.
+    /// The file is unreadable or missing.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
 }

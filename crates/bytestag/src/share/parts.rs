@@ -1,4 +1,4 @@
-//! A file cut into parts, each named by its SHA-1.
+//! Splits a file into parts, each identified by its SHA-1 hash.
 
 use std::mem;
 use std::num::NonZeroU32;
@@ -9,7 +9,7 @@ use sha1::{Digest as _, Sha1};
 /// The size of a part in bytes; the last one of a file may be shorter.
 pub const PART_SIZE: NonZeroU32 = NonZeroU32::new(262_144).unwrap();
 
-/// Names a file and its parts while its bytes stream through. It keeps none of them.
+/// Computes the hashes of a file and its parts from a stream of bytes, without buffering them.
 #[derive(Clone, Debug)]
 pub struct PartHasher {
     part_size: u64,
@@ -22,19 +22,19 @@ pub struct PartHasher {
     size: u64,
 }
 
-/// A file's name, its size, and the names of its parts.
+/// The hash and size of a file, and the hashes of its parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashedFile {
     /// The SHA-1 of the whole file.
     pub hash: Key,
-    /// The SHA-1 of each part in order; none of an empty file.
+    /// The SHA-1 of each part, in order. Empty for an empty file.
     pub parts: Vec<Key>,
-    /// Bytes.
+    /// The size of the file in bytes.
     pub size: u64,
 }
 
 impl PartHasher {
-    /// Begins with the first byte of a file. Nodes share files in parts of [`PART_SIZE`].
+    /// Creates a hasher for one file. Nodes share files in parts of [`PART_SIZE`].
     #[must_use]
     pub fn new(part_size: NonZeroU32) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl PartHasher {
         }
     }
 
-    /// Takes the next bytes of the file, in pieces of any size.
+    /// Hashes the next bytes of the file. Chunks may have any size.
     pub fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if self.in_part == self.part_size {
@@ -65,7 +65,7 @@ impl PartHasher {
         }
     }
 
-    /// The file has ended.
+    /// Ends the file and returns its hashes.
     #[must_use]
     pub fn finish(mut self) -> HashedFile {
         if self.in_part > 0 {

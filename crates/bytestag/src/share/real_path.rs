@@ -1,4 +1,4 @@
-//! The one form of a path by which shared files are known.
+//! The canonical form of the paths of shared files.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;

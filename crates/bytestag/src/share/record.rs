@@ -1,4 +1,4 @@
-//! A shared file as a line of text, so that a restart need not hash it again.
+//! Serialises a shared file's metadata, so that a restart need not hash the file again.
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
@@ -15,12 +15,10 @@ use super::parts::HashedFile;
 use super::shared_file::{Mark, Modified, SharedFile, Timestamps};
 
 impl SharedFile {
-    /// All that is known of the file, as one line of JSON. [`from_record`](Self::from_record)
-    /// reads it.
+    /// Serialises the file's metadata as one line of JSON, for [`from_record`](Self::from_record).
     ///
-    /// Nothing if the path cannot be written down: one that is no Unicode, on a system where paths
-    /// are no bytes. Nothing either for files of more than about 140 GiB. Such files have to be
-    /// shared again after a restart.
+    /// Returns `None` for a file of more than about 140 GiB, and for a non-Unicode path on a system
+    /// other than Unix. Such files must be shared again after a restart.
     #[must_use]
     pub fn to_record(&self) -> Option<String> {
         let mut out = String::new();
@@ -56,13 +54,14 @@ impl SharedFile {
         (out.len() <= MAX_BYTES).then_some(out)
     }
 
-    /// Reads what [`to_record`](Self::to_record) wrote. It is taken as told: whether the file is
-    /// still there and the same shows at the next scan, and bytes are checked before they are given
-    /// out.
+    /// Parses the output of [`to_record`](Self::to_record), without accessing the file.
+    ///
+    /// The next scan detects a missing or changed file, and bytes are verified before they are
+    /// served.
     ///
     /// # Errors
     ///
-    /// It is not such a line; the error says what is wrong.
+    /// Fails if `record` is malformed.
     pub fn from_record(record: &str) -> Result<Self, RecordError> {
         if record.len() > MAX_BYTES {
             return Err(RecordError::TooLong { found: record.len(), limit: MAX_BYTES });
@@ -116,28 +115,28 @@ impl SharedFile {
     }
 }
 
-/// Why a line is no record of a [`SharedFile`]. Leave it out: the file is hashed again.
+/// An error parsing the record of a [`SharedFile`]. Skip the record: a scan hashes the file again.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// More bytes than a record can have.
+    /// The record is too long.
     #[error("a record of {found} bytes, where {limit} is the limit")]
     TooLong {
-        /// Bytes there are.
+        /// The length in bytes.
         found: usize,
-        /// Bytes there may be.
+        /// The maximum length in bytes.
         limit: usize,
     },
-    /// Not a JSON object.
+    /// The record is not a JSON object.
     #[error("a record that is no JSON object: {reason}")]
     NotJson {
-        /// What the parser says.
+        /// The parser's message.
         reason: String,
     },
-    /// A member is missing, or wrong.
+    /// A member is missing or invalid.
     #[error("a record whose member \"{member}\" is missing or wrong")]
     Member {
-        /// Its name.
+        /// The name of the member.
         member: &'static str,
     },
 }

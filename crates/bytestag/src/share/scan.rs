@@ -17,17 +17,17 @@ use super::shared_file::{Mark, SharedFile, Timestamps};
 use super::torrent::TorrentDocument;
 use super::walk::{Candidate, Walk};
 
-/// Files by path that need not be hashed again while their size and times of change are the same;
-/// [`Catalog::known`](crate::Catalog::known) gives them.
+/// Already hashed files, by path, from [`Catalog::known`](crate::Catalog::known). A scan does not
+/// hash them again while their size and timestamps are unchanged.
 pub type Known = BTreeMap<PathBuf, Arc<SharedFile>>;
 
 /// A file or directory that is shared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScanRoot {
-    /// Where it is.
+    /// The path of the file or directory.
     pub path: PathBuf,
-    /// Whether hidden files and directories in it are shared as well: those whose names begin with
-    /// a dot or which have the hidden attribute of Windows. The root itself may be hidden.
+    /// Whether to share hidden files and directories below the root: those whose names start with a
+    /// dot, or that have the Windows hidden attribute. The root itself may always be hidden.
     pub hidden: bool,
 }
 
@@ -37,19 +37,19 @@ impl<P: Into<PathBuf>> From<P> for ScanRoot {
     }
 }
 
-/// How to scan.
+/// The options of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScanConfig {
-    /// The size of parts in bytes. All nodes of a network must have the same, or equal files have
-    /// no equal parts: [`PART_SIZE`].
+    /// The size of a part in bytes. Default: [`PART_SIZE`]. All nodes of a network must use the
+    /// same size, or equal files have different parts.
     pub part_size: NonZeroU32,
-    /// The most files that are shared, and the most entries of one directory that are looked at:
-    /// 1,000,000. Some hundred bytes of memory each.
+    /// The maximum number of shared files, and of entries read from one directory. Each takes a few
+    /// hundred bytes of memory. Default: 1,000,000.
     pub max_files: usize,
-    /// How deep directories may lie below a shared one: 64.
+    /// The maximum directory depth below a root. Default: 64.
     pub max_depth: usize,
-    /// The most notes that are kept: 100,000.
+    /// The maximum number of notes about skipped paths. Default: 100,000.
     pub max_notes: usize,
 }
 
@@ -61,93 +61,93 @@ impl Default for ScanConfig {
 }
 
 impl ScanConfig {
-    /// The largest file that can be shared, in bytes: 1 TiB in parts of [`PART_SIZE`].
+    /// Returns the maximum size of a shared file in bytes: 1 TiB with parts of [`PART_SIZE`].
     #[must_use]
     pub fn max_size(&self) -> u64 {
         u64::from(self.part_size.get()) * FileInfo::MAX_LISTED_PARTS as u64
     }
 }
 
-/// What a scan has found. [`Catalog::apply`](crate::Catalog::apply) takes it in.
+/// The result of a scan. Pass it to [`Catalog::apply`](crate::Catalog::apply).
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Scan {
     /// The files that can be shared, in the order in which they were found.
     pub files: Vec<Arc<SharedFile>>,
-    /// What is not shared, and why: the first [`ScanConfig::max_notes`].
+    /// The skipped paths with their reasons, up to [`ScanConfig::max_notes`].
     pub notes: Vec<ScanNote>,
-    /// How many notes there were beyond those.
+    /// The number of notes dropped beyond that limit.
     pub notes_left_out: u64,
-    /// Whether it ran to its end. One that was stopped has found only some files.
+    /// Whether the scan ran to completion. An interrupted scan lists only some files.
     pub is_complete: bool,
 }
 
-/// Something in a shared directory that is not shared.
+/// A path that a scan skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{} is not shared: {reason}", path.display())]
 #[non_exhaustive]
 pub struct ScanNote {
     /// The file or directory.
     pub path: PathBuf,
-    /// Why.
+    /// The reason for skipping it.
     pub reason: SkipReason,
 }
 
-/// Why something is not shared.
+/// The reason why a scan skipped a path.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SkipReason {
-    /// A hidden file or directory, or a link that leads to one: see [`ScanRoot::hidden`].
+    /// A hidden file or directory, or a symbolic link to one: see [`ScanRoot::hidden`].
     #[error("hidden")]
     Hidden,
-    /// A link that leads out of the shared directory.
+    /// A symbolic link that points outside the shared directory.
     #[error("a link that leads out of the shared directory")]
     Outside,
-    /// A link to a directory around it, or one below another link.
+    /// A symbolic link to an enclosing directory, or a link to a directory below another link.
     #[error("a link to a directory that is shared already")]
     Repeated,
-    /// A directory without files: collections consist of files.
+    /// An empty directory. Collections only list files.
     #[error("an empty directory")]
     EmptyDirectory,
-    /// A file that a fetch has not completed.
+    /// An incomplete download.
     #[error("an incomplete download")]
     Incomplete,
-    /// It has more parts than can be described.
+    /// A file with more parts than a description can list.
     #[error("{size} bytes, more than the limit of {limit}")]
     TooLarge {
-        /// Its bytes.
+        /// The size in bytes.
         size: u64,
-        /// Bytes it may have.
+        /// The maximum size in bytes.
         limit: u64,
     },
-    /// A pipe, a socket, a device.
+    /// A special file, such as a pipe, socket or device.
     #[error("neither a file nor a directory")]
     NotAFile,
-    /// It was written to while it was read. The next scan may find it at rest.
+    /// A file that changed while it was being hashed. The next scan tries again.
     #[error("changed while it was read")]
     Changed,
-    /// Too deep below a shared directory.
+    /// A directory that is nested too deeply.
     #[error("more than {limit} directories deep")]
     TooDeep {
-        /// How deep it may be.
+        /// The maximum depth.
         limit: usize,
     },
-    /// Too many files.
+    /// The limit on the number of files was reached.
     #[error("more than {limit} files")]
     TooMany {
-        /// Files there may be.
+        /// The maximum number of files.
         limit: usize,
     },
-    /// It cannot be read.
+    /// An unreadable path, with the error message.
     #[error("{0}")]
     Unreadable(String),
-    /// It is not in the preview that the user was shown.
+    /// A file that was not in the preview shown to the user.
     #[error("created after the files were listed")]
     Unlisted,
 }
 
 impl SkipReason {
-    /// A word for the kind of reason, to count by.
+    /// Returns a short identifier of the variant, for grouping and counting.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -171,37 +171,37 @@ impl SkipReason {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ScanPreview {
-    /// How many files.
+    /// The number of files.
     pub files: u64,
-    /// Their bytes.
+    /// The total size in bytes.
     pub size: u64,
-    /// Their absolute paths, in the order in which they were found.
+    /// The absolute paths of the files, in the order in which they were found.
     pub paths: Vec<PathBuf>,
-    /// What is not shared, and why: the first [`ScanConfig::max_notes`].
+    /// The skipped paths with their reasons, up to [`ScanConfig::max_notes`].
     pub notes: Vec<ScanNote>,
-    /// How many notes there were beyond those.
+    /// The number of notes dropped beyond that limit.
     pub notes_left_out: u64,
 }
 
-/// How far a scan has come. First it looks for files, then it hashes those that are new.
+/// The progress of a scan, which first lists the files and then hashes the new and changed ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScanProgress<'a> {
-    /// The directory that is read, or the file that is hashed.
+    /// The directory being read, or the file being hashed.
     pub path: &'a Path,
-    /// Files found so far.
+    /// The number of files found so far.
     pub files: u64,
-    /// Of these, the ones whose parts are known.
+    /// The number of files already processed.
     pub files_done: u64,
-    /// Bytes to hash in all; zero while files are looked for.
+    /// The total number of bytes to hash. Zero while files are being listed.
     pub bytes: u64,
-    /// Bytes that have been hashed.
+    /// The number of bytes hashed so far.
     pub bytes_done: u64,
 }
 
 impl Scan {
-    /// Searches for files as [`run`](Self::run) does, and counts them. It reads directories, but no
-    /// files, and blocks while it does.
+    /// Lists and counts the files that [`run`](Self::run) would find. This blocks while it reads
+    /// directories, but reads no files.
     #[must_use]
     pub fn preview(roots: &[ScanRoot], config: &ScanConfig) -> ScanPreview {
         let mut notes = Notes::new(config.max_notes);
@@ -215,16 +215,16 @@ impl Scan {
         }
     }
 
-    /// Searches directories and all below them for files, and hashes those that are not `known`,
-    /// or have another size or time of change. A root may be a file as well. Relative roots are
-    /// taken from the current directory.
+    /// Scans `roots` recursively, and hashes the files that are not `known` or whose size or
+    /// timestamps have changed. A root may also be a file. Relative roots are resolved against the
+    /// current directory.
     ///
-    /// Links are followed only to what lies in the same root. Hidden files are skipped unless
-    /// [`ScanRoot::hidden`] is set, and so are files and directories whose names end in
-    /// `.bytestag-incomplete`. There is a note for whatever is skipped.
+    /// The scan only follows symbolic links that stay within their root. It skips names that end in
+    /// `.bytestag-incomplete`, and hidden files unless [`ScanRoot::hidden`] is set. Each skipped
+    /// path gets a note.
     ///
-    /// It blocks, and for long if there is much to hash. `on_progress` is called for each directory
-    /// and about each [`PART_SIZE`] bytes, and stops the scan by [`ControlFlow::Break`].
+    /// This blocks, possibly for a long time. It calls `on_progress` for each directory and about
+    /// every [`PART_SIZE`] bytes. Return [`ControlFlow::Break`] to stop the scan.
     pub fn run(
         roots: &[ScanRoot],
         known: &Known,

@@ -7,9 +7,9 @@ use thiserror::Error;
 use super::bencode::{Bencode, BencodeError};
 use crate::value::ValueId;
 
-/// What is of interest of a torrent document: what it is called here, and the name in it.
+/// The id and name of a torrent file.
 ///
-/// Its id is the SHA-1 of the whole document as it came, which is not BitTorrent's info hash.
+/// The id is the SHA-1 hash of the whole file as received, not BitTorrent's info hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TorrentDocument {
     id: ValueId,
@@ -17,12 +17,11 @@ pub struct TorrentDocument {
 }
 
 impl TorrentDocument {
-    /// Of how many bytes at its beginning a file is known as a torrent document.
+    /// The number of leading bytes used to recognise a torrent file.
     pub const HEAD: usize = 1024;
 
-    /// Whether a file of this name that begins with these bytes passes for a torrent document:
-    /// its name ends in `.torrent`, and among its first [`HEAD`](Self::HEAD) bytes are the words
-    /// `info` and `pieces`.
+    /// Returns `true` if `file_name` ends in `.torrent`, and the first [`HEAD`](Self::HEAD) bytes
+    /// of `head` contain `info` and `pieces`.
     #[must_use]
     pub fn looks_like(file_name: &OsStr, head: &[u8]) -> bool {
         let head = &head[..head.len().min(Self::HEAD)];
@@ -30,12 +29,12 @@ impl TorrentDocument {
         file_name.as_encoded_bytes().ends_with(b".torrent") && has(b"info") && has(b"pieces")
     }
 
-    /// Reads a document: a dictionary with a dictionary `info` that has `pieces`, which are as
-    /// many times 20 bytes. Its name is taken if it is UTF-8.
+    /// Parses a torrent file: a dictionary with a dictionary `info`, whose `pieces` has a multiple
+    /// of 20 bytes. The name is kept only if it is valid UTF-8.
     ///
     /// # Errors
     ///
-    /// The bytes are no bencode (see [`Bencode`] for the limits), or not such a dictionary.
+    /// Fails if the input is not bencode (see [`Bencode`] for the limits), or lacks this structure.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TorrentError> {
         let document = Bencode::from_bytes(bytes)?;
         let Bencode::Dictionary(members) = &document else {
@@ -53,34 +52,34 @@ impl TorrentDocument {
         Ok(Self { id: ValueId::of(bytes), name })
     }
 
-    /// The SHA-1 of the bytes it was read from.
+    /// Returns the id, the SHA-1 hash of the parsed bytes.
     #[must_use]
     pub const fn id(&self) -> ValueId {
         self.id
     }
 
-    /// The name of the file or directory that it describes, any text whatsoever. For a place on
-    /// disk take [`safe_path`](crate::safe_path).
+    /// Returns the name of the torrent's file or directory. It is untrusted: use
+    /// [`safe_path`](crate::safe_path) to get a path on disk.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
 }
 
-/// Why bytes are no [`TorrentDocument`].
+/// An error parsing a [`TorrentDocument`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TorrentError {
-    /// Not bencoded.
+    /// The input is not valid bencode.
     #[error(transparent)]
     Bencode(#[from] BencodeError),
-    /// Bencoded, but something else.
+    /// The top-level value is not a dictionary.
     #[error("a torrent document must be a dictionary")]
     NotADictionary,
-    /// The member `info` is missing, or no dictionary.
+    /// `info` is missing or is not a dictionary.
     #[error("a torrent document must have a dictionary \"info\"")]
     NoInfo,
-    /// The hashes of the pieces are missing, or of another length.
+    /// `pieces` is missing, or its length is not a multiple of 20.
     #[error("the \"info\" of a torrent document must have \"pieces\" of 20 bytes each")]
     NoPieces,
 }

@@ -1,4 +1,4 @@
-//! The search for files in shared directories, before one is opened.
+//! Lists the files in shared directories without opening them.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};

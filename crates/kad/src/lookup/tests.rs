@@ -1,4 +1,4 @@
-//! Lookups whose answers are written down.
+//! Tests of lookups with scripted responses.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

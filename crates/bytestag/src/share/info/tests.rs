@@ -1,4 +1,4 @@
-//! Descriptions against bytes of the original program.
+//! Tests descriptions against bytes captured from Bytestag.
 
 use serde_json::Value;
 
