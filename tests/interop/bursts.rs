@@ -63,8 +63,8 @@ fn bursts_of_py2p_and_js2p_reach_us_whole() {
     });
 }
 
-/// py2p drops the link when a read of 1,024 bytes ends just behind the length of a frame (spec
-/// section 13, py2p 2), which happens within a few hundred small frames that come at once.
+/// py2p drops the link when a read of 1,024 bytes ends directly after the length of a frame. That
+/// happens within a burst of a few hundred small frames.
 #[test]
 #[ignore = "cargo xtask interop runs it"]
 fn a_burst_of_ours_reaches_py2p_whole() {

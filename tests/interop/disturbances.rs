@@ -1,4 +1,4 @@
-//! What costs py2p nodes each other's links must not cost ours (spec section 13, py2p 1).
+//! Events that make py2p nodes drop their links to each other must not affect their links to rs2p.
 
 use std::io::Write as _;
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Whether messages come from whom they say.
+//! Verifies the senders of messages.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use crate::identity::Signature;
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
 
-/// Checks whether the messages of one link come from whom they say. Drivers call it for each message.
+/// Verifies that the messages on one link come from their claimed senders. Drivers call it for each
+/// message.
 #[derive(Clone, Debug)]
 pub struct Authentication {
     /// The node at the other end, if the transport has proof of that.
@@ -19,8 +20,9 @@ pub struct Authentication {
 }
 
 impl Authentication {
-    /// For a link to a node that the transport has proven, if it has. If `signed_for` is given, broadcasts
-    /// have to be [signed](Message::signature) for this context, the id of the protocol.
+    /// Creates the check for a link. `peer` is the id that the transport has authenticated, if any.
+    /// If `signed_for` is given, broadcasts have to be [signed](Message::signature) for this
+    /// context, the protocol id.
     #[must_use]
     pub fn new(peer: Option<NodeId>, signed_for: Option<Arc<str>>) -> Self {
         Self { peer, signed_for }

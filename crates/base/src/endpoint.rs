@@ -1,4 +1,4 @@
-//! Where a node can be dialled.
+//! Addresses at which nodes can be dialled.
 
 use std::cmp::Ordering;
 use std::convert::Infallible;
@@ -16,11 +16,11 @@ use thiserror::Error;
 /// A zone is a network interface of this machine, so peers are never sent one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Endpoint {
-    /// An address that can be dialled as it stands. Made by [`new`](Self::new) or
-    /// [`From`], it is an IPv4 address wherever one is mapped into IPv6.
+    /// A socket address, which needs no resolution. [`new`](Self::new) and [`From`] convert
+    /// IPv4-mapped IPv6 addresses to IPv4.
     Socket(SocketAddr),
-    /// A name that the driver looks up each time it dials: a host name, or an IPv6 address with the
-    /// name of its zone.
+    /// A name that the driver resolves for each dial: a host name, or an IPv6 address with a named
+    /// zone.
     Name(Box<str>, u16),
 }
 
@@ -30,11 +30,11 @@ impl Endpoint {
     /// Longest name of a zone, in bytes; that of Windows is the longest.
     const MAX_ZONE: usize = 256;
 
-    /// An endpoint of a host and a port given apart.
+    /// Creates an endpoint from a host and a port.
     ///
     /// # Errors
-    /// The host is empty or overlong, or holds white space, control characters or brackets; a zone
-    /// is no interface, or stands behind something else than an IPv6 address.
+    /// The host is empty or too long, or contains white space, control characters or brackets; or a
+    /// zone is invalid, or does not follow an IPv6 address.
     pub fn new(host: &str, port: u16) -> Result<Self, EndpointError> {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if let Ok(ip) = bare.parse::<IpAddr>() {
@@ -60,7 +60,7 @@ impl Endpoint {
         Ok(Self::Name(host.into(), port))
     }
 
-    /// Host part, as peers are told it: an IP address without brackets and zone, or a name.
+    /// The host as it is sent to peers: an IP address without brackets and zone, or a name.
     #[must_use]
     pub fn host(&self) -> String {
         match self {
@@ -77,7 +77,7 @@ impl Endpoint {
         Self::Name((digits + Self::KEY).into(), Self::KEY_PORT)
     }
 
-    /// The public key that it stands for: see [`for_key`](Self::for_key).
+    /// The public key, if this is the address of one: see [`for_key`](Self::for_key).
     #[must_use]
     pub fn key(&self) -> Option<[u8; 32]> {
         let Self::Name(name, _) = self else { return None };
@@ -95,7 +95,7 @@ impl Endpoint {
     /// Such a name has no port, but messages hold one.
     const KEY_PORT: u16 = 1;
 
-    /// Port part.
+    /// The port.
     #[must_use]
     pub fn port(&self) -> u16 {
         match self {
@@ -104,13 +104,13 @@ impl Endpoint {
         }
     }
 
-    /// `[host, port]`, as handshakes and peers lists hold it.
+    /// Encodes it as `[host, port]`, the form in handshakes and peers lists.
     #[must_use]
     pub fn to_value(&self) -> Value {
         Value::Array(vec![self.host().into(), self.port().into()])
     }
 
-    /// Writes what [`to_value`](Self::to_value) says.
+    /// Writes the value of [`to_value`](Self::to_value) into a message.
     pub fn write(&self, writer: &mut MessageWriter) {
         writer.array(2, |writer| {
             match self {
@@ -128,8 +128,8 @@ impl Endpoint {
         Self::read(host.text_bytes()?, port.as_u64()?)
     }
 
-    /// Reads `[host, port]`. A node that cannot be dialled writes `[nil, nil]`; that, and anything
-    /// that makes no sense, is no endpoint.
+    /// Decodes `[host, port]`. Returns `None` for an invalid value, and for `[nil, nil]`, which a
+    /// node sends if it cannot be dialled.
     #[must_use]
     pub fn from_value(value: &Value) -> Option<Self> {
         let [host, port] = value.as_array()?.as_slice() else { return None };
@@ -148,10 +148,10 @@ fn without_zone(host: &str) -> &str {
     host.split_once('%').map_or(host, |(ip, _)| ip)
 }
 
-/// Addresses before names; each by its parts, in order.
+/// Orders socket addresses before names, and each kind by its parts.
 ///
-/// Books of addresses are searched all the time, and IP addresses compare faster as numbers than as
-/// the bytes they are.
+/// Address books compare endpoints often, so IP addresses are compared as integers, which is faster
+/// than as bytes.
 impl Ord for Endpoint {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -255,7 +255,7 @@ impl From<SocketAddrV4> for Endpoint {
 impl TryFrom<&str> for Endpoint {
     type Error = EndpointError;
 
-    /// Reads `HOST:PORT`.
+    /// Parses `HOST:PORT`.
     fn try_from(text: &str) -> Result<Self, Self::Error> {
         text.parse()
     }
@@ -264,7 +264,7 @@ impl TryFrom<&str> for Endpoint {
 impl FromStr for Endpoint {
     type Err = EndpointError;
 
-    /// Reads `HOST:PORT`; an IPv6 host stands in brackets.
+    /// Parses `HOST:PORT`. An IPv6 host needs brackets.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let key = Self::Name(text.into(), Self::KEY_PORT);
         if key.key().is_some() {
@@ -298,26 +298,26 @@ pub enum EndpointError {
     /// Neither an IP address nor a plausible name.
     #[error("`{host}` is neither an IP address nor a host name (an IPv6 address needs brackets)")]
     Host {
-        /// The beginning of what was given.
+        /// The first 64 characters of the input.
         host: String,
     },
-    /// The zone names no interface, or does not stand behind an IPv6 address.
+    /// The zone is invalid, or does not follow an IPv6 address.
     #[error(
         "`{host}`: behind `%` stands the network interface of an IPv6 address, by name or number"
     )]
     Zone {
-        /// The beginning of what was given.
+        /// The first 64 characters of the input.
         host: String,
     },
-    /// There is no port, or none from 0 to 65535.
+    /// The port is missing, or is not a number from 0 to 65535.
     #[error("`{text}` does not end in `:PORT` with a port from 0 to 65535")]
     Port {
-        /// The beginning of what was given.
+        /// The first 64 characters of the input.
         text: String,
     },
 }
 
-/// So that options take endpoints as well as texts that may be none.
+/// Lets a parameter accept both endpoints and strings that can fail to parse.
 impl From<Infallible> for EndpointError {
     fn from(never: Infallible) -> Self {
         match never {}

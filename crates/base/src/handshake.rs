@@ -1,4 +1,4 @@
-//! What two nodes tell each other first (spec sections 3, 5 and 6).
+//! The handshake, the first message on a link: see `docs/protocol/handshake.md`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,26 +13,26 @@ use crate::endpoint::Endpoint;
 use crate::node_id::{NodeId, NodeIdError};
 use rs2p_machine::Time;
 
-/// Something a node can do beyond the protocol of the originals.
+/// An extension of the protocol that legacy peers do not support.
 ///
-/// Capabilities travel as numbers in the handshake's list of compression methods, where old peers
-/// pass over what they do not know. An extension is spoken only to peers that announced its
-/// number. Each number is documented on a page of its own.
+/// A node announces capabilities as numbers in the handshake's list of compression methods, where
+/// legacy peers ignore unknown entries. It uses an extension only with peers that announced it.
+/// `docs/protocol/handshake.md` lists the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Capability(u8);
 
 impl Capability {
-    /// The node is an rs2p node: it reads the opening handshake of six packets, ids in either
-    /// form, and any number of frames in one write.
+    /// The node runs rs2p: it accepts the opening handshake of six packets, ids in both encodings,
+    /// and several frames in one write.
     pub const RS2P: Self = Self(0);
 
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;
 
-    /// The capability with this number among rs2p's 64.
+    /// The capability with this number, from 0 to 63.
     ///
     /// # Panics
-    /// There is no such number; at compile time, where capabilities are constants.
+    /// The number exceeds 63. In a constant, this is a compile error.
     #[must_use]
     pub const fn new(number: u8) -> Self {
         assert!((number as u64) < Self::CODES.end - Self::CODES.start, "numbers go up to 63");
@@ -45,37 +45,37 @@ impl Capability {
         Self::CODES.start + u64::from(self.0)
     }
 
-    /// The capability that a number in a peer's list stands for.
+    /// Decodes a number in a peer's list. Returns `None` if it is not a capability.
     #[must_use]
     pub fn from_code(code: u64) -> Option<Self> {
         Self::CODES.contains(&code).then(|| Self((code - Self::CODES.start) as u8))
     }
 }
 
-/// A handshake: who a node is, which network it belongs to, where it can be dialled, and what it
-/// can decode.
+/// A handshake: a node's id, network, address and supported features.
 ///
-/// A node has one for each link, and most of them tell the same: what they share can be shared.
+/// A node keeps one for each link. Most have equal lists and protocol ids, which can therefore be
+/// shared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Handshake {
     /// The node's id.
     pub id: NodeId,
-    /// The id of its protocol, as text. Anything may stand here.
+    /// The protocol id, as unvalidated text.
     pub protocol: Arc<str>,
-    /// Where it wants to be dialled; nothing for a node that cannot be.
+    /// The advertised address; `None` if the node cannot be dialled.
     pub address: Option<Endpoint>,
-    /// Compression methods it can decode, by number, in its order; unknown ones included, and so are
-    /// the numbers that announce [versions](crate::ProtocolVersion).
+    /// The numbers of the compression methods that the node can decode, in its order. They include
+    /// unknown numbers, and those that announce [versions](crate::ProtocolVersion).
     pub methods: Arc<[u64]>,
-    /// What it can do beyond the originals.
+    /// The extensions that the node supports.
     pub capabilities: Arc<[Capability]>,
-    /// A number that the node has drawn when it started, 31 bits; none for legacy nodes. Two nodes
-    /// that have the same id differ in it, and a node that restarts gets another one.
+    /// A random 31-bit number that the node draws at each start; `None` for legacy peers. It
+    /// distinguishes two nodes with the same id.
     pub instance: Option<u32>,
-    /// How it writes ids.
+    /// How the node encodes ids.
     pub encoding: IdEncoding,
-    /// Whether it is an rs2p node's opening handshake, which old peers pass over: it has a packet
-    /// too many for them. Its sender waits to learn how the other side writes ids.
+    /// Whether it is an opening handshake, which legacy peers ignore because of its sixth packet.
+    /// Its sender waits to learn the id encoding of the other side.
     pub opening: bool,
 }
 
@@ -91,15 +91,15 @@ impl Handshake {
     /// Codes in the list of compression methods that stand for an instance.
     const INSTANCES: Range<u64> = 1 << 31..1 << 32;
 
-    /// Whether a message is a handshake or claims to be one. Chord's two-packet message with the
-    /// same sub-flag is none.
+    /// Whether a message has the sub-flag and the packet count of a handshake. Chord's two-packet
+    /// message with the same sub-flag does not count.
     #[must_use]
     pub fn is_in(message: &Message) -> bool {
         (Self::PACKETS..=Self::PACKETS + 1).contains(&message.payload_len())
             && message.sub_flag() == Some(SubFlag::Handshake)
     }
 
-    /// The message that carries it.
+    /// Encodes the handshake as a message.
     ///
     /// # Errors
     /// It is longer than `limits` allow.
@@ -147,10 +147,10 @@ impl Handshake {
         writer.finish(limits)
     }
 
-    /// Reads a message for which [`is_in`](Self::is_in) holds.
+    /// Decodes a message for which [`is_in`](Self::is_in) returns `true`.
     ///
     /// # Errors
-    /// A packet is not of the type it should be, or the id is none.
+    /// A packet has the wrong type, or the id is invalid.
     pub fn decode(message: &Message, limits: &Limits) -> Result<Self, HandshakeError> {
         let mut payload = message.elements(limits)?;
         let packets = payload.len();
@@ -191,7 +191,7 @@ impl Handshake {
         list.take(Self::MAX_METHODS).filter_map(|code| code.as_u64())
     }
 
-    /// The method to use towards the node: the first of `own` that it can decode.
+    /// The compression method for frames to this node: the first of `own` that it can decode.
     #[must_use]
     pub fn compression(&self, own: &[Compression]) -> Option<Compression> {
         Compression::choose(own, &self.methods)
@@ -204,26 +204,26 @@ impl Handshake {
     }
 }
 
-/// Why a handshake makes no sense. The peer is to blame; its link is closed.
+/// Why a handshake is invalid. The peer is at fault, and its link is closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HandshakeError {
     /// The payload cannot be read.
     #[error(transparent)]
     Message(#[from] MessageError),
-    /// There are not five packets, nor six.
+    /// The handshake has neither five nor six packets.
     #[error("expected 5 packets, not {packets}")]
     Packets {
-        /// Packets there are.
+        /// The number of packets.
         packets: usize,
     },
     /// A packet is of the wrong type.
     #[error("wrong type of the {packet}")]
     Type {
-        /// Which packet.
+        /// The name of the packet.
         packet: &'static str,
     },
-    /// The id is none.
+    /// The node id is invalid.
     #[error(transparent)]
     Id(#[from] NodeIdError),
 }

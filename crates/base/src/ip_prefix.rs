@@ -1,12 +1,12 @@
-//! Prefixes of IP addresses, by which limits per source count.
+//! IP prefixes, which identify a source for rate and connection limits.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The first bits of an IP address: all addresses of one source.
 ///
-/// One party easily has many addresses, so limits and votes count prefixes. An IPv4 address that is
-/// mapped into IPv6 counts as IPv4.
+/// One party can easily own many addresses, so limits and votes count prefixes. An IPv4-mapped IPv6
+/// address counts as IPv4.
 ///
 /// ```
 /// use rs2p_base::IpPrefix;
@@ -53,7 +53,8 @@ impl IpPrefix {
         }
     }
 
-    /// Whether it is this machine, whose programs need no protection from each other.
+    /// Whether it is the loopback prefix. Programs on one machine need no protection from each
+    /// other.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.first.is_loopback() || self.first == IpAddr::V6(Ipv6Addr::UNSPECIFIED)

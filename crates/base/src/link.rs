@@ -1,4 +1,4 @@
-//! One link, from the handshake to its end (spec sections 5, 6 and 8).
+//! One link, from the handshake until it closes: see `docs/protocol/handshake.md`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use rs2p_machine::{LinkId, Origin};
 mod greeting;
 mod timing;
 
-/// A link to one peer, as a machine of its own; a layer above owns one for each of its links.
+/// The state machine of a link to one peer. The layer above owns one for each link.
 ///
-/// It shakes hands, agrees on compression, answers what concerns the link alone, and tells when
-/// its deadlines have passed. Everything else it hands to the layer above.
+/// It exchanges handshakes, negotiates compression, answers link-level messages, and enforces its
+/// timeouts. It returns all other messages to the layer above.
 ///
-/// # Who speaks first
+/// # Order of handshakes
 ///
-/// The two kinds of old peers write ids differently, and each fails on ids in the other form. Both
-/// send their handshake at once. So a node that accepts a link waits for the peer's handshake and
-/// answers in the peer's form. A node that dials sends an *opening* handshake at once, which old
-/// peers pass over and rs2p nodes answer, and then does the same. Between two rs2p nodes the link
-/// is ready as early as if both had sent at once; nobody waits for a timer.
+/// py2p and js2p encode ids differently, and each fails on the other's encoding. Both send their
+/// handshake immediately. An accepting node therefore waits for the peer's handshake, and answers
+/// in the same encoding. A dialling node first sends an *opening* handshake, which legacy peers
+/// ignore and rs2p nodes answer, and then does the same. Two rs2p nodes thus need one handshake
+/// each, and no timeout.
 #[derive(Debug)]
 pub struct Link {
     id: LinkId,
@@ -84,17 +84,18 @@ struct ColdState {
     output: VecDeque<LinkOutput>,
 }
 
-/// What a [`Link`] tells the layer that owns it.
+/// An output of a [`Link`], for the layer that owns it.
 #[derive(Clone, Debug)]
 pub enum LinkOutput {
     /// Send this frame.
     Send(OutFrame),
-    /// The handshake is done: [`Link::peer`] says who it is.
+    /// The handshake is complete: [`Link::peer`] returns it.
     Established,
-    /// The peer repeated its handshake. Old peers do so to change their compression methods, and
-    /// in chord when they begin to store; py2p expects the answer to the first one again.
+    /// The peer repeated its handshake. Legacy peers do so to change their compression methods, and
+    /// in chord when they begin to store data. py2p expects the same response as to its first
+    /// handshake.
     Repeated,
-    /// A message that came before the handshake and was kept.
+    /// A message that arrived before the handshake and was buffered.
     Message(Message),
     /// Close the link.
     Close(CloseReason),
@@ -104,9 +105,9 @@ pub enum LinkOutput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("send queue of {link} is full ({queued} of {limit} bytes)")]
 pub struct QueueFull {
-    /// Which link.
+    /// The link.
     pub link: LinkId,
-    /// Bytes that wait.
+    /// Bytes in the queue.
     pub queued: usize,
     /// The limit, in bytes.
     pub limit: usize,
@@ -123,8 +124,8 @@ impl Link {
     /// Largest frame, in bytes, that is kept in order to be repeated.
     const MAX_REPEATED: usize = 64 << 10;
 
-    /// A link that has just opened. `form`: how the peer writes ids, when it is known from before;
-    /// the handshake then goes out at once.
+    /// Creates a link that has just opened. If the peer's id `encoding` is already known, the link
+    /// sends its handshake immediately.
     #[must_use]
     pub fn open(
         now: Time,
@@ -188,19 +189,19 @@ impl Link {
         link
     }
 
-    /// Its number.
+    /// The id of the link.
     #[must_use]
     pub fn id(&self) -> LinkId {
         self.id
     }
 
-    /// Who opened it.
+    /// Which side opened the link.
     #[must_use]
     pub fn origin(&self) -> Origin {
         self.cold.origin
     }
 
-    /// The address at the other end; for an accepted link usually not one to dial.
+    /// The remote address. For an accepted link, it usually cannot be dialled.
     #[must_use]
     pub fn remote(&self) -> &Endpoint {
         &self.cold.remote
@@ -212,20 +213,20 @@ impl Link {
         self.cold.opened
     }
 
-    /// When something last came.
+    /// When data last arrived.
     #[must_use]
     pub fn last_heard(&self) -> Time {
         self.last_heard
     }
 
-    /// By how many seconds the peer's clock is ahead of this node's, by what it wrote last to this
-    /// node alone. A peer can write what it likes.
+    /// By how many seconds the peer's clock is ahead of this node's, according to its last message
+    /// that was not a broadcast. The peer can forge it.
     #[must_use]
     pub fn clock_skew(&self) -> Option<i64> {
         self.clock_skew.map(i64::from)
     }
 
-    /// What the peer told of itself last, once the handshake is done.
+    /// The peer's latest handshake; `None` until the first one has arrived.
     #[must_use]
     pub fn peer(&self) -> Option<&Arc<Handshake>> {
         self.peer.as_ref()
@@ -241,13 +242,13 @@ impl Link {
         self.compression
     }
 
-    /// The form in which the peer reads ids.
+    /// The peer's id encoding.
     #[must_use]
     pub fn encoding(&self) -> IdEncoding {
         self.encoding
     }
 
-    /// Whether frames to this peer may share a write.
+    /// Whether the peer runs rs2p. Only then can several frames share one write.
     #[must_use]
     pub fn is_rs2p(&self) -> bool {
         self.is_rs2p
@@ -259,13 +260,13 @@ impl Link {
         self.queued
     }
 
-    /// Whether its end has been told: nothing is heard or said on it any more.
+    /// Whether the link is closing. It then sends and delivers no further messages.
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.closing
     }
 
-    /// Whether a message of this node's own may be sent now.
+    /// Checks whether the send queue has room for a message of this node.
     ///
     /// # Errors
     /// The send queue is full.
@@ -277,23 +278,24 @@ impl Link {
         Err(QueueFull { link: self.id, queued: self.queued, limit })
     }
 
-    /// Since when the send queue has been full, if it is. A peer that has read as much as the queue
-    /// holds is counted from then on: it is slow, but reads.
+    /// Since when the send queue has been full; `None` if it has room. The time restarts whenever
+    /// the peer has read a full queue's worth of bytes, because such a peer is slow but not
+    /// stalled.
     #[must_use]
     pub fn full_since(&self) -> Option<Time> {
         self.was_full.then_some(self.cold.full_since)
     }
 
-    /// Since when the send queue has been full and nothing has left it, if that is so. To keep a peer
-    /// that does not read from delaying others, close its link when this lasts while others read.
+    /// Since when the full send queue has made no progress; `None` if it has room. To keep a
+    /// stalled peer from delaying others, close its link if this lasts while other peers read.
     #[must_use]
     pub fn stalled_since(&self) -> Option<Time> {
         self.was_full.then_some(self.cold.left_at)
     }
 
-    /// The frame in which `fanout`'s message goes onto this link; it counts as queued from now on.
-    /// `None` when the peer has enough to read at the moment: the frame then comes as
-    /// [`LinkOutput::Send`] in its turn.
+    /// Returns the frame of `fanout`'s message for this link, and counts it as queued. Returns
+    /// `None` if the send window of a py2p peer is full: the link then emits the frame later, as
+    /// [`LinkOutput::Send`].
     pub fn frame(&mut self, now: Time, fanout: &mut Fanout) -> Option<OutFrame> {
         if self.repeats() {
             self.keep_to_repeat(fanout.message());
@@ -338,17 +340,17 @@ impl Link {
         self.repeat_handshake(now);
     }
 
-    /// Sends this node's handshake once more. js2p forgets a peer when one of two links to it
-    /// closes, and remembers it by a handshake on the other (spec section 13, js2p 7). Without
-    /// effect before the peer's own handshake.
+    /// Sends this node's handshake again. js2p forgets a peer when one of two links to it closes,
+    /// until it receives a handshake on the other. It has no effect before the peer's handshake.
     pub fn repeat_handshake(&mut self, now: Time) {
         if self.peer.is_some() && !self.closing {
             self.greet(now, self.encoding);
         }
     }
 
-    /// Asks an rs2p peer for a sign of life now, without waiting for
-    /// [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). It is a [`Pong`](MainFlag::Pong).
+    /// Pings an rs2p peer now, without waiting for
+    /// [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). The peer responds
+    /// with a [`Pong`](MainFlag::Pong).
     pub fn ping(&mut self, now: Time) {
         if self.is_rs2p() && !self.closing {
             self.is_pinged = true;
@@ -357,8 +359,8 @@ impl Link {
         }
     }
 
-    /// Asks the peer whom it knows. py2p tells by the same answer what it has read, and answers do not
-    /// say to which question they belong: it is asked once at a time.
+    /// Requests the peers list. For py2p, the response also acknowledges the send window. Responses
+    /// carry no request id, so a py2p peer gets one request at a time.
     pub fn request_peers(&mut self, now: Time) {
         let is_open = self.peer.is_some() && !self.closing;
         let is_asked = self.cold.window.as_ref().is_some_and(|window| window.is_asked());
@@ -367,18 +369,18 @@ impl Link {
         }
     }
 
-    /// Closes the link once what waits for it is sent. Nothing is heard or said on it any more.
+    /// Closes the link after its queued frames. It sends and delivers no further messages.
     ///
-    /// Not without a handshake: py2p never recovers from a listed peer that hangs up before its
-    /// handshake (spec section 13, py2p 4).
+    /// The link sends its handshake first if it has not yet: py2p never recovers from a listed peer
+    /// that closes before its handshake.
     pub fn close(&mut self, now: Time, reason: CloseReason) {
         self.refuse_in(now, self.encoding(), reason);
     }
 
-    /// Bytes have left the send queue.
+    /// Records that the driver has written bytes from the send queue.
     ///
-    /// A peer that has taken a whole queue since it was full reads, however slowly: a large frame
-    /// over a thin line takes its time.
+    /// A peer that has read a full queue's worth of bytes does not count as stalled, because a
+    /// large frame can take long on a slow line.
     pub fn handle_flushed(&mut self, now: Time, bytes: usize) {
         self.queued = self.queued.saturating_sub(bytes);
         if !self.was_full {
@@ -393,8 +395,8 @@ impl Link {
         }
     }
 
-    /// Takes in a message. What does not concern the link alone is handed back; before the
-    /// handshake, a little of that is kept and comes as [`LinkOutput::Message`] afterwards.
+    /// Handles a message, and returns it unless it concerns only the link. Before the handshake,
+    /// the link buffers a few messages, and emits them afterwards as [`LinkOutput::Message`].
     #[must_use]
     pub fn handle_message(&mut self, now: Time, message: Message) -> Option<Message> {
         self.on_sign_of_life(now);
@@ -421,7 +423,7 @@ impl Link {
             _ => {}
         }
         if message.sub_flag() == Some(SubFlag::Handshake) && Handshake::is_in(&message) {
-            // A relayed handshake would file this link under a stranger's id (spec section 13).
+            // A relayed handshake would assign this link to another node's id.
             if message.kind() == MainFlag::Whisper {
                 self.on_handshake(now, &message);
             }
@@ -444,7 +446,7 @@ impl Link {
         None
     }
 
-    /// Something came that is no message for anybody, but a sign of life.
+    /// Records activity of the peer that produced no message, such as a partial frame.
     pub fn handle_heard(&mut self, now: Time) {
         self.on_sign_of_life(now);
     }
@@ -455,7 +457,7 @@ impl Link {
         (self.has_window || self.closing) && !self.cold.output.is_empty()
     }
 
-    /// The next thing to do or to tell.
+    /// Returns the next output.
     #[must_use]
     pub fn poll_output(&mut self) -> Option<LinkOutput> {
         let output = self.cold.output.pop_front();
@@ -496,7 +498,7 @@ impl Link {
         if let Some(window) = &mut self.cold.window {
             window.on_asked(now);
         }
-        // py2p understands the star as binary only (spec section 13, py2p 1).
+        // py2p understands the star only as binary.
         let payload = [SubFlag::Request.into(), self.encoding().value("*")];
         self.tell(now, MainFlag::Whisper, self.encoding(), &payload);
     }

@@ -19,13 +19,14 @@ use rs2p_machine::Deadlines;
 use rs2p_machine::Time;
 use rs2p_machine::{DialId, LinkId, Machine, Origin};
 
-/// The links of a node, as a machine: the lowest layer that a protocol of one's own can own.
+/// A state machine for all links of a node. It is the lowest layer on which a custom protocol can
+/// build.
 ///
-/// It dials, shakes hands, keeps deadlines, and tells by [`LinkEvent`]s what concerns the layer
-/// above. How many links there are is bounded by the driver.
+/// It dials, exchanges handshakes, enforces timeouts, and emits [`LinkEvent`]s for the layer above.
+/// The driver limits the number of links.
 ///
-/// A layer above feeds it every input and then takes its output: [`Output::Event`]s are for the
-/// layer itself, everything else it passes on.
+/// The layer above passes it every input, and then polls its outputs. It handles each
+/// [`Output::Event`] itself, and forwards all other outputs to the driver.
 #[derive(Debug)]
 pub struct Links {
     local: Arc<LocalNode>,
@@ -47,52 +48,52 @@ enum Expected {
     Node(Box<NodeId>),
 }
 
-/// What [`Links`] tell the layer above.
+/// An event of [`Links`], for the layer above.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum LinkEvent {
-    /// The handshake on a link is done; [`Link::peer`] tells with whom.
+    /// The handshake on a link is complete: [`Link::peer`] returns it.
     Established {
-        /// Which link.
+        /// The link.
         link: LinkId,
     },
-    /// The peer has repeated its handshake, maybe with news.
+    /// The peer has repeated its handshake, possibly with changes.
     Repeated {
-        /// Which link.
+        /// The link.
         link: LinkId,
     },
-    /// A message came from an established peer.
+    /// A message arrived from an established peer.
     Message {
-        /// On which link.
+        /// The link.
         link: LinkId,
-        /// What came.
+        /// The message.
         message: Message,
     },
-    /// A good frame that holds no message came.
+    /// A valid frame arrived that contains no valid message.
     Malformed {
-        /// On which link.
+        /// The link.
         link: LinkId,
-        /// What is wrong with it.
+        /// Why the message is invalid.
         error: MessageError,
     },
-    /// A link is gone.
+    /// A link has closed.
     Closed {
-        /// Which.
+        /// The link.
         link: LinkId,
-        /// Who opened it.
+        /// Which side opened it.
         origin: Origin,
-        /// Where it led to.
+        /// Its remote address.
         remote: Endpoint,
-        /// With whom it was; nobody when the handshake was not done.
+        /// The peer's handshake; `None` if the handshake was not completed.
         peer: Option<Arc<Handshake>>,
-        /// Why.
+        /// Why it closed.
         reason: CloseReason,
     },
-    /// A dial came to nothing.
+    /// A dial has failed.
     DialFailed {
-        /// Which.
+        /// The dial.
         dial: DialId,
-        /// Why.
+        /// Why it failed.
         error: DialError,
     },
 }
@@ -101,7 +102,7 @@ impl Links {
     /// Peers that are heard at about the same time are thought of at the same time.
     const SOON: Duration = Duration::from_secs(1);
 
-    /// No links yet.
+    /// Creates an empty set of links.
     #[must_use]
     pub fn new(local: Arc<LocalNode>) -> Self {
         Self {
@@ -114,20 +115,20 @@ impl Links {
         }
     }
 
-    /// This node.
+    /// This node's id, address and link options.
     #[must_use]
     pub fn local(&self) -> &Arc<LocalNode> {
         &self.local
     }
 
-    /// Opens a link. `form`: how the peer writes ids, when it is known from before.
+    /// Dials an endpoint. Pass the peer's id `encoding` if it is already known.
     pub fn dial(&mut self, to: Endpoint, encoding: Option<IdEncoding>) -> DialId {
         self.begin_dial(to, encoding.map_or(Expected::Anyone, Expected::Encoding))
     }
 
-    /// Opens a link to a node that was found at this address before. If another rs2p node has the
-    /// address now, that one closes the link as [`OtherNode`](CloseReason::OtherNode), and has not
-    /// heard of this node. A legacy node becomes a peer whatever its id is.
+    /// Dials a specific node. If another rs2p node has the address, it closes the link with
+    /// [`OtherNode`](CloseReason::OtherNode), and does not learn of this node. A legacy peer is
+    /// accepted regardless of its id.
     pub fn dial_node(&mut self, to: Endpoint, node: NodeId) -> DialId {
         self.begin_dial(to, Expected::Node(Box::new(node)))
     }
@@ -140,7 +141,7 @@ impl Links {
         dial
     }
 
-    /// Gives up a dial; of one that is through already, closes the link.
+    /// Cancels a dial, or closes its link if the dial has already succeeded.
     pub fn cancel_dial(&mut self, now: Time, dial: DialId) {
         if self.dials.remove(&dial).is_some() {
             self.output.push_back(Output::CancelDial { dial });
@@ -151,7 +152,7 @@ impl Links {
         }
     }
 
-    /// A link.
+    /// The link with this id.
     #[must_use]
     pub fn get(&self, link: LinkId) -> Option<&Link> {
         self.links.get(&link)
@@ -162,33 +163,35 @@ impl Links {
         self.links.values()
     }
 
-    /// How many links there are.
+    /// The number of links.
     #[must_use]
     pub fn len(&self) -> usize {
         self.links.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no links.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.links.is_empty()
     }
 
-    /// Dials on their way.
+    /// The number of dials in progress.
     #[must_use]
     pub fn dialling(&self) -> usize {
         self.dials.len()
     }
 
-    /// Sends a message, whatever waits before it. Without effect on a link that is gone or closing.
+    /// Sends a message, even if the send queue is full. It has no effect on a link that is closed
+    /// or closing.
     pub fn send(&mut self, now: Time, link: LinkId, fanout: &mut Fanout) {
         if let Some(output) = self.frame(link, |via| via.frame(now, fanout)) {
             self.output.push_back(output);
         }
     }
 
-    /// As [`send`](Self::send), with the frame put straight behind `output`: the short way past the
-    /// queue, for a layer that passes everything on in turn. Nothing that was told before may wait.
+    /// Like [`send`](Self::send), but appends the frame directly to `output`. This is a fast path
+    /// for layers that forward all outputs in order. While earlier outputs are pending, it falls
+    /// back to `send`.
     pub fn send_by<E>(
         &mut self,
         now: Time,
@@ -221,7 +224,7 @@ impl Links {
         }
     }
 
-    /// Sends a message of this node's own, unless the link has enough to do.
+    /// Sends a message of this node, unless the send queue is full.
     ///
     /// # Errors
     /// The link's send queue is full; nothing was sent.
@@ -238,14 +241,14 @@ impl Links {
         Ok(())
     }
 
-    /// Closes a link once what waits for it is sent. [`LinkEvent::Closed`] follows.
+    /// Closes a link after its queued frames. [`LinkEvent::Closed`] follows.
     pub fn close(&mut self, now: Time, link: LinkId, reason: CloseReason) {
         let Some(closing) = self.links.get_mut(&link) else { return };
         closing.close(now, reason);
         self.drain(link);
     }
 
-    /// Announces another address of this node, to all peers and from now on.
+    /// Advertises a new address to all current and future peers.
     pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
         self.local = Arc::new(LocalNode::clone(&self.local).with_advertised(advertised));
         let links: Vec<LinkId> = self.links.keys().copied().collect();
@@ -264,28 +267,28 @@ impl Links {
         self.drain(link);
     }
 
-    /// Asks an rs2p peer for a sign of life: see [`Link::ping`].
+    /// Pings an rs2p peer: see [`Link::ping`].
     pub fn ping(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.ping(now);
         self.drain(link);
     }
 
-    /// Asks a peer whom it knows: see [`Link::request_peers`].
+    /// Requests a peer's peers list: see [`Link::request_peers`].
     pub fn request_peers(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.request_peers(now);
         self.drain(link);
     }
 
-    /// Whether this node has requested the peers list that has arrived on a link, by a question or by its
-    /// handshake. Each request counts for one list.
+    /// Consumes one pending request for a peers list on a link, and returns whether there was one.
+    /// The handshake counts as a request. Call it for each list that arrives.
     pub fn take_requested_list(&mut self, link: LinkId) -> bool {
         self.links.get_mut(&link).is_some_and(Link::take_requested_list)
     }
 
-    /// Takes in a message, and gives it back when it is for the layer above: the short way past
-    /// the queue, for a layer that looks at [`Input::Message`] itself.
+    /// Handles a message, and returns it if it is for the layer above. This is a fast path without
+    /// the output queue, for layers that match [`Input::Message`] themselves.
     pub fn handle_message(&mut self, now: Time, link: LinkId, message: Message) -> Option<Message> {
         // Hearing from a peer only puts its deadlines off: they are looked at again when due.
         let from = self.links.get_mut(&link)?;
@@ -296,14 +299,14 @@ impl Links {
         message
     }
 
-    /// Bytes have left a link's send queue: [`Input::Flushed`], of which there is nothing to tell.
+    /// Handles [`Input::Flushed`], which produces no output.
     pub fn handle_flushed(&mut self, now: Time, link: LinkId, bytes: usize) {
         if let Some(link) = self.links.get_mut(&link) {
             link.handle_flushed(now, bytes);
         }
     }
 
-    /// A peer is alive: [`Input::Heard`], of which there is nothing to tell.
+    /// Handles [`Input::Heard`], which produces no output.
     pub fn handle_heard(&mut self, now: Time, link: LinkId) {
         if let Some(from) = Self::live(&mut self.links, link) {
             from.handle_heard(now);

@@ -1,4 +1,4 @@
-//! What all links of a node have in common.
+//! The identity and the options that all links of a node share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,23 +11,23 @@ use crate::network_id::{NetworkId, ProtocolId};
 use crate::node_id::NodeId;
 use crate::version::ProtocolVersion;
 
-/// How a node treats its links.
+/// Limits and timeouts of a link.
 #[derive(Clone, Debug)]
 pub struct LinkConfig {
-    /// What a frame from a peer may cost.
+    /// Limits for frames from peers.
     pub limits: Limits,
     /// Compression methods, in order of preference. Peers can send with all of them. This node sends
     /// with the first [fast](Compression::is_fast) one that the peer has announced, as long as it has
     /// time to compress. Methods that this build lacks are ignored. Empty: nothing is compressed in
     /// either direction. Default: [`Compression::FAST`].
     pub compression: Vec<Compression>,
-    /// How long a link may stay without the peer's handshake. Real peers send theirs at once, so
-    /// a few round trips are plenty. Default 10 s.
+    /// Timeout for the peer's handshake. Peers send it immediately, so a few round trips suffice.
+    /// Default 10 s.
     pub handshake_timeout: Duration,
-    /// How long a node that does not know how its peer writes ids waits for the peer's handshake
-    /// before it sends its own in the usual form of the transport. Real peers do not wait, so this
-    /// passes only with peers that are neither py2p, js2p nor rs2p. Shorter than `handshake_timeout`, else
-    /// without effect. Default 1 s.
+    /// How long a node waits for the peer's handshake to learn its id encoding. Afterwards, it
+    /// sends its own in the transport's default encoding. This only happens with peers other than
+    /// py2p, js2p and rs2p. It has no effect unless it is shorter than `handshake_timeout`. Default
+    /// 1 s.
     pub encoding_timeout: Duration,
     /// An rs2p peer that has sent nothing for this time is pinged, and disconnected if it sends nothing for as
     /// long again. Legacy peers cannot be pinged. With `None`, only the transport notices a peer whose machine
@@ -36,15 +36,14 @@ pub struct LinkConfig {
     /// Closes the link to any peer that has sent nothing for this time. Legacy peers can be silent for ever.
     /// Default: never.
     pub idle_timeout: Option<Duration>,
-    /// How long the send queue may stay full, without as much as it holds having left, before the
-    /// peer counts as a slow reader and loses its link. Meanwhile it holds up broadcasts. Default
-    /// 10 s.
+    /// How long the send queue can stay full before the node disconnects the peer as a slow reader.
+    /// The time restarts whenever the peer has read a full queue's worth of bytes. A full queue can
+    /// delay broadcasts. Default 10 s.
     pub slow_reader_timeout: Duration,
-    /// Bytes that may wait for a link before this node's own messages are refused with
-    /// [`QueueFull`](crate::QueueFull). Relayed frames and answers may exceed it; drivers close a
-    /// link at a bound of their own. A single frame is taken whatever its size when nothing else
-    /// waits. From 64 KiB on is sane; more than the caches hold makes a busy node slower. Default
-    /// 256 KiB.
+    /// Size of the send queue, in bytes, at which this node's own messages are rejected with
+    /// [`QueueFull`](crate::QueueFull). Relayed frames and responses can exceed it, up to the
+    /// driver's own limit. An empty queue accepts a frame of any size. Use at least 64 KiB; values
+    /// beyond the processor's cache slow down a busy node. Default 256 KiB.
     pub soft_send_limit: usize,
 }
 
@@ -63,7 +62,7 @@ impl Default for LinkConfig {
     }
 }
 
-/// Who this node is, as its links need to know it.
+/// The local node as its links see it: id, network, address, capabilities and options.
 #[derive(Clone, Debug)]
 pub struct LocalNode {
     id: NodeId,
@@ -84,7 +83,8 @@ impl LocalNode {
     /// Peers read 64 numbers of a handshake's list, which also holds methods and capabilities.
     const MAX_VERSIONS: usize = 32;
 
-    /// A node of this network and id. Peers are told to dial `advertised`, or that they cannot.
+    /// Creates a node with this id in this network. It advertises `advertised` to peers, or that it
+    /// cannot be dialled.
     #[must_use]
     pub fn new(
         id: NodeId,
@@ -111,15 +111,15 @@ impl LocalNode {
         }
     }
 
-    /// The same node, for peers to dial elsewhere.
+    /// Replaces the advertised address.
     #[must_use]
     pub fn with_advertised(mut self, advertised: Option<Endpoint>) -> Self {
         self.advertised = advertised;
         self
     }
 
-    /// Announces a number that tells this node from others with the same id: see
-    /// [`Handshake::instance`]. Draw another one at each start; its highest bit is dropped.
+    /// Announces a number that distinguishes this node from others with the same id: see
+    /// [`Handshake::instance`]. Draw a new one at each start. Its highest bit is ignored.
     #[must_use]
     pub fn with_instance(mut self, instance: u32) -> Self {
         self.instance = Some(instance & (u32::MAX >> 1));
@@ -177,19 +177,19 @@ impl LocalNode {
         &self.protocol_text
     }
 
-    /// Where peers are told to dial it.
+    /// The address that it advertises to peers.
     #[must_use]
     pub fn advertised(&self) -> Option<&Endpoint> {
         self.advertised.as_ref()
     }
 
-    /// What tells it from other nodes with the same id.
+    /// The number that distinguishes it from other nodes with the same id.
     #[must_use]
     pub fn instance(&self) -> Option<u32> {
         self.instance
     }
 
-    /// How it treats its links.
+    /// The options of its links.
     #[must_use]
     pub fn config(&self) -> &LinkConfig {
         &self.config

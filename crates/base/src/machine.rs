@@ -1,4 +1,4 @@
-//! Machines whose links carry rs2p messages.
+//! Inputs, outputs and close reasons of state machines whose links carry rs2p messages.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::handshake::HandshakeError;
 use crate::out_frame::OutFrame;
 use crate::version::VersionMismatch;
 
-/// What a driver reports to a machine.
+/// An input from a driver to a state machine.
 pub type Input = rs2p_machine::Input<OutFrame>;
 
-/// What a machine tells its driver to do.
+/// An output from a state machine to its driver.
 pub type Output<E> = rs2p_machine::Output<E, OutFrame>;
 
 /// Why a dial failed.
@@ -79,7 +79,7 @@ impl From<Disconnect> for CloseReason {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// This node's user, or a layer, wanted it so.
+    /// The application or a layer requested it.
     #[error("closed by this node")]
     Requested,
     /// This node is shutting down.
@@ -91,28 +91,28 @@ pub enum CloseReason {
     /// The peer closed its end within a frame.
     #[error("closed by the peer within a frame, {bytes} bytes into it")]
     PeerClosedInFrame {
-        /// Bytes of the unfinished frame that came.
+        /// The received bytes of the incomplete frame.
         bytes: usize,
     },
     /// The transport failed.
     #[error("connection lost: {0}")]
     Io(Arc<str>),
-    /// The peer sent what is no frame.
+    /// The peer sent an invalid frame.
     #[error("invalid frame: {0}")]
     Frame(#[from] FrameError),
-    /// The first bytes of the peer are no frame.
+    /// The peer's first bytes are not a frame.
     #[error("the peer uses another transport: it speaks {transport}")]
     OtherTransport {
-        /// What it speaks, as far as the first bytes tell.
+        /// The peer's protocol, as far as its first bytes identify it.
         transport: &'static str,
     },
-    /// The peer began a frame and did not go on.
+    /// A frame of the peer did not arrive completely in time.
     #[error("timed out reading a frame after {seconds} s")]
     Stalled {
-        /// How long nothing came.
+        /// How long the node waited, in seconds.
         seconds: u64,
     },
-    /// The peer reads slower than it is sent to, and the send queue is full.
+    /// The peer reads too slowly, and its send queue is full.
     #[error("the peer reads too slowly: its send queue is full ({queued} of {limit} bytes)")]
     SlowReader {
         /// Bytes in the queue.
@@ -120,13 +120,13 @@ pub enum CloseReason {
         /// The limit, in bytes.
         limit: usize,
     },
-    /// No handshake came in time.
+    /// The peer's handshake did not arrive in time.
     #[error("no handshake within {seconds} s")]
     NoHandshake {
-        /// How long it was waited for.
+        /// The timeout, in seconds.
         seconds: u64,
     },
-    /// The peer's handshake makes no sense.
+    /// The peer's handshake is invalid.
     #[error("invalid handshake: {0}")]
     Handshake(#[from] HandshakeError),
     /// The peer belongs to another network.
@@ -142,55 +142,55 @@ pub enum CloseReason {
     /// The peer runs a protocol of this node in a version that this node does not speak.
     #[error("{0}")]
     OtherVersion(Box<VersionMismatch>),
-    /// The peer is this node itself, dialled by way of one of its own addresses.
+    /// The node has dialled one of its own addresses.
     #[error("connected to self")]
     Itself,
-    /// Two nodes run with the same id, and this link would have been for the second one.
+    /// Two nodes run with the same id, and this link belongs to the rejected one.
     #[error("two nodes run with the same id{}: was a node's file copied?", at(other.as_ref()))]
     DuplicateId {
-        /// Where the other one is found, as far as is known.
+        /// The address of the other node, if known.
         other: Option<Endpoint>,
     },
-    /// The link was meant for another node than the one that has the address now.
+    /// The address now belongs to another node than the one that was dialled.
     #[error("the address now belongs to another node")]
     OtherNode,
-    /// The peer uses the id of another node. The transport has proof of that.
+    /// The peer claimed another id than the one that the transport has authenticated.
     #[error("the peer claims to be another node than it is")]
     Impersonation,
-    /// The peer passed on a broadcast without the signature of its author, which this node requires.
+    /// The peer relayed a broadcast without its author's signature, which this node requires.
     #[error(
         "the peer sent a broadcast that its author has not signed: the nodes of a network either all \
          require signatures or none does"
     )]
     Unsigned,
-    /// The peer came with another id than before.
+    /// The peer sent a second handshake with another id.
     #[error("the peer changed its id")]
     IdentityChanged,
-    /// The peer sent more before its handshake than is accepted.
+    /// The peer exceeded the limits for data before the handshake.
     #[error(
         "the peer sent more than 8 frames or 64 KiB, a frame over 16 KiB or a compressed frame before \
          its handshake"
     )]
     TooEarly,
-    /// The peer sent no handshake while others were waiting for a link.
+    /// The peer had sent no handshake, and another peer needed its slot.
     #[error("closed to make room for another peer, as this one had sent no handshake")]
     Displaced,
-    /// A few bytes of the peer decompress to many.
+    /// The peer's frames exceeded the decompression budget.
     #[error("the peer's frames decompress to more than 64 times the bytes received")]
     Decompression,
     /// This node's own limits are too tight for a handshake.
     #[error("this node's limits are too low for a handshake: {0}")]
     Limits(EncodeError),
-    /// Nothing came for as long as the configuration allows.
+    /// The link exceeded its idle or keep-alive timeout.
     #[error("idle timeout after {seconds} s")]
     Idle {
-        /// How long nothing came.
+        /// How long the link was idle, in seconds.
         seconds: u64,
     },
-    /// There are peers enough.
+    /// The node has reached its limit of peers.
     #[error("too many peers (a peer list was sent)")]
     Full,
-    /// This node does not accept the other one: it is banned, not allowed, or has sent what it should not.
+    /// This node refuses the peer: it is banned, not on the allow list, or was penalized.
     #[error("refused by this node")]
     Refused,
     /// The administrator of the network has put this node on a [`RevocationList`](crate::RevocationList).
@@ -199,7 +199,7 @@ pub enum CloseReason {
     /// The administrator of the network has put the peer on a [`RevocationList`](crate::RevocationList).
     #[error("the administrator of the network has excluded the peer")]
     PeerRevoked,
-    /// There are links enough, and another node has taken this one's place.
+    /// This node has enough links, and has replaced this one by a link to another node.
     #[error("replaced by another peer")]
     Replaced,
     /// There is another link to the same node.

@@ -1,12 +1,13 @@
-//! What is heard from many, of which the highest counts.
+//! A bounded map that keeps the highest value for each key.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// The highest value heard for each key, for a bounded number of keys.
+/// Keeps the highest value for each key, for a bounded number of keys.
 ///
-/// For what only grows, such as totals and versions: what two nodes know is merged by
-/// [`merge`](Self::merge), in any order and as often as one likes, and comes to the same.
+/// Use it for values that only grow, such as totals and versions. [`merge`](Self::merge) is
+/// commutative and idempotent, so nodes converge regardless of order and repetition while the keys
+/// fit.
 ///
 /// ```
 /// use rs2p_base::MaxMap;
@@ -23,14 +24,14 @@ pub struct MaxMap<K, V> {
 }
 
 impl<K: Ord, V: Ord> MaxMap<K, V> {
-    /// Nothing heard. New keys are taken from others while there are fewer than `max`.
+    /// Creates an empty map. `merge` accepts new keys while there are fewer than `max`.
     #[must_use]
     pub const fn new(max: usize) -> Self {
         Self { values: BTreeMap::new(), max }
     }
 
-    /// Takes a value in, if it is higher than what is held. Whether that changed anything: a new
-    /// key changes nothing either when there are enough.
+    /// Stores a value if it is higher than the current one, and returns whether the map changed. A
+    /// full map ignores new keys.
     pub fn merge(&mut self, key: K, value: V) -> bool {
         if self.values.len() >= self.max && !self.values.contains_key(&key) {
             return false;
@@ -50,8 +51,8 @@ impl<K: Ord, V: Ord> MaxMap<K, V> {
         }
     }
 
-    /// The value of a key, which is made if it is not there, whatever the bound: for keys that
-    /// this node chooses itself.
+    /// Returns the value of a key, and inserts the default if it is missing. It ignores the bound,
+    /// so use it only for keys that this node chooses.
     pub fn local_mut(&mut self, key: K) -> &mut V
     where
         V: Default,
@@ -59,7 +60,7 @@ impl<K: Ord, V: Ord> MaxMap<K, V> {
         self.values.entry(key).or_default()
     }
 
-    /// The highest value heard for a key.
+    /// The highest value for a key.
     #[must_use]
     pub fn get(&self, key: &K) -> Option<&V> {
         self.values.get(key)

@@ -1,15 +1,15 @@
-//! Which network a node belongs to (spec section 2).
+//! Network ids and protocol ids: see `docs/protocol/wire.md`.
 
 use std::fmt;
 
 use rs2p_wire::base58;
 use sha2::{Digest as _, Sha256};
 
-/// A network: nodes talk to each other when both parts are the same.
+/// Identifies a network by its name and its transport. Nodes connect if both are equal.
 ///
-/// The protocol id joins the parts without a border, so `("mes", "hPlaintext")` names the same network as
-/// `("mesh", "Plaintext")`. Layers append to the subnet where the originals do (sync: whether it
-/// leases).
+/// The protocol id concatenates the parts without a separator, so `("mes", "hPlaintext")` names the
+/// same network as `("mesh", "Plaintext")`. Layers append to the subnet as legacy peers do: sync
+/// appends whether it uses leases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NetworkId {
     subnet: String,
@@ -20,8 +20,8 @@ impl NetworkId {
     /// The version of the wire protocol, part of every protocol id.
     pub const VERSION: &str = "0.7";
 
-    /// A network of this name over a transport of this name: `Plaintext` for TCP, `SSL` for TLS,
-    /// `ws` and `wss` for WebSocket.
+    /// Creates the id from the names of the network and the transport: `Plaintext` for TCP, `SSL`
+    /// for TLS, `ws` and `wss` for WebSocket, and `noise` with a network key.
     #[must_use]
     pub fn new(subnet: impl Into<String>, encryption: impl Into<String>) -> Self {
         Self { subnet: subnet.into(), encryption: encryption.into() }
@@ -33,13 +33,13 @@ impl NetworkId {
         &self.subnet
     }
 
-    /// The protocol's name of the transport.
+    /// The name of the transport in the protocol id.
     #[must_use]
     pub fn encryption(&self) -> &str {
         &self.encryption
     }
 
-    /// What peers compare in the handshake.
+    /// Computes the protocol id, which peers compare in the handshake.
     ///
     /// ```
     /// use rs2p_base::NetworkId;
@@ -58,7 +58,7 @@ impl NetworkId {
     }
 }
 
-/// What nodes of one network have in common in the handshake: a 256-bit number written in base 58.
+/// The digest that identifies a network in the handshake: a 256-bit number, written in base 58.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProtocolId([u8; 32]);
 

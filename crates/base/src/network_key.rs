@@ -53,10 +53,10 @@ pub struct NetworkKey {
 pub(crate) type Secret = [u8; 32];
 
 impl NetworkKey {
-    /// A new secret.
+    /// Generates a key with a random secret.
     ///
     /// # Errors
-    /// The system gives no random numbers.
+    /// The system's random number generator failed.
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut first = Secret::default();
         getrandom::fill(&mut first)?;
@@ -64,7 +64,8 @@ impl NetworkKey {
         Ok(Self { first, others, retired, admin: None, revoked, rotating_to: None })
     }
 
-    /// The same key for a network with this administrator, who can [revoke](Self::revoke) nodes.
+    /// Sets the administrator, who can [revoke](Self::revoke) nodes. It clears the existing
+    /// revocations.
     #[must_use]
     pub fn with_admin(self, admin: NodeId) -> Self {
         Self { admin: Some(admin), revoked: Vec::new(), ..self }
@@ -82,7 +83,8 @@ impl NetworkKey {
         self.accepted().map(Fingerprint::of).collect()
     }
 
-    /// Whether this key has one of these secrets, or has replaced one: then both belong to the same network.
+    /// Whether this key contains or has replaced one of these secrets. If so, both belong to the
+    /// same network.
     #[must_use]
     pub fn continues(&self, earlier: &[Fingerprint]) -> bool {
         self.fingerprints().iter().chain(&self.retired).any(|own| earlier.contains(own))
@@ -101,9 +103,9 @@ impl NetworkKey {
         &self.revoked
     }
 
-    /// Adds nodes to those that have lost access. One node that starts with this key is enough: it tells all
-    /// others. Whoever runs a revoked node still has the secret, and can return as another node: replace the
-    /// secret as well.
+    /// Revokes the access of these nodes. It is enough to start one node with this key, which sends
+    /// the list to all others. The owner of a revoked node still has the secret, and can return
+    /// with another id, so replace the secret as well.
     ///
     /// # Errors
     /// [`NetworkKeyError::Admin`], [`NetworkKeyError::TooManyRevoked`]. The key is unchanged then.
@@ -125,7 +127,8 @@ impl NetworkKey {
         Ok(())
     }
 
-    /// What to write into a file that only this user can read. [`str::parse`] reads it.
+    /// Encodes the key as text, which [`str::parse`] reads. Store it in a file that only its owner
+    /// can read.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut lines: Vec<String> = self.accepted().map(hex::encode).collect();
@@ -143,8 +146,8 @@ impl NetworkKey {
         lines.join("\n") + "\n"
     }
 
-    /// As [`to_text`](Self::to_text), with the comments and empty lines of the text that the key was read
-    /// from. They keep their places, also when secrets change theirs.
+    /// Like [`to_text`](Self::to_text), but keeps the comments and empty lines of `old`, the text
+    /// that the key was read from. They stay in place even if the secrets are reordered.
     #[must_use]
     pub fn update_text(&self, old: &str) -> String {
         let new = self.to_text();
@@ -238,14 +241,14 @@ impl fmt::Debug for NetworkKey {
     }
 }
 
-/// Why a text is no [`NetworkKey`].
+/// Why a text is not a valid [`NetworkKey`], or a revocation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NetworkKeyError {
     /// It has no line with a key.
     #[error("it contains no network key")]
     Empty,
-    /// A line, counted from 1, is something else.
+    /// The line with this number, counted from 1, is invalid.
     #[error("line {0} is no network key, which has 64 hexadecimal digits")]
     Line(usize),
     /// The administrator has not signed the revocations in this line.

@@ -1,4 +1,4 @@
-//! Node ids: 384-bit numbers, written in base 58 (spec section 2).
+//! Node ids: 384-bit numbers, written in base 58.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,11 +10,11 @@ use thiserror::Error;
 
 use crate::network_id::ProtocolId;
 
-/// A node's name in its network: a number below 2^384.
+/// The id of a node in its network: a number below 2^384.
 ///
-/// Ordered as the number it is, which is what the rule for two links between the same two nodes
-/// and the Chord ring go by. In a network with a key, it follows from an [`Identity`](crate::Identity), and nobody
-/// can use that of another node. In other networks, a node chooses its id itself and nobody verifies it.
+/// Ids are ordered numerically, which the Chord ring and the rule for duplicate links rely on. In a
+/// network with a key, the id is derived from an [`Identity`](crate::Identity), and cannot be
+/// forged. In other networks, a node chooses its id, and no peer verifies it.
 ///
 /// ```
 /// use rs2p_base::NodeId;
@@ -69,12 +69,11 @@ impl NodeId {
         Self(words)
     }
 
-    /// The id that a node of the originals gives itself: the SHA-384 of its address, the id of its
-    /// protocol and a salt of its own, all as text.
+    /// Derives an id as legacy peers do: the SHA-384 of an address, the protocol id and a salt, all
+    /// as text.
     ///
-    /// py2p writes the address as `('127.0.0.1', 4444)`, js2p without the quotes, and both take a
-    /// random UUID as salt. Since nobody verifies an id, any text that is unlikely to occur twice
-    /// serves.
+    /// py2p writes the address as `('127.0.0.1', 4444)`, js2p without the quotes, and both use a
+    /// random UUID as salt. No peer verifies such an id, so any unique text works.
     #[must_use]
     pub fn derive(address: &str, protocol: &ProtocolId, salt: &str) -> Self {
         let digest = Sha384::new()
@@ -85,14 +84,13 @@ impl NodeId {
         Self::from_bytes(digest.into())
     }
 
-    /// Its text in base 58, without taking memory.
+    /// Encodes it in base 58, without allocating.
     #[must_use]
     pub fn to_text(self) -> base58::Text {
         base58::Text::of(&self.to_bytes())
     }
 
-    /// Reads an id off the wire: base 58 without superfluous leading zeros, so that an id has one
-    /// text only.
+    /// Decodes an id from base 58. It rejects leading zeros, so that each id has exactly one text.
     ///
     /// # Errors
     /// The text is not base 58, has leading zeros, or stands for a number of more than 384 bits.
@@ -148,7 +146,7 @@ pub enum NodeIdError {
     /// Not a number in base 58, or one of more than 384 bits.
     #[error("not a node id: {0}")]
     Base58(#[from] Base58Error),
-    /// Zeros in front would give one id many texts, and texts are what peers compare.
+    /// The text has leading zeros. Peers compare ids as text, so each id must have only one.
     #[error("not a node id: it begins with `1`, which is a leading zero")]
     LeadingZeros,
     /// Neither text nor bytes.

@@ -1,10 +1,11 @@
 //! Encrypted streams between nodes that share a secret, without I/O.
 //!
-//! `net::Noise` uses it for real sockets. Use it directly where that does not run, such as in a browser.
+//! `net::Noise` uses it on sockets. Use it directly where that is not available, such as in a
+//! browser.
 //!
-//! The node that dials sends [`Dialling::message`], and the other one answers with what [`accept`] returns.
-//! Now both have a [`Session`]. What follows are records: each side sends a [proof](Session::prove) of its
-//! identity as the first one, and then its data.
+//! The dialling node sends [`Dialling::message`], and the other node responds with the message that
+//! [`accept`] returns. Both then have a [`Session`], and exchange records: first a
+//! [proof](Session::prove) of their identity, then data.
 //!
 //! # Protocol
 //!
@@ -26,32 +27,32 @@ use crate::node_id::NodeId;
 
 /// The length of both messages of the handshake: an ephemeral public key and the tag of an empty text.
 pub const MESSAGE: usize = 32 + TAG;
-/// The length of what stands before an encrypted text: its length.
+/// The size of a record's length prefix.
 pub const HEADER: usize = 2;
-/// How much longer an encrypted text is.
+/// The size of the authentication tag that encryption adds.
 pub const TAG: usize = 16;
 /// Longest text in a record, whose length has two bytes.
 pub const MAX_TEXT: usize = u16::MAX as usize - TAG;
 
-/// Something is not encrypted as it should be.
+/// Why a handshake or a decryption failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NoiseError {
-    /// The first message of the other side was made with another network key, or is something else.
+    /// The other side's handshake message uses another network key, or is not a Noise message.
     #[error("the other side has another network key, or none")]
     Key,
-    /// The other side has not proven which node it is.
+    /// The other side's proof of identity is invalid.
     #[error("the other side has not proven which node it is")]
     Proof,
-    /// A record was changed, repeated or left out on its way.
+    /// A record was modified, replayed or dropped in transit.
     #[error("an encrypted record was changed on its way")]
     Record,
-    /// The system gives no random numbers.
+    /// The system's random number generator failed.
     #[error("the system gives no random numbers")]
     Random,
 }
 
-/// The side that dials, until the other one has answered.
+/// The initiator's state, until the response arrives.
 pub struct Dialling {
     state: HandshakeState,
     message: [u8; MESSAGE],
@@ -70,7 +71,7 @@ impl Dialling {
         Ok(Self { state, message })
     }
 
-    /// What to send first.
+    /// The first message of the handshake.
     #[must_use]
     pub fn message(&self) -> &[u8; MESSAGE] {
         &self.message
@@ -95,7 +96,7 @@ impl fmt::Debug for Dialling {
 /// Completes the handshake of a node that has dialled this one. Also returns the answer to send.
 ///
 /// # Errors
-/// [`NoiseError::Key`]: send nothing then. [`NoiseError::Random`].
+/// [`NoiseError::Key`], after which the caller should send nothing, or [`NoiseError::Random`].
 pub fn accept(
     key: &NetworkKey,
     first: &[u8; MESSAGE],
@@ -130,13 +131,13 @@ impl Session {
         Ok(Self { state, hash })
     }
 
-    /// The text of this node's first record.
+    /// Signs the handshake. The result is the plaintext of this node's first record.
     #[must_use]
     pub fn prove(&self, identity: &Identity) -> [u8; Signature::BYTES] {
         identity.sign(context(self.state.is_initiator()), &self.hash).to_bytes()
     }
 
-    /// The node at the other end, from the text of its first record.
+    /// Verifies the plaintext of the peer's first record, and returns the peer's id.
     ///
     /// # Errors
     /// [`NoiseError::Proof`].
@@ -146,8 +147,8 @@ impl Session {
         signer.ok_or(NoiseError::Proof)
     }
 
-    /// The record with a text of up to [`MAX_TEXT`] bytes; more are ignored. Records are numbered from 0 in
-    /// each direction.
+    /// Encrypts up to [`MAX_TEXT`] bytes into a record, and ignores the rest. Records are numbered
+    /// from 0 in each direction.
     #[must_use]
     pub fn encrypt(&self, number: u64, text: &[u8]) -> BytesMut {
         let text = &text[..text.len().min(MAX_TEXT)];
@@ -159,8 +160,8 @@ impl Session {
         record
     }
 
-    /// Decrypts a record without its header into `text`, which is shorter by [`TAG`] or longer. Returns the
-    /// length of the text.
+    /// Decrypts a record, without its header, into `text`, which needs room for the record's length
+    /// minus [`TAG`]. Returns the length of the plaintext.
     ///
     /// # Errors
     /// [`NoiseError::Record`].

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::identity::{Identity, Signature};
 use crate::node_id::NodeId;
 
-/// The nodes that have lost access to a network, signed by its administrator. A node that is on any list of
-/// the administrator stays excluded, whatever other lists say.
+/// The nodes that have lost access to a network, signed by its administrator. A node on any of the
+/// administrator's lists stays excluded, even if other lists omit it.
 ///
 /// ```
 /// use rs2p_base::{Identity, RevocationList};
@@ -25,7 +25,7 @@ pub struct RevocationList {
 }
 
 impl RevocationList {
-    /// Nodes in a list at the most.
+    /// Maximum number of nodes in a list.
     pub const MAX_NODES: usize = 10_000;
     /// What the signature is for.
     const CONTEXT: &str = "rs2p revocation list";

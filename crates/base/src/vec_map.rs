@@ -1,10 +1,10 @@
-//! An ordered map for a handful of entries.
+//! An ordered map for few entries.
 
-/// A map that keeps its entries in one piece of memory, ordered by key.
+/// A map that stores its entries in a vector, sorted by key.
 ///
-/// It is for maps that a machine has one of and that hold few entries: a tree sets memory aside for
-/// eleven at once and lies in many places. Finding takes logarithmic time; putting in and taking
-/// out move all that lies behind, which is cheap up to some thousands of small entries.
+/// Use it for the small maps of a state machine, where a B-tree would allocate scattered nodes of
+/// eleven entries each. Lookups take logarithmic time. Insertions and removals shift the following
+/// entries, which is cheap up to a few thousand small entries.
 #[derive(Clone, Debug)]
 pub struct VecMap<K, V> {
     entries: Vec<(K, V)>,
@@ -14,31 +14,31 @@ impl<K: Ord, V> VecMap<K, V> {
     /// Entries to make room for at the least, when there is none left.
     const ROOM: usize = 4;
 
-    /// No entries, and no memory taken.
+    /// Creates an empty map, without allocating.
     #[must_use]
     pub const fn new() -> Self {
         Self { entries: Vec::new() }
     }
 
-    /// What belongs to `key`.
+    /// The value of `key`.
     #[must_use]
     pub fn get(&self, key: &K) -> Option<&V> {
         self.find(key).ok().map(|at| &self.entries[at].1)
     }
 
-    /// What belongs to `key`.
+    /// The value of `key`, mutably.
     #[must_use]
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.find(key).ok().map(|at| &mut self.entries[at].1)
     }
 
-    /// Whether there is an entry of `key`.
+    /// Whether the map contains `key`.
     #[must_use]
     pub fn contains_key(&self, key: &K) -> bool {
         self.find(key).is_ok()
     }
 
-    /// Replaces the entry of `key`, and gives back what was there before.
+    /// Sets the value of `key`, and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
             Ok(at) => Some(std::mem::replace(&mut self.entries[at].1, value)),
@@ -53,7 +53,7 @@ impl<K: Ord, V> VecMap<K, V> {
         }
     }
 
-    /// Takes out the entry of `key`. The last one takes the memory with it.
+    /// Removes `key`, and returns its value. Removing the last entry frees the memory.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let at = self.find(key).ok()?;
         let (_, value) = self.entries.remove(at);
@@ -63,12 +63,12 @@ impl<K: Ord, V> VecMap<K, V> {
         Some(value)
     }
 
-    /// Takes out all entries but those that `keep` names.
+    /// Keeps only the entries for which `keep` returns `true`.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.entries.retain_mut(|(key, value)| keep(key, value));
     }
 
-    /// Gives back memory that the entries do not need.
+    /// Frees unused capacity.
     pub fn shrink_to_fit(&mut self) {
         self.entries.shrink_to_fit();
     }
@@ -93,13 +93,13 @@ impl<K: Ord, V> VecMap<K, V> {
         self.entries.iter_mut().map(|(_, value)| value)
     }
 
-    /// How many entries there are.
+    /// The number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()

@@ -25,13 +25,13 @@ impl ProtocolVersion {
     /// all numbers do with which legacy peers were tested.
     const CODES: Range<u64> = 1 << 30..1 << 31;
 
-    /// This version of the protocol of this name, and no other.
+    /// Creates the range that contains only this version of the named protocol.
     #[must_use]
     pub const fn new(name: &'static str, version: u8) -> Self {
         Self { name, version, oldest: version, unannounced: |_| Some(1) }
     }
 
-    /// The node also speaks all earlier versions from this one on.
+    /// Extends the range down to version `oldest`.
     #[must_use]
     pub const fn since(mut self, oldest: u8) -> Self {
         self.oldest = if oldest < self.version { oldest } else { self.version };
@@ -75,7 +75,7 @@ impl ProtocolVersion {
         Self::CODES.start | u64::from(tag << 16 | low)
     }
 
-    /// What a peer speaks of this protocol; `None` if it does not run it, or is a legacy peer.
+    /// A peer's versions of this protocol; `None` if it does not run it, or is a legacy peer.
     #[must_use]
     pub fn of_peer(&self, peer: &Handshake) -> Option<Self> {
         if !peer.can(Capability::RS2P) {
@@ -117,8 +117,8 @@ impl ProtocolVersion {
     }
 }
 
-/// Another node runs a protocol of this node, and no version is spoken by both. Upgrade the node with
-/// the lower version. Nothing but handshakes was exchanged.
+/// Two nodes run the same protocol, but have no version in common. Upgrade the node with the lower
+/// version. They exchanged only handshakes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionMismatch {
@@ -132,7 +132,7 @@ pub struct VersionMismatch {
     pub release: Option<&'static str>,
     /// The other node's id.
     pub node: NodeId,
-    /// Where the other node is found, as far as is known.
+    /// The other node's address, if known.
     pub address: Option<Endpoint>,
 }
 

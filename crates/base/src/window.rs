@@ -1,4 +1,4 @@
-//! How much a py2p peer is sent before it is known to have read it (spec section 13, py2p 2).
+//! The send window for py2p peers, which drop the link on bursts: see `docs/protocol/handshake.md`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

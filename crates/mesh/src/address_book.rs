@@ -1,4 +1,4 @@
-//! Addresses of other nodes.
+//! The address book: addresses of other nodes, and when to dial them.
 //!
 //! An address is *hearsay* until this node has reached a node there itself: peers can list any address, and
 //! claim any as their own. Hearsay is only used to dial. So that no party fills the book with its addresses,

@@ -20,8 +20,9 @@ const SKIPPED_FROM: usize = 16;
 const STALLED: Duration = Duration::from_secs(1);
 
 impl Mesh {
-    /// Whether a broadcast or whisper would be sent now: most peers have room in their send queues, or
-    /// most of those that this node dialled. Peers that connected by themselves can thus not stop a node.
+    /// Checks whether a broadcast or whisper would be sent now. It would if most peers have room in
+    /// their send queues, or most of those that this node dialled. Inbound peers can therefore not
+    /// block a node.
     ///
     /// # Errors
     /// There are no peers, or the send queues of most of them are full. A driver reports

@@ -1,4 +1,4 @@
-//! Which broadcasts of other nodes are delivered and relayed (spec section 7.3).
+//! Decides which broadcasts of other nodes are delivered and relayed: see `docs/protocol/mesh.md`.
 //!
 //! Each broadcast costs every node of the network. Age, size and number are therefore limited here,
 //! and not only by the limits of a link.
@@ -93,8 +93,8 @@ const MAX_EXPANSION: usize = 64;
 /// Broadcasts of up to so many bytes can decompress to any multiple of their length.
 const FREE_EXPANSION: usize = 64 << 10;
 
-/// Whether it only makes sense to the peer that it was written for: a peers list, or a request for one.
-/// Relayed, it would cost links to legacy peers (spec section 13, py2p 1 and js2p 2).
+/// Whether the message is meant for a direct peer only: a peers list, a request for one, or a
+/// probe. Legacy peers drop a neighbour that relays a list or such a request.
 fn is_for_neighbours(message: &Message) -> bool {
     match message.sub_flag() {
         Some(SubFlag::Peers | DUPLICATE) => true,

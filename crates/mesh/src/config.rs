@@ -1,4 +1,4 @@
-//! How a mesh node behaves.
+//! Configuration of a mesh node.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -11,58 +11,60 @@ use crate::gate::PeerMatch;
 /// Options of a [`Mesh`](crate::Mesh).
 #[derive(Clone, Debug)]
 pub struct MeshConfig {
-    /// How links are treated.
+    /// Options of each link.
     pub link: LinkConfig,
-    /// Nodes to begin with. They are dialled at the start, and again whenever there are too few
-    /// peers; they are never forgotten.
+    /// Addresses for joining the network. The node dials them at its start and whenever it has too
+    /// few peers, and never forgets them.
     pub seeds: Vec<Endpoint>,
-    /// Links that the node opens by itself, from peers lists and to come back to lost peers.
-    /// Links opened by [`connect`](crate::Mesh::connect) count, but are not limited. For some
-    /// minutes after links from outside have fallen silent there may be twice as many. With fewer
-    /// than 3 a network falls apart easily. Default 4, as the originals.
+    /// Number of links that the node opens automatically, to listed and to lost peers. Links opened
+    /// by [`connect`](crate::Mesh::connect) count towards it, but are not limited. For a few
+    /// minutes after inbound links have failed, the node can open twice as many. With fewer than 3,
+    /// a network partitions easily. Default 4, as in legacy peers.
     pub max_outgoing: usize,
-    /// Whether js2p peers, too, are asked time and again whom they know, while there are fewer
-    /// links than that. A js2p node of a dictionary answers with all that it holds. Default yes.
+    /// Whether the node also requests peers lists from js2p peers while it has too few outgoing
+    /// links. A js2p dictionary node responds with its whole content. Default `true`.
     pub asks_js2p: bool,
-    /// Maximum number of inbound peers. A node beyond that is sent a
-    /// peers list and let go. Default 512.
+    /// Number of peers at which the node rejects inbound ones. It sends them a peers list and
+    /// disconnects. Default 512.
     pub max_peers: usize,
-    /// Nodes in a peers list to an rs2p node, at the most; layers whose nodes find each other by
-    /// other means need few. Old nodes know of others from lists alone and are told up to 64 of
-    /// them. Default 64, which is also the most.
+    /// Maximum number of nodes in a peers list for an rs2p peer. Layers with their own discovery
+    /// need few. Legacy peers depend on the lists, so this limit does not apply to them. Default
+    /// and maximum 64.
     pub max_listed: usize,
-    /// Maximum number of addresses that are remembered, without seeds. What peers have named most goes first.
-    /// A node with enough links keeps 16 that it has not used. Default 64.
+    /// Maximum number of stored addresses, without seeds. The node first evicts addresses of the
+    /// source that has listed the most. A node with enough links keeps 16 unused ones. Default 64.
     pub max_addresses: usize,
-    /// Maximum number of broadcasts that are remembered, in order to recognise copies. The older half
-    /// is dropped early if there are more within two minutes. Messages whose author's clock is wrong by
-    /// more than two seconds can then be lost for half a minute. At most 16 bytes each, used only
-    /// under load. Default 131,072.
+    /// Maximum number of broadcast ids that the node keeps for duplicate suppression. If more
+    /// arrive within two minutes, it evicts the older half early. For 30 s, it can then drop
+    /// messages whose author's clock is wrong by more than two seconds. Each id takes at most 16
+    /// bytes, allocated only under load. Default 131,072.
     pub max_seen: usize,
-    /// Maximum size of a broadcast in bytes, of this node and of others; ids and times have 1 KiB more.
-    /// Every node of the network sends and receives each broadcast, so this is less than the limit of a
-    /// message to one peer. Larger ones of others, also of legacy peers, are neither delivered nor
-    /// relayed; nor are those over 64 KiB that have been compressed to less than a 64th. Use the same limit
+    /// Maximum size of a sent or received broadcast in bytes, plus 1 KiB for ids and times. Every
+    /// node sends and receives each broadcast, so this is lower than the limit for a message to one
+    /// peer. The node neither delivers nor relays larger broadcasts, including those of legacy
+    /// peers. It also drops those over 64 KiB with a compression ratio above 64. Use the same limit
     /// on all nodes. Default 1 MiB.
     pub max_broadcast: usize,
-    /// New broadcasts per second that a peer can pass on to the network through this node. Twice as
-    /// many can arrive at once. More are dropped; they can still arrive from other peers. A node with a
-    /// single peer relays nothing, and has no such limit. Default 50,000, which is more than a
+    /// Maximum number of new broadcasts per second that the node accepts from one peer, with bursts
+    /// of twice as many. It drops the excess, which can still arrive from other peers. A node with
+    /// a single peer relays nothing, and has no such limit. Default 50,000, which is more than a
     /// processor core can relay to eight peers.
     pub broadcast_rate: NonZeroU32,
-    /// Replies that may wait for an address at the same time. Default 1,024.
+    /// Maximum number of messages that wait for their receiver's address. Default 1,024.
     pub max_deferred: usize,
-    /// How long a reply to a node without a link may take to find it. Default 10 s.
+    /// Timeout for finding and dialling the receiver of a message, if it is not a peer. Default 10
+    /// s.
     pub defer: Duration,
     /// Accepts only these nodes as peers, also those that the node dials. Default: all.
     pub allowed: Option<Vec<PeerMatch>>,
     /// Signs all broadcasts of this node. The node's id has to be that of the identity. Default: none, and
     /// nothing is signed.
     pub signer: Option<Identity>,
-    /// What the layers above announce to peers.
+    /// The capabilities that higher layers announce to peers.
     pub capabilities: Vec<Capability>,
-    /// Broadcasts that the mesh does not pass on: the layer above looks at them first and calls
-    /// [`relay_where`](crate::Mesh::relay_where). For messages that harm some old nodes.
+    /// Sub-flags of broadcasts that the mesh does not relay automatically. The layer above inspects
+    /// them, and calls [`relay_where`](crate::Mesh::relay_where). Use it for messages that harm
+    /// some legacy peers.
     pub relayed_above: Vec<SubFlag>,
 }
 

@@ -1,4 +1,4 @@
-//! What a protocol can do.
+//! The interface between a protocol and its node.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use crate::event::{PeerInfo, Receipt};
 use crate::machine::Mesh;
 use crate::protocol::{PROTOCOL, Protocol};
 
-/// What a [`Protocol`] can do, and what it knows of its node.
+/// Gives a [`Protocol`] access to its node: time, peers, messages, timers and events.
 ///
-/// Whatever it sends leaves when the call of the protocol returns.
+/// Its messages are sent when the call of the protocol returns.
 pub struct Context<'a, P: Protocol> {
     pub(crate) mesh: &'a mut Mesh,
     pub(crate) now: Time,
@@ -28,14 +28,13 @@ pub(crate) trait Host<P: Protocol> {
 }
 
 impl<P: Protocol> Context<'_, P> {
-    /// The time. It is the same during a call, and never goes back.
+    /// The current time. It is constant during a call, and never decreases.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// The time of the network, which all nodes agree on within a second or two: see
-    /// [`Mesh::network_time`].
+    /// The network time, which compensates for a wrong local clock: see [`Mesh::network_time`].
     #[must_use]
     pub fn network_time(&self) -> Time {
         self.mesh.network_time(self.now)
@@ -87,8 +86,8 @@ impl<P: Protocol> Context<'_, P> {
     /// [`Protocol::on_delivered`] reports the result.
     ///
     /// # Errors
-    /// There are no peers, the send queue of the node is full, too many messages wait for
-    /// connections, or the message exceeds a limit. Nothing was sent then.
+    /// There are no peers, the receiver's send queue is full, too many messages wait for
+    /// connections, or the message exceeds a limit. Nothing was sent.
     pub fn send_to(
         &mut self,
         to: NodeId,
@@ -97,8 +96,8 @@ impl<P: Protocol> Context<'_, P> {
         self.mesh.send_payload(self.now, to, payload::<P>(packets))
     }
 
-    /// Calls [`Protocol::on_timer`] after this time, one millisecond at least. Replaces an earlier
-    /// call of the same timer.
+    /// Schedules a call of [`Protocol::on_timer`] after this time, at least one millisecond. It
+    /// replaces an earlier deadline of the same timer.
     pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
         let after = after.max(Duration::from_millis(1));
         self.host.set_timer(timer, Some(self.now + after));
@@ -120,7 +119,7 @@ impl<P: Protocol> Context<'_, P> {
         self.host.emit(event);
     }
 
-    /// A new number for an operation that ends with an event: see [`Protocol::completes`].
+    /// Allocates an id for an operation that ends with an event: see [`Protocol::completes`].
     pub fn request_id(&mut self) -> RequestId {
         self.mesh.request_id()
     }

@@ -1,5 +1,5 @@
-//! What protocols need that exchange messages with legacy peers: messages written piece by piece, and a
-//! choice of the peers that receive them.
+//! Low-level sending for protocols that talk to legacy peers: incremental encoding, and filters for
+//! the receivers.
 
 use rs2p_base::{Fanout, Link, LinkId, NodeId, QueueFull, Time};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
@@ -41,8 +41,8 @@ impl PeerKind {
 }
 
 impl Mesh {
-    /// Sends a message with a sub-flag of its own to every node of the network. There it is reported as
-    /// [`Custom`](crate::MeshEvent::Custom). Sub-flags of applications lie outside
+    /// Broadcasts a message with a custom sub-flag. Receivers report it as
+    /// [`Custom`](crate::MeshEvent::Custom). Applications use sub-flags outside
     /// [`RESERVED`](rs2p_wire::RESERVED).
     ///
     /// # Errors
@@ -56,27 +56,28 @@ impl Mesh {
         self.broadcast_payload(now, MainFlag::Broadcast, &payload(sub_flag, packets))
     }
 
-    /// A broadcast of this node's own, whose payload has so many elements and takes about so many
-    /// bytes; the first element is the sub-flag. `time` is in seconds since the Unix epoch: usually
-    /// that of [`network_time`](Self::network_time).
+    /// Begins a broadcast whose payload has `elements` elements and about `bytes` bytes. The first
+    /// element is the sub-flag. `time` is in seconds since the Unix epoch, usually from
+    /// [`network_time`](Self::network_time).
     #[must_use]
     pub fn begin_broadcast(&self, time: u64, elements: usize, bytes: usize) -> MessageWriter {
         let (kind, encoding) = (MainFlag::Broadcast, self.broadcast_encoding);
         MessageWriter::with_room(bytes, kind, encoding, self.local().id_text(), time, elements)
     }
 
-    /// How this node writes its id in broadcasts now: it goes by who its peers are.
+    /// The current encoding of this node's id in broadcasts: text if all peers run js2p, else
+    /// binary.
     #[must_use]
     pub fn broadcast_encoding(&self) -> IdEncoding {
         self.broadcast_encoding
     }
 
-    /// Sends a broadcast that [`begin_broadcast`](Self::begin_broadcast) began, to the peers for
-    /// which `may` holds. It is for the caller to [`check_room`](Self::check_room) before. Without
-    /// peers it goes nowhere. Returns the message as it was sent, with its signature.
+    /// Sends a broadcast from [`begin_broadcast`](Self::begin_broadcast) to the peers for which
+    /// `may` returns `true`. The caller should call [`check_room`](Self::check_room) first. Without
+    /// peers, nothing is sent. Returns the final message, with its signature.
     ///
     /// # Errors
-    /// The message is over a limit, or not every node could read it. Nothing was sent then.
+    /// The message exceeds a limit, or some nodes could not decode it. Nothing was sent.
     pub fn finish_broadcast(
         &mut self,
         now: Time,
@@ -94,10 +95,10 @@ impl Mesh {
         Ok(message)
     }
 
-    /// Passes on a broadcast of a sub-flag that the configuration
-    /// [leaves to the layer above](crate::MeshConfig::relayed_above), to the peers for which `may`
-    /// holds. Its author and the peer it came from do not get it. What came as anything but a
-    /// broadcast stays here.
+    /// Relays a broadcast whose sub-flag the configuration [leaves to the layer
+    /// above](crate::MeshConfig::relayed_above), to the peers for which `may` returns `true`. It
+    /// skips the peer that delivered the message, and a legacy peer that is its author. It ignores
+    /// messages that are not broadcasts.
     pub fn relay_where(
         &mut self,
         now: Time,
@@ -114,8 +115,8 @@ impl Mesh {
         }
     }
 
-    /// A message to one peer, in the form in which that peer writes ids. See
-    /// [`begin_broadcast`](Self::begin_broadcast). `None`: there is no such link.
+    /// Begins a message to one peer, in that peer's id encoding: see
+    /// [`begin_broadcast`](Self::begin_broadcast). Returns `None` if the link does not exist.
     #[must_use]
     pub fn begin_whisper(
         &self,
@@ -128,8 +129,8 @@ impl Mesh {
         Some(self.whisper_writer(now, encoding, elements, bytes))
     }
 
-    /// As [`begin_whisper`](Self::begin_whisper), in another author's name and of that time: to
-    /// tell a peer once more what it has missed.
+    /// Like [`begin_whisper`](Self::begin_whisper), but with another author and time. Use it to
+    /// resend a message that a peer has missed.
     #[must_use]
     pub fn begin_repeat(
         &self,
@@ -141,11 +142,11 @@ impl Mesh {
         MessageWriter::with_room(bytes, MainFlag::Whisper, encoding, author, time, elements)
     }
 
-    /// Sends one peer a message that [`begin_whisper`](Self::begin_whisper) began, whatever waits
-    /// before it: see [`room_on`](Self::room_on).
+    /// Sends a message from [`begin_whisper`](Self::begin_whisper), even if the send queue is full:
+    /// see [`room_on`](Self::room_on).
     ///
     /// # Errors
-    /// The message is over a limit, or not every node could read it.
+    /// The message exceeds a limit, or the receiver is a legacy peer that could not decode it.
     pub fn finish_whisper(
         &mut self,
         now: Time,
@@ -162,14 +163,14 @@ impl Mesh {
         Ok(())
     }
 
-    /// What this node whispers to each new peer, after its handshake and before its peers list, from
-    /// now on: a payload that begins with its sub-flag. Some old nodes must know of it before they
-    /// read the list. An empty one says nothing.
+    /// Sets a payload, beginning with its sub-flag, that this node whispers to each new peer
+    /// between the handshake and the peers list. Some legacy peers need it before they read the
+    /// list. An empty payload disables the greeting.
     pub fn set_greeting(&mut self, payload: Vec<Value>) {
         self.greeting = payload;
     }
 
-    /// Says the greeting to all peers, who were told another one before.
+    /// Sends the greeting to all current peers. Call it after the greeting has changed.
     pub fn greet_all(&mut self, now: Time) {
         let links: Vec<LinkId> = self.peers.values().map(|peer| peer.link).collect();
         for link in links {
@@ -189,10 +190,11 @@ impl Mesh {
         }
     }
 
-    /// Whether a peer has not enough to read yet.
+    /// Checks whether the send queue of a link has room.
     ///
     /// # Errors
-    /// It has; [`Input::Flushed`](rs2p_base::Input::Flushed) comes when some of it has left.
+    /// The queue is full. The driver reports [`Input::Flushed`](rs2p_base::Input::Flushed) when it
+    /// has written part of it.
     pub fn room_on(&self, link: LinkId) -> Result<(), QueueFull> {
         self.links.get(link).map_or(Ok(()), Link::check_room)
     }

@@ -1,4 +1,4 @@
-//! Messages to nodes without a link (spec section 7.4).
+//! Messages to nodes that are not peers: see "Replies and routes" in `docs/protocol/mesh.md`.
 
 use std::time::Duration;
 
@@ -28,11 +28,11 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 const MAX_DIALS: u8 = 4;
 
 impl Mesh {
-    /// Answers the author of a message. Without a link to it, its address is asked for, and it is
-    /// dialled. [`MeshEvent::Delivered`] tells how it went.
+    /// Sends a reply to the author of a message. If the author is not a peer, the node requests its
+    /// address and dials it. [`MeshEvent::Delivered`] reports the result.
     ///
     /// # Errors
-    /// The sender of the message is no node id; or as [`send_to`](Self::send_to).
+    /// The sender of the message is not a valid node id; or as [`send_to`](Self::send_to).
     pub fn reply(
         &mut self,
         now: Time,
@@ -43,12 +43,12 @@ impl Mesh {
         self.send_to(now, author, packets)
     }
 
-    /// Whispers to one node, connecting first when there is no link to it.
-    /// [`MeshEvent::Delivered`] tells how it went: that the message left, not that it arrived.
+    /// Whispers to one node, and connects to it first if it is not a peer. [`MeshEvent::Delivered`]
+    /// reports whether the message was sent, not whether it arrived.
     ///
     /// # Errors
-    /// There are no peers to ask, as many messages as allowed wait for an address, the message is
-    /// over a limit, or the peer has enough to read. Nothing was sent then.
+    /// There are no peers, too many messages wait for an address, the message exceeds a limit, or
+    /// the receiver's send queue is full. Nothing was sent.
     pub fn send_to(
         &mut self,
         now: Time,
@@ -99,7 +99,7 @@ impl Mesh {
             .to_string()
     }
 
-    /// Whether a message to that node would not be refused because it has enough to read.
+    /// Whether the send queue for that node has room. Also `true` if the node is not a peer.
     #[must_use]
     pub fn has_room_for(&self, to: NodeId) -> bool {
         let link = self.peers.get(&to).and_then(|peer| self.links.get(peer.link));

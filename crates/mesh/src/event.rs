@@ -1,4 +1,4 @@
-//! What a mesh node tells.
+//! The events of a mesh node.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,74 +14,74 @@ use crate::custom_messages::PeerKind;
 use crate::error::{ConnectError, DeliverError};
 use crate::protocol::PROTOCOL;
 
-/// What a [`Mesh`](crate::Mesh) tells its user, or the layer above.
+/// An event that a [`Mesh`](crate::Mesh) reports to the application or to the layer above.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum MeshEvent {
     /// A node has become a peer.
     Connected(PeerInfo),
-    /// A peer is gone.
+    /// A peer has disconnected.
     Disconnected {
-        /// Who.
+        /// The peer's id.
         peer: NodeId,
-        /// Why.
+        /// Why its link closed.
         reason: CloseReason,
     },
-    /// A user's message that no handler took.
+    /// An application message that no handler accepted.
     Message(Received),
-    /// A message that a handler takes, for the task that runs the handler.
+    /// A message that a handler accepted, for the task that runs the handler.
     Taken {
-        /// Which handler.
+        /// The id of the handler.
         handler: RequestId,
         /// The message.
         message: Received,
     },
-    /// A message that neither the mesh nor a handler knows: for a layer above.
+    /// A message with another sub-flag that no handler accepted, for the layer above.
     Custom(Received),
-    /// A peer has told of a node that was not known.
+    /// The node has learned a new address, from a peers list or from local discovery.
     PeerFound {
-        /// Who.
+        /// The id of the listed node.
         id: NodeId,
-        /// Where.
+        /// Its unverified address.
         address: Endpoint,
     },
     /// Another node runs with this node's id: its file was copied, or its machine cloned. Each of
-    /// the two keeps the peers that it had first. Told once, and again when the other one was gone
-    /// for a quarter of an hour and is back.
+    /// the two keeps the peers that it had first. The event is emitted once, and again if the other
+    /// node returns after it counted as gone, which takes at most 15 minutes.
     DuplicateId {
-        /// Where the other one is found, as far as is known.
+        /// The address of the other node, if known.
         other: Option<Endpoint>,
     },
     /// A node was refused for the version of a protocol. Reported once for each node that enters
     /// [`incompatible_nodes`](crate::Mesh::incompatible_nodes) while that list has room.
     Incompatible(Box<VersionMismatch>),
-    /// This node has had no peer for five seconds, although it had some before or knows where others
-    /// should be. It tries again, and [`Reconnected`](Self::Reconnected) follows.
+    /// This node has had no peer for five seconds, although it had some before or has addresses of
+    /// other nodes. It keeps dialling, and emits [`Reconnected`](Self::Reconnected) on success.
     Isolated,
     /// This node is no longer [isolated](Self::Isolated).
     Reconnected {
-        /// How long it was.
+        /// How long the isolation lasted.
         after: Duration,
     },
     /// [`connect`](crate::Mesh::connect) has ended.
     ConnectResult {
-        /// Which call.
+        /// The id that the call returned.
         request: RequestId,
-        /// The peer there, or why there is none.
+        /// The id of the peer, or the error.
         result: Result<NodeId, ConnectError>,
     },
     /// [`reply`](crate::Mesh::reply) or [`send_to`](crate::Mesh::send_to) has ended.
     Delivered {
-        /// Which call.
+        /// The id that the call returned.
         request: RequestId,
-        /// The message sent, or why none was.
+        /// The id of the sent message, or the error.
         result: Result<MessageId, DeliverError>,
     },
 }
 
 impl MeshEvent {
-    /// What a message says that came under this sub-flag of a layer above, the sub-flag left out.
-    /// Nothing when the event is another one.
+    /// Returns the packets of a custom message with this sub-flag, without the sub-flag. For any
+    /// other event, the result is empty.
     #[must_use]
     pub fn unclaimed(&self, sub_flag: SubFlag) -> Vec<Value> {
         match self {
@@ -91,13 +91,13 @@ impl MeshEvent {
     }
 }
 
-/// A peer, as it is now.
+/// A snapshot of a peer's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerInfo {
-    /// Who.
+    /// The peer's id.
     pub id: NodeId,
-    /// Where it can be dialled; where it cannot be, the other end of its link.
+    /// The address that the peer advertises or, if it has none, the remote address of its link.
     pub address: Endpoint,
     /// Whether this node opened the link.
     pub outgoing: bool,
@@ -105,12 +105,12 @@ pub struct PeerInfo {
     pub link: LinkId,
     /// Which implementation it runs.
     pub kind: PeerKind,
-    /// Bytes that wait to be sent to it.
+    /// Bytes in its send queue.
     pub queued: usize,
-    /// By how many seconds its clock is ahead of this node's, as it claims; `None` as long as it has
-    /// written nothing.
+    /// By how many seconds its clock is ahead of this node's, according to its timestamps; `None`
+    /// before its first message.
     pub clock_ahead: Option<i64>,
-    /// Points against it when it last got some: see [`Mesh::penalize`](crate::Mesh::penalize).
+    /// Its penalty points as of the last penalty: see [`Mesh::penalize`](crate::Mesh::penalize).
     pub penalty: u32,
 }
 
@@ -131,7 +131,7 @@ impl PeerInfo {
     }
 }
 
-/// A message that came. Cloning one copies no bytes.
+/// A received message. Cloning it copies no bytes.
 #[derive(Clone)]
 pub struct Received {
     pub(crate) message: Message,
@@ -147,51 +147,51 @@ impl Received {
         self.message.id()
     }
 
-    /// How it came: as a broadcast, a whisper, or under a type of the application's own.
+    /// The main flag: broadcast, whisper, or a flag of the application.
     #[must_use]
     pub fn kind(&self) -> MainFlag {
         self.message.kind()
     }
 
-    /// What it means. Nothing for an empty payload or one that does not begin with a number.
+    /// The sub-flag, or `None` if the payload does not begin with a number.
     #[must_use]
     pub fn sub_flag(&self) -> Option<SubFlag> {
         self.message.sub_flag()
     }
 
-    /// The author's id as it stands in the message: base 58 text, if the author is honest. It is only proven
-    /// in a network that [signs broadcasts](crate::MeshConfig::signer), as networks with a key do. Elsewhere,
-    /// anyone can write any sender.
+    /// The raw sender field: the author's id in base 58, if the author is honest. It is
+    /// authenticated only in a network that [signs broadcasts](crate::MeshConfig::signer), as
+    /// networks with a key do. Elsewhere, any node can forge it.
     #[must_use]
     pub fn sender(&self) -> &[u8] {
         self.message.sender()
     }
 
-    /// The author's id, if it is one.
+    /// The author's id, or `None` if the sender field is not a valid id.
     #[must_use]
     pub fn sender_id(&self) -> Option<NodeId> {
         NodeId::from_text(self.sender()).ok()
     }
 
-    /// When its author says it was written, in seconds since the Unix epoch.
+    /// The author's timestamp, in seconds since the Unix epoch.
     #[must_use]
     pub fn time(&self) -> u64 {
         self.message.time()
     }
 
-    /// The peer it came from, which for a broadcast need not be its author.
+    /// The peer that delivered the message. For a broadcast, it can differ from the author.
     #[must_use]
     pub fn neighbour(&self) -> NodeId {
         self.neighbour.id
     }
 
-    /// The link it came on.
+    /// The link that delivered the message.
     #[must_use]
     pub fn link(&self) -> LinkId {
         self.link
     }
 
-    /// What it says, without the sub-flag, and without the name of its [protocol](crate::Protocol).
+    /// The payload, without the sub-flag and the name of its [protocol](crate::Protocol).
     #[must_use]
     pub fn packets(&self) -> Vec<Value> {
         let mut packets = self.payload();
@@ -200,8 +200,8 @@ impl Received {
         packets
     }
 
-    /// The first packet, if it is text or bytes: what
-    /// [`send_bytes`](crate::MeshSocket::send_bytes) has sent.
+    /// The first packet, if it is text or bytes. It is the counterpart of
+    /// [`send_bytes`](crate::MeshSocket::send_bytes).
     #[must_use]
     pub fn bytes(&self) -> Option<Bytes> {
         match self.packets().into_iter().next()? {
@@ -225,7 +225,7 @@ impl Received {
         self.message.payload(&self.limits).unwrap_or_default()
     }
 
-    /// The message as it stands on the wire.
+    /// The encoded message.
     #[must_use]
     pub fn message(&self) -> &Message {
         &self.message
@@ -242,7 +242,7 @@ impl fmt::Debug for Received {
     }
 }
 
-/// What became of a message.
+/// The result of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The message's id.

@@ -1,4 +1,4 @@
-//! What peers tell each other about other nodes (spec sections 7.1 and 7.4).
+//! Peer exchange and requests for addresses: see `docs/protocol/mesh.md`.
 
 use std::time::Duration;
 
@@ -14,15 +14,14 @@ use crate::scope::{Group, is_credible};
 
 /// Nodes in a peers list of ours, and read from one of a peer's.
 const MAX_LISTED: usize = 64;
-/// A peer gets a list at most this often, however often it asks: py2p can ask thousands of times a
-/// second (spec section 13, py2p 4).
+/// Minimum interval between two lists for one peer. py2p can send thousands of requests per second.
 const LIST_AT_MOST_EVERY: Duration = Duration::from_secs(1);
 /// How long a node of smaller id waits to be dialled by one of larger id that has just heard of it,
 /// too. So they hardly ever dial each other at the same moment, which costs py2p both links.
 const LARGER_DIALS_FIRST: Duration = Duration::from_secs(2);
 
 impl Mesh {
-    /// Asks all peers whom they know.
+    /// Requests the peers list from all peers.
     pub fn request_peers(&mut self, now: Time) {
         let links: Vec<LinkId> = self.peers.values().map(|peer| peer.link).collect();
         for link in links {
@@ -44,8 +43,8 @@ impl Mesh {
         let mut listed = Vec::with_capacity(self.peers.len());
         listed.extend(self.peers.iter().filter(|(id, _)| **id != to).filter_map(|(id, peer)| {
             let link = self.links.get(peer.link)?;
-            // py2p and js2p cannot talk to each other, and a py2p node never gets over having
-            // dialled js2p from a list (spec section 13, py2p 4).
+            // py2p and js2p cannot connect to each other, and py2p never recovers from dialling a
+            // listed js2p node.
             let can_talk = is_rs2p || link.is_rs2p() || link.encoding() == encoding;
             let address = link.peer()?.address.as_ref().filter(|_| can_talk)?;
             // Others would not believe it either.
@@ -55,7 +54,7 @@ impl Mesh {
             Some((id, address))
         }));
         listed.shuffle(&mut self.rng);
-        // Two nodes that are new to it make js2p drop the lister (spec section 13, js2p 2).
+        // js2p disconnects a peer that lists two nodes that it does not know.
         let most = if is_rs2p { self.bounds.max_listed.min(MAX_LISTED) } else { MAX_LISTED };
         listed.truncate(if is_js { 1 } else { most });
         let mut writer = self.whisper_writer(now, encoding, 2, 4 + listed.len() * USUAL_ENTRY);
@@ -150,7 +149,7 @@ impl Mesh {
         }
         match message.payload(limits).unwrap_or_default().as_slice() {
             [_, request, wanted] => {
-                // js2p fails on an answer to its own request (spec section 13, js2p 2).
+                // js2p fails on a response to its own request.
                 let is_js_asker = self.links.get(link).is_some_and(is_js)
                     && NodeId::from_text(message.sender()) == Ok(neighbour);
                 if let Some(id) = text_bytes(request).filter(|_| !is_js_asker) {

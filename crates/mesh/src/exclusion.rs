@@ -1,8 +1,8 @@
-//! Links of nodes that the administrator has excluded.
+//! Closes the links of nodes that the administrator has excluded.
 //!
-//! Before such a link closes, it carries the signed list that names the node. So the excluded node can verify why it
-//! is refused, and no member can make it believe so. It then keeps its data, and only dials now and then, to pass the
-//! list on.
+//! The node sends the signed list before it closes such a link. The excluded node can therefore
+//! verify the refusal, and no member can fake one. It keeps its data, and dials only occasionally,
+//! to pass the list on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use crate::machine::Mesh;
 
 /// Nodes that a ban or an allow list applies to.
 ///
-/// A banned node can return with another id. Ban its address to keep it away.
+/// A banned node can return with another id. Ban its address to prevent that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerMatch {
     /// The node with this id.
@@ -56,15 +56,15 @@ impl From<IpAddr> for PeerMatch {
     }
 }
 
-/// What becomes of a message of another node.
+/// The application's decision about a received message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is delivered, and relayed if it is a broadcast.
+    /// Deliver it, and relay it if it is a broadcast.
     Accept,
-    /// It is dropped. The peer that has sent it is not to blame.
+    /// Drop it without a penalty.
     Ignore,
-    /// It is dropped, and counts against the peer that has sent it: see [`Mesh::penalize`]. All nodes should
-    /// agree on what they reject, because honest peers relay what they accept.
+    /// Drop it, and penalize the peer that delivered it: see [`Mesh::penalize`]. All nodes should
+    /// reject the same messages, because honest peers relay what they accept.
     Reject,
 }
 
@@ -140,8 +140,8 @@ impl Mesh {
     /// The penalty for a [rejected](Verdict::Reject) message.
     const REJECTED: u32 = 10;
 
-    /// Disconnects a node or an IP address, and neither accepts nor dials it for this time. If the user
-    /// [connects](Self::connect) to it, the ban ends.
+    /// Disconnects a node or an IP address, and neither accepts nor dials it for `duration`. A call
+    /// of [`connect`](Self::connect) that reaches it lifts the ban.
     pub fn ban(&mut self, now: Time, target: impl Into<PeerMatch>, duration: Duration) {
         let target = target.into().normal();
         self.gate.ban(now, target, now + duration, false);
@@ -154,8 +154,9 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// Refuses exactly these nodes from now on, as peers and as authors of messages, however they connect.
-    /// Those on the lists of [`Revocations`](crate::Revocations) are refused as well.
+    /// Replaces the set of nodes that this node refuses as peers and as authors of messages,
+    /// however they connect. Nodes on the lists of [`Revocations`](crate::Revocations) are refused
+    /// as well.
     pub fn revoke(&mut self, now: Time, nodes: impl IntoIterator<Item = NodeId>) {
         self.gate.revoked = nodes.into_iter().collect();
         let is_revoked =
@@ -165,7 +166,7 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// Ends a ban. `false` if there was none.
+    /// Lifts a ban. Returns `false` if there was none.
     pub fn unban(&mut self, now: Time, target: impl Into<PeerMatch>) -> bool {
         let target = target.into().normal();
         let was_banned = self.gate.is_banned(now, target);
@@ -180,14 +181,14 @@ impl Mesh {
         bans.map(|(target, ban)| (*target, ban.until))
     }
 
-    /// Calls `accept` for each link whose handshake is completed, before the node there becomes a peer. If it
+    /// Sets a hook that runs after each handshake, before the other node becomes a peer. If it
     /// returns `false`, the link is closed.
     pub fn accept_links_if(&mut self, accept: impl FnMut(&PeerInfo) -> bool + Send + 'static) {
         self.gate.link_hook = Some(Box::new(accept));
     }
 
-    /// Calls `classify` for each message of other nodes, before it is relayed and delivered. Messages about
-    /// the mesh itself are not shown.
+    /// Sets a hook that classifies each received message before it is relayed and delivered. It
+    /// does not see the mesh's own control messages.
     pub fn classify_messages(
         &mut self,
         classify: impl FnMut(&Received) -> Verdict + Send + 'static,
@@ -195,8 +196,9 @@ impl Mesh {
         self.gate.message_hook = Some(Box::new(classify));
     }
 
-    /// Counts `points` against a peer, for a message that an honest node does not send. They decay by one
-    /// each second. At 100 the peer is disconnected, and its address banned for ten minutes.
+    /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay
+    /// by one per second. At 100, the node disconnects the peer, and bans its address (on loopback,
+    /// its id) for ten minutes.
     pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
         let Some(entry) = self.peers.get_mut(&peer) else { return };
         let link = entry.link;

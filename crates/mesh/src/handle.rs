@@ -32,8 +32,8 @@ impl<P: Protocol> Handle<P> {
         &self.mesh
     }
 
-    /// Calls an operation of the protocol, at once and on this thread. The node waits meanwhile, so
-    /// `act` should be short.
+    /// Calls `act` with the protocol on this thread. The node is locked meanwhile, so `act` should
+    /// be short.
     ///
     /// # Errors
     /// The node has stopped.
@@ -50,7 +50,7 @@ impl<P: Protocol> Handle<P> {
         self.mesh.node().call(act)?.ok_or(Stopped)
     }
 
-    /// Reads something from the protocol, at once and on this thread.
+    /// Calls `look` with a shared reference to the protocol, on this thread.
     ///
     /// # Errors
     /// The node has stopped.
@@ -58,8 +58,9 @@ impl<P: Protocol> Handle<P> {
         self.mesh.node().read(|node| node.get::<P>().map(look))?.ok_or(Stopped)
     }
 
-    /// Calls an operation until it returns something: now, and each time a peer has read data. For
-    /// operations that fail while the send queues of peers are full. Cancel safe as far as `attempt` is.
+    /// Calls `attempt` until it returns a value: once immediately, and again whenever a send queue
+    /// drains. Use it for operations that fail while send queues are full. Cancel safe if `attempt`
+    /// is.
     ///
     /// # Errors
     /// The node has stopped.
@@ -73,8 +74,8 @@ impl<P: Protocol> Handle<P> {
         self.mesh.node().retry_when_flushed(attempt).await
     }
 
-    /// Waits until the protocol has what is asked for. `look` is called now, and after each event of
-    /// the node, until it returns something. Cancel safe.
+    /// Calls `look` until it returns a value: once immediately, and again after the node has
+    /// emitted events. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -82,11 +83,12 @@ impl<P: Protocol> Handle<P> {
         self.mesh.node().wait_for(|node, _| look(node.get::<P>()?)).await
     }
 
-    /// As [`wait_for`](Self::wait_for), for what takes peers. Cancel safe.
+    /// Like [`wait_for`](Self::wait_for), for conditions that need peers: it fails if the node
+    /// cannot join because of its version. Cancel safe.
     ///
     /// # Errors
-    /// The node has no peers, because those that it dials speak
-    /// [another version](MeshError::version_mismatch); or it has stopped.
+    /// The node has no peers, because the nodes that it dials speak [another
+    /// version](MeshError::version_mismatch); or it has stopped.
     pub async fn try_wait_for<R>(
         &self,
         mut look: impl FnMut(&P) -> Option<R>,
@@ -122,8 +124,8 @@ impl<P: Protocol> Handle<P> {
         }
     }
 
-    /// All events of the protocol from now on. A reader that falls behind is told how many it has
-    /// missed.
+    /// Subscribes to all future events of the protocol. A slow reader receives the number of events
+    /// that it missed.
     ///
     /// # Errors
     /// The node has stopped.
@@ -131,8 +133,8 @@ impl<P: Protocol> Handle<P> {
         self.subscribe(StreamConfig::default(), |_| 0)
     }
 
-    /// As [`events`](Self::events), with limits for the events that wait. `weigh` returns the size of an
-    /// event in bytes, and runs within the node.
+    /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
+    /// of an event in bytes, and runs while the node is locked.
     ///
     /// # Errors
     /// The node has stopped.

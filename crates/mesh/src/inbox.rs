@@ -1,4 +1,4 @@
-//! Messages that wait until the application reads them.
+//! The queue of messages that the application has not read yet.
 
 use std::borrow::Cow;
 

@@ -1,14 +1,14 @@
-//! What a node is made of.
+//! The parameters from which a node is created.
 
 use rs2p_base::{Endpoint, NetworkId, NodeId};
 
 use crate::config::MeshConfig;
 use crate::machine::Mesh;
 
-/// What a [`MeshNode`](crate::MeshNode) or a [`Mesh`] is made of.
+/// The parameters from which a [`MeshNode`](crate::MeshNode) or a [`Mesh`] is created.
 ///
-/// [`new`](Self::new) is for nodes without sockets, as in the simulator. On sockets, `MeshBuilder`
-/// makes it.
+/// Use [`new`](Self::new) for nodes without sockets, as in the simulator. For nodes on sockets,
+/// `MeshBuilder` creates it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MeshInit {
@@ -16,17 +16,17 @@ pub struct MeshInit {
     pub id: NodeId,
     /// The network.
     pub network: NetworkId,
-    /// The address that peers are told to dial.
+    /// The address that the node advertises to peers.
     pub advertised: Option<Endpoint>,
     /// Options of the mesh. A protocol adds its capabilities here.
     pub config: MeshConfig,
-    /// What the mesh's random choices are drawn from.
+    /// The seed of the mesh's random number generator.
     pub seed: u64,
 }
 
 impl MeshInit {
-    /// Of a node at this address, as in a simulation: default options, and an id that depends on
-    /// the address and the seed.
+    /// Creates the parameters of a node at this address, with default options and an id that is
+    /// derived from the address and the seed.
     #[must_use]
     pub fn new(subnet: &str, address: Endpoint, seed: u64) -> Self {
         let network = NetworkId::new(subnet, "Plaintext");
@@ -35,14 +35,14 @@ impl MeshInit {
         Self { id, network, advertised: Some(address), config, seed }
     }
 
-    /// The node knows these to begin with.
+    /// Adds seed addresses.
     #[must_use]
     pub fn seeds(mut self, seeds: impl IntoIterator<Item = Endpoint>) -> Self {
         self.config.seeds.extend(seeds);
         self
     }
 
-    /// The mesh alone, without a protocol.
+    /// Creates a mesh without a protocol.
     #[must_use]
     pub fn mesh(self) -> Mesh {
         Mesh::new(self.id, &self.network, self.advertised, self.config, self.seed)

@@ -1,4 +1,4 @@
-//! A node without peers: whether it should have some, and whether others refuse it for its id.
+//! Detects that a node has no peers although it should, and that peers refuse it for its id.
 
 use std::time::Duration;
 
@@ -27,11 +27,11 @@ pub(crate) struct Isolation {
 }
 
 impl Mesh {
-    /// Fails while peers refuse this node because another one runs with its id, and it has no other
-    /// peers. Nobody receives what it sends then, and it misses what others write: a layer should not
-    /// accept writes, nor claim that something does not exist.
+    /// Fails while this node has no peers because they refuse it as a duplicate of another node's
+    /// id. It can then neither send nor receive, so a layer should not accept writes or report that
+    /// a key is absent.
     ///
-    /// This ends by itself when the other node has stopped and a peer has accepted this one.
+    /// The condition ends when the other node has stopped and a peer has accepted this one.
     ///
     /// # Errors
     /// Peers refuse this node for its id.
@@ -39,8 +39,9 @@ impl Mesh {
         self.isolation.refused.clone().map_or(Ok(()), Err)
     }
 
-    /// Since when this node has been isolated: it has no peers, although it had some or knows where
-    /// others should be. [`MeshEvent::Isolated`] reports it after five seconds.
+    /// Since when this node has been isolated: it has no peers, although it had some or has
+    /// addresses of other nodes. It is `None` until [`MeshEvent::Isolated`] reports the isolation,
+    /// after five seconds.
     #[must_use]
     pub fn isolated_since(&self) -> Option<Time> {
         self.isolation.since.filter(|_| self.isolation.is_reported)

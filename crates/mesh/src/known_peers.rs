@@ -5,7 +5,7 @@ use thiserror::Error;
 
 use crate::machine::Mesh;
 
-/// A peer, and the address at which it was one.
+/// A current or former peer and its address.
 ///
 /// A node that restarts passes its known peers to [`Mesh::remember`] and dials them, so it needs no
 /// seeds. [`encode`](Self::encode) and [`decode`](Self::decode) convert a list to bytes and back.
@@ -28,15 +28,15 @@ pub struct KnownPeer {
 }
 
 impl KnownPeer {
-    /// Peers that a node offers for its disk at the most.
+    /// Maximum number of peers in a stored list.
     pub const LIMIT: usize = 32;
 
     /// The first byte of an encoded list. Another form gets another number.
     const VERSION: u8 = 1;
 
-    /// Encodes a list, its first [`LIMIT`](Self::LIMIT) peers at the most: a byte with the version
-    /// and one with the number of peers; then for each peer its id (48 bytes), its port (2 bytes,
-    /// big-endian), and its host as text behind a byte with the length.
+    /// Encodes the first [`LIMIT`](Self::LIMIT) peers. The format is one byte for the version, one
+    /// for the number of peers, and for each peer its id (48 bytes), its port (2 bytes,
+    /// big-endian), the length of its host (1 byte) and the host as text.
     #[must_use]
     pub fn encode(peers: &[Self]) -> Vec<u8> {
         let mut bytes = vec![Self::VERSION, 0];
@@ -53,10 +53,10 @@ impl KnownPeer {
         bytes
     }
 
-    /// Decodes what [`encode`](Self::encode) made.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// The bytes are not such a list, or one of a later version. Nothing of it is used then.
+    /// The bytes are malformed, or have a later format.
     pub fn decode(bytes: &[u8]) -> Result<Vec<Self>, KnownPeersError> {
         let (version, mut rest) = bytes.split_first().ok_or(KnownPeersError::Malformed)?;
         if *version != Self::VERSION {
@@ -81,23 +81,23 @@ impl KnownPeer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum KnownPeersError {
-    /// A later version of rs2p wrote them.
+    /// A later version of rs2p wrote the list.
     #[error("the list of known peers has format {version}, this version reads format 1")]
     Version {
         /// The number of the format.
         version: u8,
     },
-    /// They are damaged, or something else.
+    /// The bytes are damaged, or are not such a list.
     #[error("not a list of known peers")]
     Malformed,
 }
 
 impl Mesh {
-    /// The peers worth remembering across a restart, [`KnownPeer::LIMIT`] at the most: those
-    /// connected now, then the latest ones. Addresses that this node has dialled itself come before
-    /// those that peers merely announced.
+    /// The peers to store for a restart, at most [`KnownPeer::LIMIT`]: the current ones, then the
+    /// most recent. Addresses that this node has dialled come before those that peers only
+    /// advertised.
     ///
-    /// The list changes when a peer connects. An address that fails again and again drops out.
+    /// The list changes when a peer connects. An address that fails repeatedly is removed.
     #[must_use]
     pub fn known_peers(&self) -> Vec<KnownPeer> {
         let known = self.book.past_peers(|id| self.peers.contains_key(&id));
@@ -105,8 +105,8 @@ impl Mesh {
         known.take(KnownPeer::LIMIT).collect()
     }
 
-    /// Takes back [known peers](Self::known_peers) of a former life, the latest first. They are
-    /// dialled like addresses from a peers list: while there are too few links, and until they have
+    /// Restores the [known peers](Self::known_peers) of an earlier run, the most recent first. The
+    /// node dials them like listed addresses: while it has too few links, and until they have
     /// failed too often.
     pub fn remember(&mut self, now: Time, peers: impl IntoIterator<Item = KnownPeer>) {
         for (place, peer) in (0..KnownPeer::LIMIT as u64).zip(peers) {

@@ -32,10 +32,10 @@ use crate::seen::SeenCache;
 use crate::status::{MeshCounts, MeshStatus, Problems};
 use crate::versions::IncompatibleNode;
 
-/// A node of a mesh: it keeps peers, passes on broadcasts, and delivers messages.
+/// A mesh node without I/O. It maintains links to peers, relays broadcasts, and delivers messages.
 ///
-/// It is a [`Machine`]; `MeshSocket` runs one on real sockets, and a layer of one's own
-/// owns one and takes from [`MeshEvent`]s what it knows.
+/// It is a [`Machine`]. `MeshSocket` runs one on sockets. A custom layer can also own one, and
+/// consume its [`MeshEvent`]s.
 #[derive(Debug)]
 pub struct Mesh {
     /// Whether the send queue of a peer was full when this node last sent a broadcast.
@@ -153,8 +153,8 @@ pub(crate) struct Dialled {
 }
 
 impl Mesh {
-    /// A node of this id in this network. Peers are told to dial `advertised`. All its choices are
-    /// drawn from `seed`.
+    /// Creates a node with this id in this network. It advertises `advertised` to peers, and
+    /// derives all random choices from `seed`.
     #[must_use]
     pub fn new(
         id: NodeId,
@@ -230,7 +230,7 @@ impl Mesh {
         }
     }
 
-    /// This node.
+    /// This node's id, address and link options.
     #[must_use]
     pub fn local(&self) -> &Arc<LocalNode> {
         self.links.local()
@@ -242,18 +242,18 @@ impl Mesh {
         self.local().id()
     }
 
-    /// Connects to whatever node is at an address. [`MeshEvent::ConnectResult`] tells how it went.
-    /// When the link is lost, the address is dialled again, whoever is there by then.
+    /// Connects to any node at an address. [`MeshEvent::ConnectResult`] reports the result. If the
+    /// link is lost, the node redials the address, and again accepts any node there.
     pub fn connect(&mut self, now: Time, to: Endpoint) -> RequestId {
         let request = self.request_id();
         self.begin_connect(now, to, Call { request, node: None });
         request
     }
 
-    /// Connects to a node that is said to be at an address. If another one is there, that becomes no
-    /// peer, and the call fails as [`OtherNode`](CloseReason::OtherNode): so networks of the same
-    /// name do not merge where an address is used again. [`MeshEvent::ConnectResult`] tells how it
-    /// went.
+    /// Connects to a specific node at an address. If another node is there, it does not become a
+    /// peer, and the call fails with [`OtherNode`](CloseReason::OtherNode). This keeps networks of
+    /// the same name from merging when an address is reused. [`MeshEvent::ConnectResult`] reports
+    /// the result.
     pub fn connect_node(&mut self, now: Time, node: NodeId, at: Endpoint) -> RequestId {
         let request = self.request_id();
         let call = Call { request, node: Some(node) };
@@ -285,21 +285,21 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// Adds a node to those to begin with: see [`MeshConfig::seeds`].
+    /// Adds a seed: see [`MeshConfig::seeds`].
     pub fn add_seed(&mut self, now: Time, address: Endpoint) {
         self.book.seed(address);
         self.dial_more(now);
         self.drain(now);
     }
 
-    /// Disconnects a peer, and [bans](Self::ban) its id for ten minutes, so that it does not come back at
-    /// once. `false` if it is no peer.
+    /// Disconnects a peer, and [bans](Self::ban) its id for ten minutes, so that it does not
+    /// reconnect immediately. Returns `false` if it is not a peer.
     pub fn disconnect(&mut self, now: Time, peer: NodeId) -> bool {
         self.part_from(now, peer, false)
     }
 
-    /// Closes the link to a peer that is not needed. For ten minutes, this node does not dial it by itself,
-    /// but the peer can connect again. `false` if it is no peer.
+    /// Closes the link to a peer that is not needed. This node does not dial it automatically for
+    /// ten minutes, but the peer can reconnect. Returns `false` if it is not a peer.
     pub fn release(&mut self, now: Time, peer: NodeId) -> bool {
         self.part_from(now, peer, true)
     }
@@ -326,7 +326,7 @@ impl Mesh {
         self.peers.keys().filter_map(|id| self.peer(*id))
     }
 
-    /// Announces another address of this node to all peers, as after a move to another network.
+    /// Advertises a new address to all peers, for example after a move to another network.
     pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
         if self.local().advertised() == advertised.as_ref() {
             return;
@@ -337,7 +337,7 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// A peer.
+    /// The peer with this id, if it is connected.
     #[must_use]
     pub fn peer(&self, id: NodeId) -> Option<PeerInfo> {
         let peer = self.peers.get(&id)?;
@@ -345,40 +345,40 @@ impl Mesh {
         Some(PeerInfo { penalty: peer.penalty.points(), ..info })
     }
 
-    /// The link to a peer, which may change while it is one.
+    /// The link to a peer. It can change while the peer stays connected.
     #[must_use]
     pub fn link_to(&self, peer: NodeId) -> Option<LinkId> {
         self.peers.get(&peer).map(|peer| peer.link)
     }
 
-    /// How many peers there are.
+    /// The number of peers.
     #[must_use]
     pub fn peer_count(&self) -> usize {
         self.peers.len()
     }
 
-    /// Whether this node is about to have peers: it dials one, or it is alone and has a seed, or an
-    /// address that it has not tried yet. Addresses that are only remembered may be out of date, so
-    /// one attempt each is enough.
+    /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
+    /// an untried address. Addresses other than seeds can be stale, so each counts only until its
+    /// first failure.
     #[must_use]
     pub fn expects_peers(&self) -> bool {
         !self.opening.is_empty() || (self.peers.is_empty() && self.has_candidates())
     }
 
-    /// How many broadcasts are remembered, in order to recognise them:
-    /// [`MeshConfig::max_seen`] at the most.
+    /// The number of broadcast ids kept for duplicate suppression, at most
+    /// [`MeshConfig::max_seen`].
     #[must_use]
     pub fn seen_count(&self) -> usize {
         self.seen.len()
     }
 
-    /// The link of a peer or of a node about to become one.
+    /// The link with this id, before or after its handshake.
     #[must_use]
     pub fn link(&self, link: LinkId) -> Option<&Link> {
         self.links.get(link)
     }
 
-    /// How the node is doing.
+    /// A snapshot of the node's state and counters.
     #[must_use]
     pub fn status(&self, now: Time) -> MeshStatus {
         MeshStatus {
@@ -406,7 +406,7 @@ impl Mesh {
         self.output.push_back(Output::Event(event));
     }
 
-    /// A number for a request, of the mesh's own or of a layer above: one that no other has.
+    /// Allocates a unique request id, for the mesh or for a layer above.
     pub fn request_id(&mut self) -> RequestId {
         self.next_request += 1;
         RequestId(self.next_request)

@@ -1,4 +1,4 @@
-//! Messages: how this node's own go out, and what becomes of those that come (spec section 7.3).
+//! Sends this node's messages, and dispatches received ones: see `docs/protocol/mesh.md`.
 
 use rs2p_base::{Fanout, Link, LinkId, NodeId, Time};
 use rs2p_wire::{
@@ -13,14 +13,14 @@ use crate::machine::Mesh;
 use crate::peers::Peer;
 
 impl Mesh {
-    /// Sends a user's message to every node of the network.
+    /// Sends an application message to every node of the network.
     ///
-    /// Two equal broadcasts are two messages, even within a second, where those of the originals
-    /// melt into one.
+    /// Two equal broadcasts are distinct messages, even within one second. Those of legacy peers
+    /// would have the same id.
     ///
     /// # Errors
-    /// There are no peers, the message is over a limit, or the send queues of most peers are full: see
-    /// [`check_room`](Self::check_room). Nothing was sent then.
+    /// There are no peers, the message exceeds a limit, or the send queues of most peers are full:
+    /// see [`check_room`](Self::check_room). Nothing was sent.
     pub fn broadcast(
         &mut self,
         now: Time,
@@ -30,7 +30,7 @@ impl Mesh {
         self.broadcast_payload(now, MainFlag::Broadcast, &payload)
     }
 
-    /// Sends a user's message to all peers, who do not pass it on.
+    /// Sends an application message to all peers, which do not relay it.
     ///
     /// # Errors
     /// As [`broadcast`](Self::broadcast).
@@ -63,8 +63,8 @@ impl Mesh {
         receipt.map(|receipt| Receipt { skipped, ..receipt }).ok_or(SendError::NoPeers)
     }
 
-    /// Sends a message of a main flag and payload of one's own to all peers: for a layer above.
-    /// The payload begins with its sub-flag. [`MainFlag::Broadcast`] is passed on by peers.
+    /// Sends a message with a custom main flag and payload to all peers, for a layer above. The
+    /// payload begins with its sub-flag. Peers relay it if the flag is [`MainFlag::Broadcast`].
     ///
     /// # Errors
     /// As [`broadcast`](Self::broadcast).
@@ -190,8 +190,8 @@ impl Mesh {
         MessageWriter::with_room(bytes, MainFlag::Whisper, encoding, id, time, elements)
     }
 
-    /// A broadcast has one encoding for all. A binary sender is safe with both old kinds of nodes,
-    /// only that js2p cannot answer it (spec section 14, rule 3).
+    /// A broadcast has one encoding for all peers. Both kinds of legacy peers accept a binary
+    /// sender, but js2p cannot reply to it.
     pub(crate) fn choose_encoding(&mut self) {
         let mut links = self.peers.values().filter_map(|peer| self.links.get(peer.link));
         let only_js = !self.peers.is_empty() && links.all(is_js);

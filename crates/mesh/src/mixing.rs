@@ -1,14 +1,13 @@
-//! How a network stays in one piece, and well mixed.
+//! Keeps the network connected and well mixed.
 //!
-//! Lists of peers lead to peers of peers, so links alone would make a network of circles of
-//! friends, thinly linked: a few nodes between two circles could cut the one off from the other.
-//! Therefore a node goes for a walk: from time to time it swaps a peer for one of that peer's peers,
-//! soon after it has come and then ever more seldom. Since the two stay linked, a swap takes no
-//! network apart (Mahlmann and Schindelhauer, "Peer-to-peer networks based on random
+//! Peers lists lead to peers of peers, which produces thinly linked clusters that a few failures
+//! can separate. A node therefore periodically swaps a peer for one of that peer's peers: often
+//! after it has joined, then at growing intervals. The old and the new peer stay linked, so a swap
+//! cannot split the network (Mahlmann and Schindelhauer, "Peer-to-peer networks based on random
 //! transformations of connected regular undirected graphs", 2005).
 //!
-//! A network cut in two would stay so once it can be mended, if both halves had links enough. So a
-//! node goes on looking for peers that have fallen silent, the less often the longer they are gone.
+//! A partition would never heal if both sides had enough links. A node therefore keeps redialling
+//! peers whose link failed, at growing intervals.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! The time of the network.
+//! The network time, which compensates for a wrong local clock.
 //!
-//! Nodes drop broadcasts that are older than a minute, by the clock of their author. A node whose clock is
-//! behind would not be heard, and one whose clock is ahead would hear nobody. So a node follows the median of
-//! its peers' clocks, if its own differs much from it.
+//! Nodes drop broadcasts whose timestamp is older than a minute. Peers would drop the broadcasts of
+//! a node whose clock is behind, and a node whose clock is ahead would drop theirs. A node
+//! therefore follows the median of its peers' clocks if its own differs much from it.
 //!
 //! Anyone can connect and send a wrong time. Only peers that this node has dialled have a vote, one for each
 //! [group of addresses](Group). Machines without a battery start years behind, so larger differences than an
@@ -40,8 +40,8 @@ pub(crate) struct Clock {
 }
 
 impl Mesh {
-    /// The time of the network: this node's clock, unless it differs from those of most peers by more than
-    /// 20 s. It can go backwards.
+    /// The network time: this node's clock, or the median of its peers' clocks if that differs by
+    /// more than 20 s. It can go backwards.
     #[must_use]
     pub fn network_time(&self, now: Time) -> Time {
         let off = self.clock.off.saturating_mul(1_000);
@@ -56,8 +56,7 @@ impl Mesh {
         }
     }
 
-    /// Whether a broadcast is so old that it may be a copy of one that was forgotten (spec section
-    /// 7.3).
+    /// Whether a broadcast is too old for the duplicate cache to recognise it.
     pub(crate) fn is_expired(&self, now: Time, message: &Message) -> bool {
         let written = Time::from_secs(message.time());
         written + SeenCache::WINDOW < self.network_time(now).whole_secs()

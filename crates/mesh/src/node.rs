@@ -25,7 +25,7 @@ pub struct MeshNode<P: Protocol> {
     output: VecDeque<Output<NodeEvent<P::Event>>>,
 }
 
-/// What a [`MeshNode`] reports.
+/// An event of a [`MeshNode`].
 #[derive(Clone, Debug)]
 pub enum NodeEvent<E> {
     /// An event of the mesh.
@@ -35,7 +35,7 @@ pub enum NodeEvent<E> {
 }
 
 impl<P: Protocol> MeshNode<P> {
-    /// A node that runs `protocol`.
+    /// Creates a node that runs `protocol`.
     #[must_use]
     pub fn new(mut init: MeshInit, mut protocol: P) -> Self {
         protocol.configure(&mut init);
@@ -132,7 +132,7 @@ impl<P: Protocol> Deref for MeshNode<P> {
     }
 }
 
-/// For what needs no [`Context`], such as restoring the state before the node starts.
+/// For operations that need no [`Context`], such as restoring the state before the node starts.
 impl<P: Protocol> DerefMut for MeshNode<P> {
     fn deref_mut(&mut self) -> &mut P {
         &mut self.protocol

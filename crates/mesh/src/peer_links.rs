@@ -1,4 +1,4 @@
-//! How links become peers, and how they end.
+//! Turns established links into peers, and handles closed links.
 
 use std::io::ErrorKind;
 
@@ -108,7 +108,7 @@ impl Mesh {
         self.greet(now, link);
         self.send_peers(now, link);
         if kind == PeerKind::Js2p && !origin.is_outgoing() {
-            // A js2p node that dialled from a list sends no peers by itself (spec, js2p 6).
+            // A js2p node that dialled a listed address sends no peers list unless it is asked.
             self.request_peers_of(now, link);
         }
         self.send_deferred(now, id);

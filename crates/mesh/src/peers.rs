@@ -1,4 +1,4 @@
-//! The routing table: who is a peer, and whom to dial.
+//! The routing table, and the choice of addresses to dial.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -90,9 +90,9 @@ pub(crate) enum DuplicateLink {
 }
 
 impl Mesh {
-    /// Both ends judge alike, so that one link survives: the one that the node with the larger id
-    /// dialled (spec section 7.5). Of two dialled by the same node the newer one stays, since the
-    /// older one may be a leftover of that node's former life.
+    /// Both ends apply the same rule, so one link survives: the one that the node with the larger
+    /// id dialled. If one node dialled both, the newer link stays, because the older one can be
+    /// left over from before a restart.
     pub(crate) fn choose_duplicate(&self, id: NodeId, link: LinkId) -> DuplicateLink {
         let Some(other) = self.peers.get(&id).map(|peer| peer.link) else {
             return DuplicateLink::None;

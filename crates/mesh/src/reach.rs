@@ -1,4 +1,4 @@
-//! From where a node can be reached, as far as its peers show.
+//! Infers from peers at which address, and from where, a node is reachable.
 
 use std::net::IpAddr;
 

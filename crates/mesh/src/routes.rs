@@ -1,4 +1,4 @@
-//! The way back of answers to requests for an address (spec section 7.4).
+//! Return routes for responses to address requests: see `docs/protocol/mesh.md`.
 //!
 //! A request is a broadcast, and every peer of the wanted node answers it. Flooding all of these
 //! answers costs the network the square of the number of peers. So an answer returns along the links

@@ -1,10 +1,10 @@
-//! What an IP address says about a node: from where it can be reached, and which others are close to it.
+//! Classifies IP addresses by their scope, and groups those that probably belong to one party.
 
 use std::net::{IpAddr, Ipv6Addr};
 
 use rs2p_base::Endpoint;
 
-/// From where something can be reached. A larger scope contains fewer machines.
+/// From where an address is reachable. Scopes are ordered from the widest to the narrowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// From everywhere.

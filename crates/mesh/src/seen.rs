@@ -1,4 +1,4 @@
-//! Which broadcasts this node has seen (spec section 7.3).
+//! Duplicate suppression for broadcasts: see `docs/protocol/mesh.md`.
 
 use std::time::Duration;
 

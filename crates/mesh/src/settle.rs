@@ -1,9 +1,9 @@
-//! Two links to one peer, of which one has to go (spec sections 7.5 and 13).
+//! Closes the surplus one of two links to a peer: see `docs/protocol/mesh.md`.
 //!
-//! Two rs2p nodes judge alike, and keep the same link; each may have said something on the other
-//! before it knew, so that is listened to a little longer. js2p forgets a peer when the other link
-//! closes, and takes it back with a handshake. py2p loses both links when the handshakes reach it
-//! in one of the two orders; the one that this node keeps then stays open, and is never read.
+//! Two rs2p nodes keep the same link. Each can have sent messages on the other link before, so both
+//! read it a little longer. js2p forgets a peer when the other link closes, until it receives
+//! another handshake. py2p loses both links for one of the two orders of the handshakes; the link
+//! that this node keeps then stays open, but is never read.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Signatures of broadcasts, for protocols that keep what a broadcast said and prove it to others later.
+//! Signatures of broadcasts, for protocols that store a broadcast and later prove its author to
+//! others.
 
 use rs2p_base::Signature;
 use rs2p_wire::Message;
@@ -12,7 +13,8 @@ impl Mesh {
         self.signer.is_some()
     }
 
-    /// The signature that a message of this node has as a broadcast; `None` in a network without signatures.
+    /// Signs a message as this node signs its broadcasts. Returns `None` in a network without
+    /// signatures.
     #[must_use]
     pub fn signature_for(&self, message: &Message) -> Option<Signature> {
         let identity = self.signer.as_ref()?;

@@ -66,7 +66,7 @@ impl MeshSocket {
         (is_here == Ok(true)).then(|| Handle::new(self.clone()))
     }
 
-    /// Options for a node; [`start`](MeshBuilder::start) starts it.
+    /// Creates a builder for a node, which [`start`](MeshBuilder::start) starts.
     #[must_use]
     pub fn builder() -> MeshBuilder {
         MeshBuilder::new()
@@ -106,13 +106,13 @@ impl MeshSocket {
         self.id
     }
 
-    /// Where it listens, with the port that it got.
+    /// The first listening address, with its assigned port; `None` if the node does not listen.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
         self.address
     }
 
-    /// The address that peers are told to dial; `None` if it cannot be dialled.
+    /// The address that the node advertises to peers; `None` if it cannot be dialled.
     ///
     /// # Errors
     /// The node has stopped.
@@ -120,24 +120,25 @@ impl MeshSocket {
         self.node.call(|node, _| node.mesh().local().advertised().cloned())
     }
 
-    /// Everywhere it accepts peers: the addresses that [`MeshBuilder::listen`] stands for, then one for each
+    /// All listening addresses: those of [`MeshBuilder::listen`], then one for each
     /// [`MeshBuilder::listen_over`].
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Makes a stream that a peer has opened elsewhere a link, such as a WebSocket of a web server: see
-    /// [`Node::accept`].
+    /// Creates a link from a stream that was accepted elsewhere, such as a WebSocket of a web
+    /// server: see [`Node::accept`].
     pub fn accept(&self, from: SocketAddr, connection: Connection) {
         self.node.accept(from, connection);
     }
 
-    /// Connects to a node and waits for its handshake. Cancel safe: when the future is dropped,
-    /// the attempt goes on.
+    /// Connects to a node and waits for its handshake. Cancel safe: if the future is dropped, the
+    /// attempt continues.
     ///
     /// # Errors
-    /// Nobody answers there, or nobody of this network.
+    /// The address is invalid, the dial fails, or the node there does not become a peer, for
+    /// example because it belongs to another network.
     pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
@@ -150,7 +151,7 @@ impl MeshSocket {
         }
     }
 
-    /// Dials nodes that an earlier run of this node [knew](Mesh::known_peers), in the background.
+    /// Dials the [known peers](Mesh::known_peers) of an earlier run in the background.
     ///
     /// # Errors
     /// The node has stopped.
@@ -158,8 +159,8 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.remember(now, known))?)
     }
 
-    /// Adds a node to those to begin with, which are dialled in the background, again and again. In
-    /// contrast to [`MeshBuilder::seeds`] it comes after whoever wants to hear of all events.
+    /// Adds a seed, which the node dials in the background and keeps retrying. Unlike
+    /// [`MeshBuilder::seeds`], it lets the caller subscribe to events before the first dial.
     ///
     /// # Errors
     /// The node has stopped.
@@ -171,8 +172,9 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.add_seed(now, address))?)
     }
 
-    /// Waits until the node has this many peers. It dials seeds by itself, but `send` needs a peer.
-    /// Waits for ever if there are no others: combine it with a timeout. Cancel safe.
+    /// Waits until the node has this many peers. Seeds are dialled in the background, but `send`
+    /// needs a peer. It waits forever if there are too few nodes, so combine it with a timeout.
+    /// Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -182,8 +184,8 @@ impl MeshSocket {
         self.node.wait_for(has_joined).await
     }
 
-    /// Disconnects a peer, and keeps it away for ten minutes: see [`Mesh::disconnect`]. `false` if it is no
-    /// peer.
+    /// Disconnects a peer, and bans it for ten minutes: see [`Mesh::disconnect`]. Returns `false`
+    /// if it is not a peer.
     ///
     /// # Errors
     /// The node has stopped.
@@ -191,8 +193,8 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.disconnect(now, peer))?)
     }
 
-    /// Closes the link to a peer that is not needed. The peer can connect again: see [`Mesh::release`].
-    /// `false` if it is no peer.
+    /// Closes the link to a peer that is not needed. The peer can reconnect: see [`Mesh::release`].
+    /// Returns `false` if it is not a peer.
     ///
     /// # Errors
     /// The node has stopped.
@@ -200,7 +202,7 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.release(now, peer))?)
     }
 
-    /// Disconnects a node or an IP address, and keeps it away for this time: see [`Mesh::ban`].
+    /// Disconnects a node or an IP address, and bans it for `duration`: see [`Mesh::ban`].
     ///
     /// # Errors
     /// The node has stopped.
@@ -208,7 +210,7 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.ban(now, target, duration))?)
     }
 
-    /// Ends a ban; `false` if there was none.
+    /// Lifts a ban. Returns `false` if there was none.
     ///
     /// # Errors
     /// The node has stopped.
@@ -240,11 +242,11 @@ impl MeshSocket {
         Ok(self.call(|mesh, _| mesh.classify_messages(classify))?)
     }
 
-    /// Sends a message to every node of the network, waiting while peers have enough to read.
-    /// Cancel safe: it was sent, or it was not.
+    /// Sends a message to every node of the network. It waits while the send queues of most peers
+    /// are full. Cancel safe: the message is sent completely or not at all.
     ///
     /// # Errors
-    /// There are no peers, or the message is over a limit.
+    /// There are no peers, or the message exceeds a limit.
     pub async fn send(
         &self,
         packets: impl IntoIterator<Item = Value>,
@@ -256,11 +258,11 @@ impl MeshSocket {
         self.when_there_is_room(packets, send).await
     }
 
-    /// Sends many messages to every node of the network, one after the other, and waits as
-    /// [`send`](Self::send). The node is locked once for up to 64 of them, which saves time if several
-    /// threads use it. Returns how many were sent: all.
+    /// Broadcasts many messages in order, and waits like [`send`](Self::send). It locks the node
+    /// once for up to 64 messages, which saves time if several threads use the node. Returns the
+    /// number of messages.
     ///
-    /// When the future is dropped, the messages before some point were sent, and those after it were not.
+    /// If the future is dropped, a prefix of the messages has been sent.
     ///
     /// # Errors
     /// As [`send`](Self::send), for the first message that cannot be sent. Those before it were sent.
@@ -301,7 +303,7 @@ impl MeshSocket {
         self.send([Value::Binary(bytes.into())]).await
     }
 
-    /// Sends a value of any type with `serde` to every node of the network, where
+    /// Serializes a value with `serde`, and sends it to every node of the network, where
     /// [`Received::parse`] returns it.
     ///
     /// # Errors
@@ -318,12 +320,12 @@ impl MeshSocket {
     /// As [`send`](Self::send), without waiting.
     ///
     /// # Errors
-    /// As [`send`](Self::send); or a peer has enough to read, and nothing was sent.
+    /// As [`send`](Self::send); or the send queues of most peers are full, and nothing was sent.
     pub fn try_send(&self, packets: impl IntoIterator<Item = Value>) -> Result<Receipt, MeshError> {
         Ok(self.call(|mesh, now| mesh.broadcast(now, packets))??)
     }
 
-    /// Sends a message to all peers, who do not pass it on. Waits and cancels as
+    /// Sends a message to all peers, which do not relay it. It waits and cancels like
     /// [`send`](Self::send).
     ///
     /// # Errors
@@ -363,11 +365,12 @@ impl MeshSocket {
         Ok(self.node.retry_when_flushed(attempt).await??)
     }
 
-    /// Answers the author of a message, connecting to it first when there is no link, and waits
-    /// until the answer has left. Cancel safe: when the future is dropped, it is sent all the same.
+    /// Sends a reply to the author of a message, and connects to it first if it is not a peer.
+    /// Returns when the reply is queued on the link. Cancel safe: if the future is dropped while
+    /// the node looks for the author, the reply is still sent.
     ///
     /// # Errors
-    /// The author is not found in time, or is no node; or as [`send_to`](Self::send_to).
+    /// The author is not found in time, or has no valid id; or as [`send_to`](Self::send_to).
     pub async fn reply(
         &self,
         to: &Received,
@@ -377,12 +380,12 @@ impl MeshSocket {
         self.send_to(author, packets).await
     }
 
-    /// Whispers to one node, connecting to it first when there is no link, and waiting while it has
-    /// enough to read. Waits and cancels as [`reply`](Self::reply).
+    /// Whispers to one node, and connects to it first if it is not a peer. It waits while that
+    /// node's send queue is full. Otherwise it waits and cancels like [`reply`](Self::reply).
     ///
     /// # Errors
-    /// The node is not found in time; there are no peers to ask; too many messages wait already;
-    /// or the message is over a limit.
+    /// The node is not found in time, there are no peers, too many messages wait for an address, or
+    /// the message exceeds a limit.
     pub async fn send_to(
         &self,
         to: NodeId,
@@ -406,22 +409,23 @@ impl MeshSocket {
         }
     }
 
-    /// The next message that no handler took. Cancel safe: no message is lost when the future is
-    /// dropped. Clones of the handle share the messages between them.
+    /// Waits for the next message that no handler accepted. Cancel safe: dropping the future loses
+    /// no message. Clones of the handle share one inbox, so only one of them receives each message.
     ///
-    /// While messages are taken, a full inbox makes peers wait. When none is taken for a while
-    /// ([`NetConfig::backpressure_timeout`]), the oldest go, and are counted. Before the first call,
-    /// the inbox keeps the latest messages, 1 MiB at most, and nobody waits.
+    /// A full inbox applies back-pressure to peers. If the application reads nothing for
+    /// [`NetConfig::backpressure_timeout`], the inbox drops its oldest messages and counts them.
+    /// Before the first call, it keeps the latest messages, at most 1 MiB, without back-pressure.
     ///
     /// [`NetConfig::backpressure_timeout`]: rs2p_base::net::NetConfig::backpressure_timeout
     ///
     /// # Errors
-    /// Messages were dropped because nobody took them; the node has stopped.
+    /// Messages were dropped because they were not read in time, or the node has stopped.
     pub async fn recv(&self) -> Result<Received, RecvError> {
         self.inbox.recv().await
     }
 
-    /// Waits for a message, and takes what else is there, up to `limit` in all.
+    /// Waits for a message, and returns it with the other queued messages, at most `limit` in
+    /// total.
     ///
     /// # Errors
     /// As [`recv`](Self::recv).
@@ -429,7 +433,8 @@ impl MeshSocket {
         self.inbox.recv_many(limit).await
     }
 
-    /// Everything that happens from now on, messages included.
+    /// Subscribes to all future events, including application messages. It omits `Custom` and
+    /// `Taken`.
     ///
     /// # Errors
     /// The node has stopped.
@@ -451,9 +456,9 @@ impl MeshSocket {
     /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
     /// several handlers, the first that accepts a message gets it.
     ///
-    /// `act` runs in a task of its own, for one message after the other, and receives a handle to the
-    /// node. If it falls behind, peers wait, as for [`recv`](Self::recv). `takes` runs within the node,
-    /// so it should be short, and must not use the node: that panics, and stops the node.
+    /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
+    /// it falls behind, peers wait, as for [`recv`](Self::recv). `takes` runs within the node, so
+    /// it should be short, and must not use the node: that panics, and stops the node.
     ///
     /// # Errors
     /// The node has stopped.
@@ -504,7 +509,7 @@ impl MeshSocket {
         Ok(self.call(|mesh, _| mesh.peers().collect())?)
     }
 
-    /// Asks all peers whom they know.
+    /// Requests the peers list from all peers.
     ///
     /// # Errors
     /// The node has stopped.
@@ -512,7 +517,7 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.request_peers(now))?)
     }
 
-    /// How the node is doing, and what has passed over its links.
+    /// A snapshot of the node's state and of its traffic counters.
     ///
     /// # Errors
     /// The node has stopped.
@@ -521,14 +526,15 @@ impl MeshSocket {
         Ok((status, self.node.traffic()))
     }
 
-    /// The node itself, for what this handle does not offer.
+    /// The underlying driver handle, for operations that this type does not offer.
     #[must_use]
     pub fn node(&self) -> &Node<Hosting> {
         &self.node
     }
 
-    /// Stops the node: what was accepted for sending leaves first, within
-    /// [`NetConfig::flush_timeout`]. Dropping the future leaves the rest to the background.
+    /// Stops the node after it has written its queued messages, within
+    /// [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
+    /// background.
     ///
     /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
     pub async fn close(&self) {

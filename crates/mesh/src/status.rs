@@ -1,4 +1,4 @@
-//! How a node is doing.
+//! The status and the counters of a node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use rs2p_base::{NodeId, ProtocolVersion, Time};
 use crate::scope::Scope;
 use crate::versions::IncompatibleNode;
 
-/// How a node is doing.
+/// A snapshot of a node's state.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MeshStatus {
@@ -19,73 +19,74 @@ pub struct MeshStatus {
     pub peers: usize,
     /// Peers whose link this node opened.
     pub outgoing: usize,
-    /// Links whose handshake is not done.
+    /// Links whose handshake is not complete.
     pub opening: usize,
-    /// Dials on their way.
+    /// Dials in progress.
     pub dialling: usize,
-    /// Addresses of other nodes that are known.
+    /// Known addresses of other nodes.
     pub addresses: usize,
     /// Messages that wait for their receiver's address.
     pub deferred: usize,
-    /// Broadcasts that would be recognised.
+    /// Broadcast ids kept for duplicate suppression.
     pub seen: usize,
-    /// By how many seconds most peers' clocks are ahead of this node's, where that is more than
-    /// 20 s: [`network_time`](crate::Mesh::network_time) follows them then.
+    /// The offset in seconds that [`network_time`](crate::Mesh::network_time) adds to this node's
+    /// clock. It is 0 unless most peers' clocks differ by more than 20 s.
     pub clock_offset: i64,
     /// Since when the node has been isolated: see
     /// [`isolated_since`](crate::Mesh::isolated_since).
     pub isolated_since: Option<Time>,
-    /// The address at which most of the peers that this node has dialled see it. Behind a router, that is the
-    /// router's. Peers can be wrong.
+    /// This node's IP address, as most of its dialled peers report it. Behind a NAT router, it is
+    /// the router's. It is not verified.
     pub observed: Option<IpAddr>,
-    /// The farthest place from which another node has connected to this one; `None` if none has. Behind a
-    /// router that forwards nothing, it is never [`Scope::Public`].
+    /// The widest scope from which a peer has connected; `None` if none has. Behind a router
+    /// without port forwarding, it is never [`Scope::Public`].
     pub reached_from: Option<Scope>,
     /// The versions of the mesh and of the protocols on it.
     pub versions: Vec<ProtocolVersion>,
-    /// Nodes that were refused for their version lately.
+    /// Nodes that were recently refused for their version.
     pub incompatible: Vec<IncompatibleNode>,
     /// Nodes that have lost access to the network, in order. This node can be among them.
     pub revoked: Vec<NodeId>,
-    /// What has passed.
+    /// The message and link counters.
     pub counts: MeshCounts,
-    /// What went wrong lately, oldest first, then what is wrong at the moment; 16 at the most.
+    /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
     pub recent_errors: Vec<(Time, String)>,
 }
 
-/// What has passed through a node since it started.
+/// The counters of a node since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshCounts {
-    /// Messages of this node's own, each counted once however many peers it went to.
+    /// Messages that this node sent, each counted once regardless of the number of receivers.
     pub sent: u64,
-    /// Messages handed to handlers or told as events.
+    /// Messages delivered to handlers or as events.
     pub delivered: u64,
-    /// Broadcasts passed on.
+    /// Broadcasts relayed.
     pub relayed: u64,
-    /// Broadcasts that had come before.
+    /// Broadcasts dropped as duplicates.
     pub duplicates: u64,
-    /// Broadcasts older than 60 s, or of which this node does not remember whether it has seen them.
+    /// Broadcasts dropped because they are older than 60 s, or could be duplicates of ids that were
+    /// evicted early.
     pub expired: u64,
     /// Broadcasts over the [limit of their size](crate::MeshConfig::max_broadcast).
     pub oversized: u64,
-    /// Times that a message was not sent to a peer, because too much waited for it.
+    /// How often a peer was skipped because its send queue was too long.
     pub skipped: u64,
-    /// New broadcasts dropped because a peer sent
-    /// [more than it may](crate::MeshConfig::broadcast_rate).
+    /// New broadcasts dropped because a peer exceeded the [rate
+    /// limit](crate::MeshConfig::broadcast_rate).
     pub over_rate: u64,
-    /// Dials that reached another node than the one that was remembered at the address. It became
-    /// no peer, and the address was forgotten.
+    /// Dials that reached another node than the expected one. That node did not become a peer, and
+    /// the address was forgotten.
     pub other_nodes: u64,
-    /// Messages that made no sense, and went nowhere.
+    /// Invalid messages, which were dropped.
     pub malformed: u64,
     /// Links closed because the node at the other end is banned, not allowed, or was penalized.
     pub refused: u64,
     /// Messages that [the application](crate::Mesh::classify_messages) ignored or rejected.
     pub rejected: u64,
-    /// Peers lists that this node has not requested, and dropped.
+    /// Unrequested peers lists, which were dropped.
     pub unrequested: u64,
-    /// Requests and the like from peers that ask too often, not answered.
+    /// Requests for the peers list that were ignored because the peer asked too often.
     pub rate_limited: u64,
 }
 

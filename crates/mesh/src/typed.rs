@@ -1,4 +1,4 @@
-//! Messages of the application's own types.
+//! Converts between packets and the application's types with `serde`.
 
 use rs2p_wire::Value;
 use serde::Serialize;
@@ -15,7 +15,7 @@ pub struct ConvertError {
     reason: String,
 }
 
-/// A value as the packet that [`Received::parse`] reads.
+/// Serializes a value into a packet, which [`Received::parse`] can read.
 ///
 /// # Errors
 /// The type cannot be represented in MessagePack.
@@ -24,10 +24,10 @@ pub fn to_packet<T: Serialize + ?Sized>(value: &T) -> Result<Value, ConvertError
     rmpv::ext::to_value(value).map_err(|error| ConvertError { context, reason: error.to_string() })
 }
 
-/// The value that [`to_packet`] has converted.
+/// Deserializes a packet that [`to_packet`] has created.
 ///
 /// # Errors
-/// The packet has another form.
+/// The packet does not match the type.
 pub fn from_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError> {
     parse(packet, "the value has another form than expected")
 }
@@ -38,10 +38,10 @@ fn parse<T: DeserializeOwned>(packet: Value, context: &'static str) -> Result<T,
 }
 
 impl Received {
-    /// The value that [`to_packet`] has converted. Needs the feature `serde`.
+    /// Deserializes the first packet, as created by [`to_packet`]. Needs the feature `serde`.
     ///
     /// # Errors
-    /// The message is empty, or contains something else.
+    /// The message is empty, or its first packet does not match the type.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, ConvertError> {
         let (context, reason) = ("the message has another form than expected", "it is empty");
         let packet = self.packets().into_iter().next();

@@ -42,21 +42,22 @@ impl Mesh {
     /// The version of the mesh's own messages. All releases speak it.
     pub const VERSION: ProtocolVersion = ProtocolVersion::new("mesh", 1);
 
-    /// What a peer speaks of the protocols of [this node](rs2p_base::LocalNode::versions). Empty for a
-    /// legacy peer, and for a node that is no peer.
+    /// A peer's versions of the protocols that [this node](rs2p_base::LocalNode::versions) runs.
+    /// The result is empty for a legacy peer, and for a node that is not a peer.
     #[must_use]
     pub fn peer_versions(&self, peer: NodeId) -> Vec<ProtocolVersion> {
         let handshake = self.link_to(peer).and_then(|link| self.link(link)?.peer());
         self.local().versions().iter().filter_map(|ours| ours.of_peer(handshake?)).collect()
     }
 
-    /// The nodes that were refused for their version lately, the latest last; 16 at the most.
+    /// The nodes that were recently refused for their version, oldest first; at most 16.
     pub fn incompatible_nodes(&self, now: Time) -> impl Iterator<Item = &IncompatibleNode> {
         self.incompatible.iter().filter(move |known| known.is_recent(now))
     }
 
-    /// Fails while this node has no peers, and has refused a node that it had dialled for its version. Other
-    /// dials get five seconds to succeed first. The node continues to dial, so this ends by itself when that node is upgraded.
+    /// Fails while this node has no peers, and has refused a dialled node for its version. Other
+    /// dials get five seconds to succeed first. The node keeps dialling, so the condition ends when
+    /// that node is upgraded.
     ///
     /// # Errors
     /// The latest such refusal.

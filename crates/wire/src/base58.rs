@@ -1,4 +1,4 @@
-//! Integers in base 58, as the protocol writes ids (spec section 2).
+//! Integers in base 58, the text form of ids: see `docs/protocol/wire.md`.
 //!
 //! The alphabet is Bitcoin's. Unlike Bitcoin's addresses the text stands for a *number*: leading
 //! zero bytes leave no trace, zero is `1`, and leading `1`s of a text are zeros.
@@ -49,8 +49,8 @@ const DIGITS: [u8; 256] = {
     }
     digits
 };
-/// Digits that are converted at a time, the most of which the numbers fit into 64 bits. A library
-/// for byte strings goes digit by digit, which made ids a third of a simulated network's work.
+/// Digits that are converted at a time: the most whose value fits into 64 bits. Libraries for byte
+/// strings convert digit by digit, which is too slow for the many ids of a simulated network.
 const GROUP: usize = 10;
 
 /// Encodes a big-endian number of any length. [`Text`] encodes ids several times as fast.

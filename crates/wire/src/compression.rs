@@ -1,4 +1,4 @@
-//! The five compression methods, and which one a link uses (spec section 5).
+//! The five compression methods, and how a link chooses one: see `docs/protocol/wire.md`.
 
 use std::fmt;
 

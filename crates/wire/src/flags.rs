@@ -1,4 +1,4 @@
-//! The numbers that say what a message is (spec section 4).
+//! Main flags and sub-flags, which identify the type of a message: see `docs/protocol/wire.md`.
 
 use std::fmt;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Frames: a length, a digest and a body, maybe compressed (spec sections 1 and 5).
+//! Frames: a length, a digest and a body, optionally compressed. See `docs/protocol/wire.md`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 

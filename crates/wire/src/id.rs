@@ -62,7 +62,7 @@ impl fmt::Debug for MessageId {
     }
 }
 
-/// How a node writes ids: py2p as MessagePack binary, js2p as text (spec section 3).
+/// How a node encodes ids: py2p as MessagePack binary, js2p as text.
 ///
 /// Each of the two misunderstands ids in the other form, so a node answers each peer in the
 /// peer's own.

@@ -1,4 +1,4 @@
-//! Messages: what a frame holds (spec section 1).
+//! Messages, the content of frames: see `docs/protocol/wire.md`.
 
 use std::fmt;
 

@@ -18,7 +18,7 @@ fn network() -> String {
     NetworkId::new("mesh", "Plaintext").protocol_id().to_string()
 }
 
-/// What a node of theirs writes down there for itself (spec section 11).
+/// The entry that a legacy peer stores for itself in the bootstrap network.
 fn entry(node: &Peer) -> serde_json::Value {
     json!({(&*node.id): [node.host, node.port]})
 }

@@ -76,10 +76,9 @@ impl MixedRing {
     }
 }
 
-/// What py2p finds wrong when there are several: it drops others of its kind that write much at
-/// once, writes to links that are closed, counts what it has seen in one thread while another one
-/// clears it out, and asks its like for peers in a form that it does not understand itself (spec
-/// section 13, py2p 1 and 2).
+/// Errors that py2p nodes cause among themselves. py2p drops other py2p nodes that send bursts,
+/// writes to closed links, counts its seen messages in one thread while another prunes them, and
+/// requests peers in a form that it does not understand itself.
 const PARTED: [&str; 7] = [
     "BrokenPipeError",
     "ConnectionResetError",

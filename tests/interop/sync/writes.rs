@@ -183,7 +183,7 @@ fn what_py2p_or_we_delete_is_gone_at_both() {
     });
 }
 
-/// js2p raises when it is told of a deletion, and drops who told it (spec section 13, js2p 2).
+/// js2p raises an exception when it receives a deletion, and disconnects the sender.
 #[test]
 #[ignore = "cargo xtask interop runs it"]
 fn js2p_is_told_of_no_deletion() {

@@ -1,4 +1,4 @@
-//! The handshake of a link, sent and received (spec sections 5 and 8).
+//! Sends and receives the handshake of a link: see `docs/protocol/handshake.md`.
 
 use std::sync::Arc;
 
@@ -98,9 +98,9 @@ impl Link {
         self.refuse_in(now, encoding, CloseReason::OtherVersion(mismatch));
     }
 
-    /// Old peers renegotiate only when something has gone wrong between them, and py2p goes on
-    /// with what it cannot read itself (spec section 8). py2p understands plain frames in any
-    /// case, so from here on nothing else is sent, and nothing is answered. js2p never renegotiates.
+    /// Legacy peers renegotiate only after an error, and py2p then continues with a method that it
+    /// cannot read. py2p always understands uncompressed frames, so the link sends only those from
+    /// now on, and never renegotiates in return. js2p never renegotiates.
     pub(super) fn on_renegotiate(&mut self, now: Time, message: &Message) {
         match message.sub_flag() {
             Some(SubFlag::Compression) => {

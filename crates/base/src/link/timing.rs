@@ -1,4 +1,4 @@
-//! What a link waits for, and for how long (spec section 8).
+//! The timeouts of a link.
 
 use super::Link;
 use crate::machine::CloseReason;

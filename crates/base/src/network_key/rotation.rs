@@ -9,8 +9,8 @@ use crate::fingerprint::Fingerprint;
 
 /// A step of the replacement of a network's secret: see [`NetworkKey::rotate`].
 ///
-/// Nodes whose keys are one step apart connect to each other. All nodes must therefore run with the
-/// result of a step before the first one gets that of the next.
+/// Nodes whose keys are one step apart can connect. All nodes must therefore run with the result of
+/// a step before any node gets the result of the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RotationStep {
@@ -22,7 +22,7 @@ pub enum RotationStep {
     Drop,
 }
 
-/// Why a key is unchanged.
+/// Why a rotation step failed. The key is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RotationError {
@@ -32,7 +32,7 @@ pub enum RotationError {
         /// The only step that the key allows.
         next: RotationStep,
     },
-    /// The system gives no random numbers.
+    /// The system's random number generator failed.
     #[error("no random numbers from the system: {0}")]
     Random(#[from] getrandom::Error),
 }
@@ -68,7 +68,8 @@ impl NetworkKey {
     /// ```
     ///
     /// # Errors
-    /// It is not the [next step](Self::next_rotation_step), or the system gives no random numbers.
+    /// It is not the [next step](Self::next_rotation_step), or the system's random number generator
+    /// failed.
     pub fn rotate(&mut self, step: RotationStep) -> Result<(), RotationError> {
         let next = self.next_rotation_step();
         if step != next {

@@ -1,5 +1,5 @@
-//! Bursts to py2p, which drops a link when one of its reads of 1,024 bytes ends just behind a
-//! frame's length (spec section 13, py2p 2).
+//! Bursts to py2p, which drops a link when one of its 1,024-byte reads ends directly after a
+//! frame's length: see `docs/protocol/handshake.md`.
 
 use rs2p_base::{CloseReason, Fanout, Handshake, Origin};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};

@@ -1,4 +1,4 @@
-//! What old peers send when something has gone wrong between them (spec section 8).
+//! Renegotiation, which legacy peers send after errors: see `docs/protocol/handshake.md`.
 
 use rs2p_base::{Capability, Fanout, Handshake};
 use rs2p_base::{Link, Origin, OutFrame};

@@ -1,5 +1,4 @@
-//! What the references do with what they get, as far as it concerns the link (spec sections 3, 5,
-//! 6, 8 and 13).
+//! A model of how legacy peers react to the frames on a link: see `docs/protocol/handshake.md`.
 
 use bytes::BytesMut;
 use rs2p_base::Handshake;

@@ -98,7 +98,8 @@ impl Check {
         let (mut copies, mut kinds) = (Vec::new(), Vec::new());
         cx.counts.dropped += peers.len().saturating_sub(MAX_PEERS) as u64;
         for &peer in peers.iter().take(MAX_PEERS) {
-            // py2p nodes connect to each other. js2p nodes often cannot (spec section 13, js2p 5).
+            // py2p nodes connect to each other. js2p nodes often cannot: they refuse a second port
+            // on a host, and the same port on a second host.
             let kind = io.links.kind(peer);
             let is_holder = kind == Some(PeerKind::Js2p) || !kinds.contains(&kind);
             kinds.push(kind);

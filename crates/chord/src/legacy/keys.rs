@@ -1,4 +1,5 @@
-//! Announcements, from which legacy peers build their lists of keys (spec section 10.2).
+//! Announcements, from which legacy peers build their lists of keys: see
+//! `docs/protocol/chord-legacy.md`.
 //!
 //! Their stores contain no keys. A node therefore reads each key that a legacy peer announces, which
 //! adds the key to the record of its home. Lists come from those records, and not from announcements.
@@ -196,7 +197,7 @@ impl Keys {
         is_news
     }
 
-    /// js2p disconnects on the deletion of a key that was announced as text (spec section 13).
+    /// js2p disconnects on the deletion of a key that was announced as text.
     fn is_safe(&self, kind: PeerKind, home: Slot, is_deleted: bool) -> bool {
         !(kind == PeerKind::Js2p
             && is_deleted

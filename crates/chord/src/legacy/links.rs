@@ -158,8 +158,8 @@ impl Links {
         Some(Barrier { peer: id, session: peer.session, number: peer.sent + 1 })
     }
 
-    /// Only delete values that the peer has: py2p disconnects otherwise (spec section 13, py2p 6).
-    /// `None` if nothing was sent.
+    /// Only delete values that the peer has: py2p disconnects otherwise. `None` if nothing was
+    /// sent.
     pub(super) fn store(
         &mut self,
         cx: &mut Cx<'_>,

@@ -1,4 +1,5 @@
-//! Messages of the base protocol (spec section 10), and the markers that rs2p stores with values.
+//! Messages of the base protocol (`docs/protocol/chord-legacy.md`), and the markers that rs2p
+//! stores with values.
 
 use bytes::Bytes;
 use rs2p_base::NodeId;

@@ -74,7 +74,7 @@ impl Member {
         self.greet(cx);
     }
 
-    /// Announces to current and future peers whether this node stores data (spec section 10.4).
+    /// Announces to current and future peers whether this node stores data.
     pub(crate) fn greet(&self, cx: &mut Cx<'_>) {
         let role = if self.ring().is_some() { "0" } else { "1" };
         cx.mesh.set_greeting(vec![SubFlag::Handshake.into(), role.into()]);

@@ -1,4 +1,4 @@
-//! Positions: where a key lies on the ring (spec section 10.1).
+//! Positions: where a key lies on the ring.
 //!
 //! A key has five, one for each of five hashes. One of them is its home, and the others are mirrors.
 

@@ -1,4 +1,4 @@
-//! Broadcasts: everyone hears each one once (spec section 7.3).
+//! Each node receives each broadcast once: see `docs/protocol/mesh.md`.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,7 @@
-//! The defects of py2p and js2p, and the rules for living with them (spec sections 13 and 14), by
-//! their numbers there. What concerns a link alone is tested in `crates/base/tests/link`, what a
-//! test elsewhere here shows already is named.
+//! Workarounds for the defects of py2p and js2p, which `docs/protocol/mesh.md` and
+//! `docs/protocol/handshake.md` describe. Tests with the same prefix, such as `py2p_4`, cover the
+//! same defect. `crates/base/tests/link` tests the defects of single links; the comments here name
+//! the tests in other modules.
 
 use rs2p_base::CloseReason;
 use rs2p_mesh::{MeshConfig, MeshEvent};
@@ -21,7 +22,7 @@ fn whisper(net: &Net, by: u8, payload: &[Value]) -> Message {
     net.old(by).message(net.now, MainFlag::Whisper, payload)
 }
 
-// py2p 1: asking in either form is answered in `peers::a_request_for_the_list_is_answered_in_
+// py2p, `*` as text: asking in either form is answered in `peers::a_request_for_the_list_is_answered_in_
 // either_form_but_once_a_second`, asking in `peers::peers_are_asked_for_their_lists_in_their_own_
 // form`.
 
@@ -67,9 +68,9 @@ fn py2p_1_and_js2p_2_nobody_is_ever_sent_a_renegotiation() {
     }
 }
 
-// py2p 2 and 11: the harness asserts that no frames to old peers are gathered, in every test.
+// py2p, bursts: the harness asserts that no frames to old peers are gathered, in every test.
 
-// py2p 3: `queue::a_peer_that_does_not_read_delays_nobody_and_is_disconnected_after_a_second`.
+// Slow readers: `queue::a_peer_that_does_not_read_delays_nobody_and_is_disconnected_after_a_second`.
 
 #[test]
 fn py2p_4_whoever_dials_is_greeted_before_the_link_is_closed() {
@@ -97,17 +98,15 @@ fn py2p_4_thousands_of_requests_in_a_second_cost_one_answer() {
     assert_eq!(net.peer_numbers(1), [2]);
 }
 
-// py2p 5: `surplus::*`.
+// py2p, two links: `surplus::*`.
 
-// py2p 6: `broadcast::a_payload_that_cannot_be_read_goes_nowhere_and_costs_no_link`.
+// py2p, bad payloads: `broadcast::a_payload_that_cannot_be_read_goes_nowhere_and_costs_no_link`.
 
-// py2p 7: `broadcast::two_equal_broadcasts_within_a_second_are_two_messages_that_old_peers_can_
+// py2p, equal ids: `broadcast::two_equal_broadcasts_within_a_second_are_two_messages_that_old_peers_can_
 // read`; replies to distant senders are completed in `reply::a_distant_author_is_asked_for_dialled_
 // and_answered`.
 
-// py2p 8: `peers::a_list_names_the_other_peers_of_the_readers_kind_exactly_and_in_its_form`.
-
-// py2p 10 is chord's.
+// py2p, listed ids: `peers::a_list_names_the_other_peers_of_the_readers_kind_exactly_and_in_its_form`.
 
 #[test]
 fn py2p_12_no_goodbye_is_relied_on() {
@@ -158,7 +157,7 @@ fn js2p_1_a_handshake_that_comes_twice_counts_once() {
     assert_eq!(net.peer_numbers(1), [2, 3]);
 }
 
-// js2p 2: `peers::a_list_for_js2p_names_one_node_at_the_most`, `reply::requests_of_js2p_are_passed_
+// js2p, exceptions: `peers::a_list_for_js2p_names_one_node_at_the_most`, `reply::requests_of_js2p_are_passed_
 // on_but_not_answered`, `reply::responses_are_passed_on_but_not_to_a_js2p_node_that_asked`.
 
 #[test]
@@ -185,9 +184,9 @@ fn js2p_3_it_is_greeted_once_and_in_text_however_the_link_came_about() {
     }
 }
 
-// js2p 6: `peers::a_js2p_node_that_dials_is_asked_for_its_list_since_it_may_not_send_one`.
+// js2p, no list: `peers::a_js2p_node_that_dials_is_asked_for_its_list_since_it_may_not_send_one`.
 
-// js2p 7: `surplus::js2p_is_greeted_again_on_the_kept_link_after_the_other_is_gone`.
+// js2p, two links: `surplus::js2p_is_greeted_again_on_the_kept_link_after_the_other_is_gone`.
 
 #[test]
 fn js2p_8_what_comes_without_a_handshake_makes_nobody_a_peer() {
@@ -268,10 +267,10 @@ fn rule_1_py2p_and_js2p_are_each_greeted_once_in_their_own_form_and_stay_apart()
     }
 }
 
-// Rule 2: `peers::a_list_names_the_other_peers_of_the_readers_kind_exactly_and_in_its_form`, `broadcast::a_
+// Id encoding: `peers::a_list_names_the_other_peers_of_the_readers_kind_exactly_and_in_its_form`, `broadcast::a_
 // whisper_goes_to_each_peer_in_its_own_form_and_no_further`.
 
-// Rule 3: `broadcast::a_broadcast_is_written_once_for_all_with_a_binary_sender_unless_all_peers_are_
+// Broadcasts: `broadcast::a_broadcast_is_written_once_for_all_with_a_binary_sender_unless_all_peers_are_
 // of_js2p`, `broadcast::the_bytes_passed_on_are_the_bytes_received`.
 
 #[test]
@@ -290,8 +289,6 @@ fn rule_4_only_what_breaks_the_framing_costs_a_link() {
     assert_eq!(*peer, id(2));
     assert_eq!(net.old(3).heard_of(SubFlag::Broadcast), []);
 }
-
-// Rule 5 is chord's.
 
 #[test]
 fn rule_6_lists_make_a_node_dial_four_others_at_the_most_and_connecting_by_hand_knows_no_limit() {

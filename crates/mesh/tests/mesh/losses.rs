@@ -1,4 +1,4 @@
-//! Losing peers, and coming back to them (spec section 7.6).
+//! Lost peers, and how a node redials them: see `docs/protocol/mesh.md`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Whom a node knows, whom it dials, and whom it tells (spec section 7.1).
+//! Peer exchange: which addresses a node learns, dials and lists. See `docs/protocol/mesh.md`.
 
 use std::collections::BTreeSet;
 

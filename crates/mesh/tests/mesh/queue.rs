@@ -1,4 +1,4 @@
-//! Peers that do not read (spec section 13, py2p 3: read eagerly, or lose the link).
+//! Back-pressure from peers that do not read.
 
 use rs2p_base::{CloseReason, LinkConfig, LinkId};
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Receipt, SendError};

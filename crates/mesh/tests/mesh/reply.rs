@@ -1,4 +1,4 @@
-//! Messages to one node, wherever it is (spec section 7.4).
+//! Messages to a single node, with or without a link: see `docs/protocol/mesh.md`.
 
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Received, SendError};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageId, SubFlag, Value, text_bytes};

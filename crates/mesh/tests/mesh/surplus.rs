@@ -1,4 +1,4 @@
-//! Two links with one node: one is kept, and both ends agree on which (spec section 7.5).
+//! Two links to one node: both ends keep the same one. See `docs/protocol/handshake.md`.
 
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, SubFlag};

@@ -21,11 +21,11 @@ pub(crate) enum WriteKind<'a> {
 pub(crate) struct Hazards {
     position: u64,
     is_deletion: bool,
-    /// js2p drops who tells it of a deletion (js2p 2), and of some keys and values.
+    /// js2p disconnects a peer that sends a deletion, or certain keys and values.
     js_survives: bool,
-    /// py2p drops who deletes a key that it lacks, or applies a delta to what is no map (py2p 6).
+    /// py2p disconnects a peer that deletes a key that it lacks, or applies a delta to a non-map.
     is_missing: bool,
-    /// py2p cannot compare an owner in binary with one as text (section 9).
+    /// py2p cannot compare an owner in binary with one as text.
     is_mixed_tie: bool,
     /// py2p holds a key that comes as text under another one than its user asks for, and then
     /// fails to tell newcomers what it holds.

@@ -25,7 +25,7 @@ fn the_tenth_visit_is_like_the_first_and_leaves_no_trace() {
     }
 }
 
-/// One that is killed says no goodbye: each lookup used to wait 8 s for those before it.
+/// A killed visitor sends no goodbye. Later lookups must not wait 8 s for it.
 #[test]
 fn visitors_that_are_killed_hardly_slow_down_others() {
     let mut nodes = network(3);
