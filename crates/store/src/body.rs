@@ -1,4 +1,4 @@
-//! The part of the file that the database has: all behind the first page.
+//! The database's part of the file: everything after the first page.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! What can go wrong, and what to do about it.
+//! The errors of a store, and their remedies.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,31 +8,30 @@ use thiserror::Error;
 
 use crate::changes::TooLarge;
 
-/// Why a store could not be opened, read or written. No variant of a failed write leaves a part of
-/// it behind.
+/// Why a store could not be opened, read or written. A failed write is never applied in part.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
     /// Another process, or another handle in this one, has the file open. Nothing was changed.
     #[error("{} is in use by another process or handle: end that, or choose another file", path.display())]
     InUse {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// The file is not a store, so it belongs to somebody else. Nothing was changed.
+    /// The file is not a store. Nothing was changed.
     #[error("{} is not an rs2p store: choose another file", path.display())]
     NotAStore {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// The file is a store, but for something else. Nothing was changed.
+    /// The file is a store of another kind. Nothing was changed.
     #[error("{} holds \"{found}\", not \"{expected}\": choose another file", path.display())]
     OtherKind {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What it says that it is for.
+        /// The kind that the file records.
         found: String,
-        /// What it was opened for.
+        /// The requested kind.
         expected: String,
     },
     /// The file was last used with another network key, whose data must not reach this network. Nothing was
@@ -43,7 +42,7 @@ pub enum StoreError {
         if *has_key { "another" } else { "a" }
     )]
     OtherKey {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// Whether it was opened with a key.
         has_key: bool,
@@ -51,7 +50,7 @@ pub enum StoreError {
     /// The file was written by a later version of this crate. Nothing was changed.
     #[error("{} has format {found}, this program knows {known}: use a newer one, or choose another file", path.display())]
     NewerFormat {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// The format of the file.
         found: u8,
@@ -61,37 +60,37 @@ pub enum StoreError {
     /// The database in the file has a format that this version cannot read. Nothing was changed.
     #[error("the database in {} has format {found}, this program knows {known}: use the version that wrote it, or a newer one", path.display())]
     OtherDatabase {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// The format of the database.
         found: u8,
         /// The format that this version reads.
         known: u8,
     },
-    /// The file is a store, and damaged. It was renamed; opening again begins a new one.
+    /// The store is damaged, and was renamed. Opening the path again creates a new store.
     #[error("{} is damaged ({why}); it was kept as {}, and opening again begins a new one", path.display(), set_aside.display())]
     Damaged {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// Where it is now.
+        /// Its new path.
         set_aside: PathBuf,
         /// What is wrong with it.
         why: String,
     },
-    /// The file is a store, and damaged, and could not be renamed. Nothing was changed.
+    /// The store is damaged, and could not be renamed. Nothing was changed.
     #[error("{} is damaged ({why}), and cannot be renamed ({source}): move it away", path.display())]
     DamagedInPlace {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// What is wrong with it.
         why: String,
         /// Why it could not be renamed.
         source: io::Error,
     },
-    /// What lies in the file cannot be read any more; it was fine when it was opened.
+    /// The file was intact when it was opened, but has become unreadable.
     #[error("{} went bad while it was open ({why}): open it again, which checks it", path.display())]
     WentBad {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// What is wrong with it.
         why: String,
@@ -99,74 +98,74 @@ pub enum StoreError {
     /// The file was deleted while it was open, and another one has its name. Nothing was changed.
     #[error("another file has been put in the place of {}: move it away", path.display())]
     Replaced {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
     /// A backup never replaces a file. Nothing was changed.
     #[error("{} exists already: move it away, or choose another name", path.display())]
     AlreadyExists {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
     /// Another program has written into the file while it was open. Nothing was changed.
     #[error("another program has written into {}", path.display())]
     Overwritten {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// There is no room on the disk, or none left for this user.
+    /// The disk is full, or the user's quota is exhausted.
     #[error("the disk or quota of {} is full: make room", path.display())]
     DiskFull {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system says.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// The file or its directory may not be written.
+    /// The user lacks permission for the file or its directory, or the file system is read-only.
     #[error("{} may not be read and written ({source}): give this user both rights to it and its directory", path.display())]
     NotAllowed {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system says.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// The directory that the file should be in is not there.
+    /// The parent directory does not exist.
     #[error("there is no directory for {}: make it first", path.display())]
     NoDirectory {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
     /// The path leads to a directory, a device or the like.
     #[error("{} is not a file: choose another path", path.display())]
     NotAFile {
-        /// Which path.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// The system reports an error of another sort.
+    /// Any other I/O error.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system says.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// The database gave up in the middle of a call. The next call opens it again.
+    /// The database failed during a call. The next call reopens it.
     #[error("the database in {} stopped working", path.display())]
     Stopped {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
     /// A [`Writer`](crate::Writer) was closed before all changes were on the disk.
     #[error("{changes} changes are not in {}: {why}", path.display())]
     Unsaved {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
         /// How many keys and values they change.
         changes: usize,
         /// Why they could not be written.
         why: Arc<Self>,
     },
-    /// A key or a value is longer than can be stored. Nothing was changed.
+    /// A key or a value exceeds its size limit. Nothing was changed.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
     /// The name for the kind of file is empty or too long. Nothing was changed.
@@ -210,25 +209,25 @@ impl StoreError {
     }
 }
 
-/// Changes that a [`Writer`](crate::Writer) did not take, and why.
+/// Why a [`Writer`](crate::Writer) rejected changes.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Refused {
-    /// A key or a value is longer than can be stored.
+    /// A key or a value exceeds its size limit.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// As many bytes wait for the disk as may.
+    /// The write queue is full.
     #[error("{waiting} bytes of changes wait for the disk, of {limit} allowed: wait for some")]
     QueueFull {
-        /// Bytes that wait.
+        /// Bytes in the queue.
         waiting: usize,
-        /// How many may.
+        /// The limit, in bytes.
         limit: usize,
     },
     /// The writer was closed.
     #[error("{} has been closed", path.display())]
     Closed {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
     },
 }

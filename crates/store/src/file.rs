@@ -1,4 +1,4 @@
-//! A store's file: locked, found again by its path, and tried for room.
+//! The file of a store: locking, detection of a replaced path, and probing for free space.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};

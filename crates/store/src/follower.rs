@@ -1,4 +1,4 @@
-//! Writes down what a running node changes.
+//! Persists the changes of a running node.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,14 +17,14 @@ use crate::node_file::{MEMORY, PEERS, REVOCATIONS};
 use crate::persistent::{Alarm, Persistent, Unsaved};
 use crate::writer::Writer;
 
-/// Follows a running node, and writes what changes in it into the node's file: all that has
-/// gathered, in one transaction. [`NodeFile::follow`](crate::NodeFile::follow) starts it.
+/// Writes the changes of a running node to its file, in one transaction per batch.
+/// [`NodeFile::follow`](crate::NodeFile::follow) starts it.
 ///
 /// While the disk fails, changes are kept and writing is retried: see [`Writer`].
 ///
-/// Clones are handles to the same file, and to the node: it runs as long as one of them is there.
-/// When the last one is dropped, or the node has stopped, the file is closed in the background.
-/// Whoever ends a node [closes](Self::close) the file and learns whether anything is missing.
+/// Clones share the file, and keep the node running. When the last one is dropped, or the node has
+/// stopped, the file is closed in the background. Call [`close`](Self::close) at shutdown to learn
+/// whether all changes were saved.
 #[derive(Clone)]
 pub struct Follower {
     shared: Arc<Shared>,
@@ -56,8 +56,8 @@ struct HandedOver {
     peers_written: Option<(Instant, Duration)>,
 }
 
-/// Why changes are not on the disk. There will be no third reason, so a layer can turn each into an
-/// error of its own.
+/// Why changes are not durable. The enum is exhaustive, so a layer can map each variant to its own
+/// error.
 #[derive(Clone, Debug, Error)]
 pub enum FollowError {
     /// The node has stopped before they were written.
@@ -96,8 +96,8 @@ impl Follower {
         Ok(Self { shared })
     }
 
-    /// Waits until all changes of this moment are on the disk, with revocations and known peers. Cancel safe: they
-    /// are written in any case.
+    /// Waits until all current changes are durable, including revocations and known peers. Cancel
+    /// safe: they are written in any case.
     ///
     /// # Errors
     ///
@@ -109,8 +109,8 @@ impl Follower {
         self.saved(count).await
     }
 
-    /// Waits until as many changes as `count` are on the disk: for a change, what
-    /// [`Persistent::change_count`] said just after it. Cancel safe: they are written in any case.
+    /// Waits until the first `count` changes are durable. To wait for one change, pass the
+    /// [`Persistent::change_count`] directly after it. Cancel safe: they are written in any case.
     ///
     /// # Errors
     ///
@@ -132,22 +132,21 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// Something is at `path`, the copy cannot be written, or the node has stopped.
+    /// `path` exists, the copy cannot be written, or the node has stopped.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, FollowError> {
         self.shared.hand_over(None)?;
         self.shared.hand_over_peers(true)?;
         Ok(self.shared.writer.backup(path).await?)
     }
 
-    /// Why the file cannot be written at the moment; `None` while all is well.
+    /// Watches the current write error, which is `None` while writes succeed.
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.shared.writer.problems()
     }
 
-    /// Writes what the node has changed, and closes the file. While the disk fails, it keeps trying
-    /// for some seconds. What the node changes afterwards is not written. Cancel safe: it goes on in
-    /// the background.
+    /// Writes the node's changes, and closes the file. If the disk fails, it retries for a few
+    /// seconds. Later changes are not written. Cancel safe: it continues in the background.
     ///
     /// # Errors
     ///

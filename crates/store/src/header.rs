@@ -1,6 +1,5 @@
-//! The first page of a file: that it is a store, of which format, what for, and whether it was
-//! ever finished. It lies before the database, so a file that is not ours to change is known
-//! before anything is changed.
+//! The first page of a file: the magic bytes, the format, the kind, and whether its creation was
+//! completed. It precedes the database, so a foreign file is detected before anything is written.
 
 /// What a file's first page and length say.
 #[derive(Debug, PartialEq, Eq)]

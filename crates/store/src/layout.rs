@@ -1,4 +1,4 @@
-//! How entries lie in the tables of the database, in each format of the file.
+//! The layout of entries in the database's tables, for each file format.
 
 mod bucket;
 mod packed;

@@ -17,10 +17,10 @@ use crate::purpose::Purpose;
 use crate::store::Store;
 use crate::writer::{Writer, WriterConfig};
 
-/// The open file of a node, with what its last run has saved.
+/// The open file of a node, with the state that its last run saved.
 ///
-/// A layer gives the records and the memory back to its machine, starts the node with its former identity,
-/// and lets the file [follow](Self::follow) the node.
+/// A layer restores the records and the memory into its state machine, starts the node with its
+/// former identity, and then calls [`follow`](Self::follow).
 pub struct NodeFile {
     store: Arc<Store>,
     /// The kind to which the file has to be migrated.
@@ -31,14 +31,14 @@ pub struct NodeFile {
     saved_id: Option<NodeId>,
     /// Keys and their records, in the order of the keys.
     pub records: Vec<(Bytes, Vec<u8>)>,
-    /// What the machine remembered beside its records; `None` if it has never written anything.
+    /// The machine's state besides its records; `None` if it has never written anything.
     pub memory: Option<Vec<u8>>,
-    /// The secret key of the node, from which its id follows.
+    /// The node's secret key, from which its id is derived.
     pub identity: Option<Identity>,
-    /// An id that does not follow from a secret key, as files of format 1 have it. Set it to `None` if the node
-    /// starts with another id.
+    /// An id that is not derived from a secret key, as in files of format 1. Set it to `None` if
+    /// the node starts with another id.
     pub id: Option<NodeId>,
-    /// The peers that it knew: see [`Persistent::known_peers`].
+    /// The stored peers: see [`Persistent::known_peers`].
     pub known_peers: Option<Vec<u8>>,
     /// See [`Persistent::revocations`]; empty if there are none.
     pub revocations: Bytes,
@@ -60,7 +60,7 @@ impl NodeFile {
 
     /// Opens the file, or creates it, and reads all of it.
     ///
-    /// If the disk has no room for a new file, the node can start all the same: the file is created as
+    /// The node can start even if the disk has no space for a new file. The file is then created as
     /// soon as possible, and [`Follower::problems`] reports the condition.
     ///
     /// Cancel safe: nothing is lost, but the file stays in use until all has been read.
@@ -81,15 +81,15 @@ impl NodeFile {
         .await
     }
 
-    /// Migrates the file if it is of an earlier kind, and writes the node's identity and network. From then on
-    /// it writes all that changes. The node must have recorded its changes from the start: what it recorded
-    /// before this call is written, too. A disk that fails is no error unless the file has to be migrated:
-    /// [`Follower::problems`] reports it.
+    /// Migrates the file if it is of an earlier kind, writes the node's identity and network, and
+    /// then persists all changes. The node must record its changes from its start; those before
+    /// this call are written, too. A failing disk is an error only if the file has to be migrated.
+    /// Otherwise, [`Follower::problems`] reports it.
     ///
     /// # Errors
     ///
-    /// The node has stopped, the system has no room for a thread, or the migration has failed. The file is
-    /// unchanged then.
+    /// The node has stopped, the writer's thread cannot be spawned, or the migration has failed.
+    /// The file is unchanged.
     pub async fn follow(
         self,
         node: impl Persistent,

@@ -1,4 +1,4 @@
-//! From a path to a database that can be trusted: judge, create, check, migrate, set aside.
+//! Opens a store: classifies, creates, verifies, migrates or sets aside its file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

@@ -1,4 +1,4 @@
-//! A node whose state outlives it.
+//! The interface of a node whose state is persisted.
 
 use std::sync::Arc;
 
@@ -8,22 +8,22 @@ use tokio::sync::Notify;
 
 /// Access to a running node, or to one protocol of it, whose state is to be stored.
 ///
-/// The state records which of its entries have changed; a [`Follower`](crate::Follower) takes them all at
-/// once from time to time. It consists of records, each found by a key, and of a memory: the few bytes
-/// beside them that are small enough to be written each time.
+/// The state records which entries have changed, and a [`Follower`](crate::Follower) takes them in
+/// batches. It consists of keyed records and a *memory*: the remaining state, which is small enough
+/// to be written with every batch.
 ///
 /// The calls lock the node, so they should be short. Their only error is that the node has stopped.
 pub trait Persistent: Send + Sync + 'static {
-    /// How many changes there have been since the node started. The number never falls, and each change
-    /// of a record or of what counts in the memory raises it. A change is among those that
-    /// [`take_unsaved`](Self::take_unsaved) returns when their count has reached what this returned just
-    /// after the change.
+    /// The number of changes since the node started. It never decreases, and each change of a
+    /// record or of a relevant part of the memory increases it.
+    /// [`take_unsaved`](Self::take_unsaved) has returned a change once its count reaches the value
+    /// that this method returned directly after that change.
     ///
     /// # Errors
     /// The node has stopped.
     fn change_count(&self) -> Result<u64, Stopped>;
 
-    /// What has changed since the last call; with `all`, everything that the node knows, because the
+    /// Takes the changes since the last call. With `all`, it returns the whole state, because the
     /// file was lost.
     ///
     /// # Errors
@@ -37,8 +37,8 @@ pub trait Persistent: Send + Sync + 'static {
     /// The node has stopped.
     fn watch(&self, alarm: Alarm) -> Result<Box<dyn Send + Sync>, Stopped>;
 
-    /// Whether the node waits for [`on_saved`](Self::on_saved), as one does that acknowledges the writes
-    /// of others.
+    /// Whether the node waits for [`on_saved`](Self::on_saved), for example to acknowledge the
+    /// writes of peers.
     ///
     /// # Errors
     /// The node has stopped.
@@ -46,8 +46,9 @@ pub trait Persistent: Send + Sync + 'static {
         Ok(false)
     }
 
-    /// As many changes as `count` are on the disk, or `None`: nothing can be written now. Changes are
-    /// kept until then, and the node is not told of them again unless it waits.
+    /// Reports that the first `count` changes are durable, or with `None` that writing currently
+    /// fails. The changes are kept for a retry, and the node is notified again only if it still
+    /// waits.
     ///
     /// # Errors
     /// The node has stopped.
@@ -55,7 +56,7 @@ pub trait Persistent: Send + Sync + 'static {
         Ok(())
     }
 
-    /// The peers by which the node finds its network again after a restart, in a form of its own; `None`
+    /// The peers through which the node rejoins after a restart, in the node's own encoding; `None`
     /// while there are none. A list that keeps changing is written once a minute.
     ///
     /// # Errors
@@ -64,8 +65,8 @@ pub trait Persistent: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// The nodes that have lost access to the network, in a form of the node's own; `None` if the node does
-    /// not keep track of them, which leaves the file as it is. [Ring](Self::watch) when they change.
+    /// The revoked nodes, in the node's own encoding. `None` means that the node does not track
+    /// them, and leaves the file unchanged. [Ring the alarm](Self::watch) when they change.
     ///
     /// # Errors
     /// The node has stopped.
@@ -74,12 +75,13 @@ pub trait Persistent: Send + Sync + 'static {
     }
 }
 
-/// Wakes a [`Follower`](crate::Follower), also when it is dropped: the node has stopped then.
+/// Wakes a [`Follower`](crate::Follower). Dropping it also does, to signal that the node has
+/// stopped.
 #[derive(Debug)]
 pub struct Alarm(pub(crate) Arc<Notify>);
 
 impl Alarm {
-    /// Something has changed.
+    /// Signals a change.
     pub fn ring(&self) {
         self.0.notify_one();
     }
@@ -94,9 +96,9 @@ impl Drop for Alarm {
 /// Changes that are to be written together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unsaved {
-    /// Keys, each once, and their records; `None` for those of which nothing is known any more.
+    /// Distinct keys and their records; `None` removes a key.
     pub records: Vec<(Bytes, Option<Vec<u8>>)>,
-    /// What is remembered beside the records, all of it.
+    /// The complete state besides the records.
     pub memory: Vec<u8>,
     /// [`Persistent::change_count`] at the moment of the call.
     pub count: u64,

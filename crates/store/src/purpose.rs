@@ -1,4 +1,4 @@
-//! What the file of a node is opened for, and whether an existing file serves that.
+//! The kind and the network that a node's file must match.
 
 use std::path::Path;
 

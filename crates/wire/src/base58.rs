@@ -1,7 +1,7 @@
 //! Integers in base 58, the text form of ids: see `docs/protocol/wire.md`.
 //!
-//! The alphabet is Bitcoin's. Unlike Bitcoin's addresses the text stands for a *number*: leading
-//! zero bytes leave no trace, zero is `1`, and leading `1`s of a text are zeros.
+//! The alphabet is Bitcoin's, but the text encodes a *number*: leading zero bytes are omitted, zero
+//! is `1`, and leading `1`s are zeros.
 
 use thiserror::Error;
 
@@ -12,27 +12,27 @@ pub const MAX_TEXT: usize = 256;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Base58Error {
-    /// Zero is written `1`; an empty text is nothing.
+    /// The text is empty. Zero is written as `1`.
     #[error("an empty text is not a base 58 number")]
     Empty,
-    /// The character is not among the 58.
+    /// A character is not in the alphabet.
     #[error("byte {byte:#04x} at index {index} is not a base 58 digit")]
     Digit {
-        /// Where it stands.
+        /// Its index.
         index: usize,
-        /// What stands there.
+        /// The invalid byte.
         byte: u8,
     },
-    /// Reading a number takes time in the square of its length, so the length is bounded.
+    /// The text is too long. Decoding takes quadratic time, so the length is bounded.
     #[error("{length} characters are over the limit of {MAX_TEXT} for a base 58 number")]
     TooLong {
         /// Length of the text.
         length: usize,
     },
-    /// The number needs more bytes than there is room for.
+    /// The number does not fit into the requested width.
     #[error("the number does not fit into {width} bytes")]
     TooLarge {
-        /// Bytes there is room for.
+        /// The width, in bytes.
         width: usize,
     },
 }
@@ -170,7 +170,7 @@ impl Text {
 /// Reads a number into `N` big-endian bytes.
 ///
 /// # Errors
-/// An empty or overlong text, a foreign character, a number of more than `N` bytes.
+/// The text is empty or too long, has an invalid character, or encodes more than `N` bytes.
 ///
 /// ```
 /// assert_eq!(rs2p_wire::base58::decode::<2>(b"121")?, [0, 58]);

@@ -40,14 +40,14 @@ impl FrameCodec {
         Self { limits, send_with: None }
     }
 
-    /// Compresses what is sent from now on. Handshakes must go out plain.
+    /// Sets the compression method for subsequent messages. Handshakes must be sent uncompressed.
     pub fn send_with(&mut self, method: Option<Compression>) {
         self.send_with = method;
     }
 }
 
 impl Decoder for FrameCodec {
-    /// A good frame whose body is no message is an item, not an error: the stream goes on.
+    /// A valid frame with an invalid message is an item, not an error, so the stream continues.
     type Item = Result<Message, MessageError>;
     type Error = CodecError;
 

@@ -51,7 +51,7 @@ impl Compression {
         Self::Gzip,
     ];
 
-    /// The number on the wire.
+    /// The number of the method on the wire.
     #[must_use]
     pub fn code(self) -> u64 {
         self as u64
@@ -85,8 +85,8 @@ impl Compression {
         !matches!(self, Self::Bz2 | Self::Lzma)
     }
 
-    /// The method by whose signature `data` begins. Snappy blocks have none. The digest of an
-    /// uncompressed frame can begin like a signature by chance.
+    /// Detects the method by the signature at the start of `data`. Snappy blocks have none. The
+    /// digest of an uncompressed frame can match a signature by chance.
     #[must_use]
     pub fn sniff(data: &[u8]) -> Option<Self> {
         Some(match data {

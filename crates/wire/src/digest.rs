@@ -1,4 +1,4 @@
-//! SHA-256 of a body that is there in one piece.
+//! SHA-256 of a contiguous body.
 
 use sha2::block_api::compress256;
 

@@ -6,11 +6,10 @@ use crate::id::IdEncoding;
 use crate::raw_value::RawValue;
 use crate::reader::{Reader, Token};
 
-/// The elements of a payload, or of an array in it, one after the other and straight from the
-/// message's bytes.
+/// An iterator over the elements of a payload or of an array in it. It borrows the message's bytes.
 ///
-/// For payloads that would cost much to build as values: see
-/// [`Message::elements`](crate::Message::elements), which has looked at all of them.
+/// Use it for payloads that would be expensive to decode into values.
+/// [`Message::elements`](crate::Message::elements) validates all elements first.
 #[derive(Clone, Copy, Debug)]
 pub struct Elements<'a> {
     reader: Reader<'a>,
@@ -21,13 +20,13 @@ pub struct Elements<'a> {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Element<'a> {
-    /// Nothing.
+    /// Nil.
     Nil,
     /// True or false.
     Bool(bool),
-    /// A whole number that is not negative.
+    /// A non-negative integer.
     Unsigned(u64),
-    /// A negative whole number.
+    /// A negative integer.
     Negative(i64),
     /// A float of 32 bits.
     Float32(f32),
@@ -41,7 +40,7 @@ pub enum Element<'a> {
     Ext(i8, &'a [u8]),
     /// An array.
     Array(Elements<'a>),
-    /// A map: each key and then what belongs to it.
+    /// A map, as alternating keys and values.
     Map(Elements<'a>),
 }
 
@@ -58,7 +57,7 @@ impl<'a> Elements<'a> {
         Some(())
     }
 
-    /// The next element as it stands, not looked into.
+    /// Returns the next element in its encoded form.
     pub fn next_raw(&mut self) -> Option<RawValue> {
         self.left = self.left.checked_sub(1)?;
         let mut rest = *self;
@@ -110,7 +109,7 @@ impl<'a> Iterator for Elements<'a> {
 impl ExactSizeIterator for Elements<'_> {}
 
 impl<'a> Element<'a> {
-    /// The bytes of a text or binary element, and nothing of any other: see
+    /// The bytes of a text or binary element; `None` for other types. See
     /// [`text_bytes`](crate::text_bytes).
     #[must_use]
     pub fn text_bytes(&self) -> Option<&'a [u8]> {
@@ -120,7 +119,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The form of an element that holds an id.
+    /// The id encoding of a text or binary element.
     #[must_use]
     pub fn encoding(&self) -> Option<IdEncoding> {
         match self {
@@ -130,7 +129,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The element as a value of its own.
+    /// Converts the element into an owned value.
     #[must_use]
     pub fn to_value(&self) -> Value {
         match *self {
@@ -158,7 +157,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// A whole number that is not negative.
+    /// The value of a non-negative integer.
     #[must_use]
     pub fn as_u64(&self) -> Option<u64> {
         match self {
@@ -176,7 +175,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The elements of an array that has so many.
+    /// The elements of an array of length `N`.
     #[must_use]
     pub fn as_array_of<const N: usize>(&self) -> Option<[Element<'a>; N]> {
         let mut elements = self.as_array().filter(|elements| elements.len() == N)?;

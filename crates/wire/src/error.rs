@@ -1,14 +1,14 @@
-//! What can be wrong with bytes, and who is to blame.
+//! Errors of frames and messages, separated by who is at fault.
 
 use thiserror::Error;
 
 use crate::compression::Compression;
 
-/// Why a stream of frames cannot go on. The peer is to blame, and its link is of no more use.
+/// Why a stream of frames cannot continue. The peer is at fault, and its link must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FrameError {
-    /// Told by the header alone, before anything is buffered.
+    /// The length header exceeds the limit. This is detected before the frame is buffered.
     #[error("frame length {length} exceeds the limit of {limit} bytes")]
     TooLong {
         /// Length from the header.
@@ -16,33 +16,33 @@ pub enum FrameError {
         /// The limit, in bytes.
         limit: u32,
     },
-    /// There is no room for a digest.
+    /// The frame is too short to contain a digest.
     #[error("frame length {length} is below the minimum of 32")]
     TooShort {
         /// Length from the header.
         length: u32,
     },
-    /// Neither as it stands nor expanded does the frame hash to its digest.
+    /// The digest matches neither the raw nor the decompressed body.
     #[error("SHA-256 mismatch in a frame of {length} bytes")]
     Digest {
         /// Length from the header.
         length: u32,
     },
-    /// Expanding was broken off.
+    /// Decompression reached its limit.
     #[error("decompressed frame ({method}) exceeds the limit of {limit} bytes")]
     Decompressed {
-        /// The method by which it expands.
+        /// The compression method.
         method: Compression,
         /// The limit, in bytes.
         limit: u32,
     },
-    /// A single frame was asked for.
+    /// The input should be one frame, but is truncated.
     #[error("the frame is cut short after {bytes} bytes")]
     Incomplete {
-        /// Bytes there are.
+        /// The length of the input.
         bytes: usize,
     },
-    /// A single frame was asked for.
+    /// The input should be one frame, but has trailing bytes.
     #[error("{bytes} bytes follow the frame")]
     Trailing {
         /// Bytes left over.
@@ -58,7 +58,7 @@ pub enum EncodeError {
     /// every node.
     #[error("message of {length} bytes exceeds the frame limit of {limit} bytes")]
     TooLong {
-        /// Length of the frame behind its length header.
+        /// The length of the frame without its length header.
         length: usize,
         /// The limit, in bytes.
         limit: u32,
@@ -71,36 +71,36 @@ pub enum EncodeError {
     },
 }
 
-/// Why the body of a good frame is not a message: its author's fault, or that of whoever forged
-/// it. `at` is an offset into the body.
+/// Why the body of a valid frame is not a message. Its author, or a forger, is at fault. `at` is an
+/// offset into the body.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MessageError {
     /// The body is not an array.
     #[error("the body is not a MessagePack array")]
     NotAnArray,
-    /// Kind, sender and time make three elements.
+    /// The array lacks one of kind, sender and time.
     #[error("the body has {elements} elements, a message at least 3")]
     TooShort {
-        /// Elements there are.
+        /// The number of elements.
         elements: u32,
     },
-    /// The message type is not a whole number.
+    /// The message type is not a non-negative integer.
     #[error("invalid message type at byte {at}: expected a non-negative integer")]
     Kind {
-        /// Where it stands.
+        /// Its offset.
         at: usize,
     },
     /// The sender is neither text nor binary.
     #[error("invalid sender at byte {at}: expected text or binary")]
     Sender {
-        /// Where it stands.
+        /// Its offset.
         at: usize,
     },
-    /// The time is not a whole number of seconds.
+    /// The time is not a non-negative integer.
     #[error("invalid timestamp at byte {at}: expected non-negative integer seconds")]
     Time {
-        /// Where it stands.
+        /// Its offset.
         at: usize,
     },
     /// The body ends within a value.
@@ -108,35 +108,35 @@ pub enum MessageError {
     Truncated {
         /// Where the value's missing part begins.
         at: usize,
-        /// How much is missing at least, in bytes.
+        /// The minimum number of missing bytes.
         missing: usize,
     },
-    /// 0xc1 begins no value.
+    /// The body contains the reserved marker 0xc1.
     #[error("reserved MessagePack marker 0xc1 at byte {at}")]
     ReservedMarker {
-        /// Where it stands.
+        /// Its offset.
         at: usize,
     },
-    /// A text that is none.
+    /// A text is not valid UTF-8.
     #[error("invalid UTF-8 in the text at byte {at}")]
     InvalidUtf8 {
         /// Where the text begins.
         at: usize,
     },
-    /// A map has a key twice. Only some nodes can read that, so it is not passed on.
+    /// A map has a duplicate key. Some nodes cannot decode that, so the message is not relayed.
     #[error("duplicate map key at byte {at}")]
     RepeatedKey {
         /// Where the second one begins.
         at: usize,
     },
-    /// A map has an array or a map for a key. Only some nodes can read that.
+    /// A map key is an array or a map. Some nodes cannot decode that.
     #[error("invalid map key at byte {at}: arrays and maps are not allowed")]
     KeyType {
         /// Where it begins.
         at: usize,
     },
-    /// A timestamp is not of 4, 8 or 12 bytes, or not in the years 1 to 9999. Only some nodes can
-    /// read that.
+    /// A timestamp does not have 4, 8 or 12 bytes, or is outside the years 1 to 9999. Some nodes
+    /// cannot decode that.
     #[error(
         "invalid timestamp extension at byte {at}: expected 4, 8 or 12 bytes and a year up to 9999"
     )]
@@ -144,23 +144,23 @@ pub enum MessageError {
         /// Where it begins.
         at: usize,
     },
-    /// Arrays or maps within arrays or maps, beyond the limit.
+    /// Arrays or maps are nested deeper than the limit.
     #[error("nesting at byte {at} exceeds the limit of {limit} levels")]
     TooDeep {
-        /// Where the level too many begins.
+        /// Where the first level beyond the limit begins.
         at: usize,
         /// The limit, in levels.
         limit: u16,
     },
-    /// A value that stands alone has something behind it.
+    /// A single value is followed by trailing bytes.
     #[error("{bytes} bytes follow the value, which ends at byte {at}")]
     Trailing {
         /// Where the value ends.
         at: usize,
-        /// How much stands behind it.
+        /// The number of trailing bytes.
         bytes: usize,
     },
-    /// More values than the limit.
+    /// The message has more values than the limit.
     #[error("the array or map at byte {at} exceeds the limit of {limit} values per message")]
     TooManyItems {
         /// Where the array or map begins.

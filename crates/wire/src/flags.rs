@@ -3,26 +3,24 @@
 use std::fmt;
 use std::ops::Range;
 
-/// Message types and sub-flags that the protocol keeps for itself; applications use others.
+/// Main flags and sub-flags that are reserved for the protocol. Applications use other numbers.
 pub const RESERVED: Range<u64> = 0x00..0x30;
 
-/// First element of a message: how it travels.
+/// The first element of a message, which determines its routing.
 ///
-/// Only [`Broadcast`](Self::Broadcast) and [`Renegotiate`](Self::Renegotiate) are treated
-/// specially on the way; everything else stays on the link it was sent on. Numbers without a name
-/// are carried through untouched.
+/// Only [`Broadcast`](Self::Broadcast) is relayed, and [`Renegotiate`](Self::Renegotiate)
+/// configures the link. All other messages end at the direct peer. Unknown numbers are preserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MainFlag {
-    /// Relayed from node to node until everyone has it.
+    /// Relayed to all nodes.
     Broadcast,
-    /// About the link itself: compression methods, or a request to repeat a frame.
+    /// Changes the compression of the link, or requests the last frame again.
     Renegotiate,
     /// For the peer at the other end of the link.
     Whisper,
-    /// Reserved by the protocol, and sent by none of the originals; between rs2p nodes, asks for a
-    /// sign of life.
+    /// A keep-alive request between rs2p nodes. Legacy peers reserve the number, but never send it.
     Ping,
-    /// As [`Ping`](Self::Ping); the sign of life.
+    /// The response to a [`Ping`](Self::Ping).
     Pong,
     /// Any other number.
     Other(u64),
@@ -54,21 +52,21 @@ impl From<MainFlag> for u64 {
     }
 }
 
-/// First element of a payload: what the message means.
+/// The first element of a payload, which determines the meaning of the message.
 ///
-/// Handlers look at the sub-flag only; a user's message is one whose sub-flag is
-/// [`Broadcast`](Self::Broadcast) or [`Whisper`](Self::Whisper).
+/// Handlers dispatch on the sub-flag only. Application messages have [`Broadcast`](Self::Broadcast)
+/// or [`Whisper`](Self::Whisper).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SubFlag {
-    /// A user's message to everyone.
+    /// An application message for all nodes.
     Broadcast,
     /// With [`MainFlag::Renegotiate`]: the compression methods to use from now on.
     Compression,
-    /// A user's message to one peer.
+    /// An application message for one peer.
     Whisper,
-    /// Who the peer is (five packets), or whether it stores data (chord, two packets).
+    /// The handshake (five packets), or whether the peer stores data (chord, two packets).
     Handshake,
-    /// Chord: a key came into being, or went.
+    /// Chord: a key was created or deleted.
     Notify,
     /// Addresses and ids of the sender's peers.
     Peers,
@@ -76,19 +74,19 @@ pub enum SubFlag {
     Request,
     /// With [`MainFlag::Renegotiate`]: asks to repeat the last frame.
     Resend,
-    /// The address of a node that somebody asked for.
+    /// The requested address of a node.
     Response,
-    /// Sync and chord: a value to keep.
+    /// Sync and chord: stores a value.
     Store,
     /// Chord: asks for a value.
     Retrieve,
     /// Chord: a value that was asked for.
     Retrieved,
-    /// Ford: a message to pass on along a path.
+    /// Ford: a message to forward along a path.
     Forward,
-    /// Ford: routes that came into being.
+    /// Ford: new routes.
     NewPaths,
-    /// Ford: routes that went.
+    /// Ford: withdrawn routes.
     RevokePaths,
     /// Sync and chord: changes to a map held under a key.
     Delta,

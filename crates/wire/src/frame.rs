@@ -13,9 +13,10 @@ pub(crate) const LENGTH: usize = 4;
 /// Bytes before the body of a plain frame.
 pub(crate) const FRAME_HEAD: usize = LENGTH + DIGEST;
 
-/// A frame whose digest is good: `length | SHA-256(body) | body`, uncompressed.
+/// A verified, uncompressed frame: `length | SHA-256(body) | body`.
 ///
-/// A frame that came compressed is kept expanded, with a note of the method and its former length.
+/// A frame that arrived compressed is stored decompressed, with its method and its length on the
+/// wire.
 #[derive(Clone, Debug)]
 pub struct Frame {
     plain: Bytes,
@@ -30,10 +31,10 @@ impl Frame {
         Self { wire_len: plain.len() as u32, plain, compression: None }
     }
 
-    /// Reads one whole frame, length header included, with every method this build has.
+    /// Decodes exactly one frame, including its length header, with all methods of this build.
     ///
     /// # Errors
-    /// As [`RawFrame::verify`]; also bytes missing or left over.
+    /// As [`RawFrame::verify`]; or the input is truncated or has trailing bytes.
     pub fn decode(bytes: Bytes, limits: &Limits) -> Result<Self, FrameError> {
         let mut buffer = BytesMut::from(bytes);
         match RawFrame::split_from(&mut buffer, limits)? {
@@ -66,7 +67,7 @@ impl Frame {
         &self.plain
     }
 
-    /// The method under which it came.
+    /// The compression method with which it arrived.
     #[must_use]
     pub fn compression(&self) -> Option<Compression> {
         self.compression
@@ -90,8 +91,9 @@ impl Frame {
         Self { plain: Bytes::copy_from_slice(&self.plain), ..*self }
     }
 
-    /// The whole frame under `method`, to be shared by all links that use it; the plain one where
-    /// this build lacks the method. The result may well be longer than the plain frame.
+    /// Compresses the whole frame with `method`. All links that use the method can share the
+    /// result, which can be longer than the plain frame. If this build lacks the method, it returns
+    /// the plain frame.
     #[must_use]
     pub fn compressed(&self, method: Compression) -> Bytes {
         let mut frame = vec![0; LENGTH];
@@ -110,7 +112,7 @@ impl From<Frame> for Bytes {
     }
 }
 
-/// A frame cut off a stream by its length and not looked into yet.
+/// A complete frame that has not been verified or decompressed.
 #[derive(Clone, Debug)]
 pub struct RawFrame {
     /// Length header included.
@@ -118,30 +120,30 @@ pub struct RawFrame {
 }
 
 impl RawFrame {
-    /// Cuts the next frame off the front of `buffer`, when all of it is there.
+    /// Splits the next frame from the front of `buffer`, if it is complete.
     ///
-    /// The length is judged as soon as its four bytes are there, before anything else is
-    /// buffered. Nothing is copied.
+    /// It checks the length as soon as the four header bytes have arrived, and copies nothing.
     ///
     /// # Errors
-    /// A length above `limits.frame`, or too small for a digest. The stream is of no more use.
+    /// The length exceeds `limits.frame`, or is too small for a digest. The stream cannot continue.
     #[inline(always)]
     pub fn split_from(buffer: &mut BytesMut, limits: &Limits) -> Result<Option<Self>, FrameError> {
         let total = announced(buffer, limits)?;
         Ok(total.map(|total| Self { bytes: buffer.split_to(total).freeze() }))
     }
 
-    /// How many bytes the frame at the front of `buffer` takes in all, length header included, as
-    /// far as its header is there. Not judged by any limit.
+    /// The total length of the frame at the front of `buffer`, including its header; `None` if the
+    /// header is incomplete. It checks no limit.
     #[must_use]
     pub fn announced_len(buffer: &[u8]) -> Option<usize> {
         let header = buffer.first_chunk::<LENGTH>()?;
         Some(LENGTH + u32::from_be_bytes(*header) as usize)
     }
 
-    /// The id that its body has if the frame is plain and honest.
+    /// The unverified message id, assuming that the frame is uncompressed.
     ///
-    /// Whoever has verified a body under this id before can drop a copy unread, without hashing.
+    /// A node that has already verified a message with this id can drop the frame without hashing
+    /// it.
     #[must_use]
     #[inline]
     pub fn claimed_id(&self) -> MessageId {
@@ -150,10 +152,11 @@ impl RawFrame {
         digest.into()
     }
 
-    /// The id that its body has if the frame is compressed with snappy, and honest.
+    /// The unverified message id, assuming that the frame is compressed with snappy.
     ///
-    /// A digest does not compress, so such a frame has it unchanged near its start. A copy can thus be
-    /// dropped without decompressing it. `None`: the frame does not begin like that.
+    /// A digest does not compress, so such a frame contains it as a literal near its start. A node
+    /// can therefore drop a duplicate without decompressing it. Returns `None` if the frame does
+    /// not begin with such a literal.
     #[must_use]
     #[inline]
     pub fn claimed_snappy_id(&self) -> Option<MessageId> {
@@ -181,14 +184,14 @@ impl RawFrame {
         method.max_decompressed_len(data).min(limits.decompressed as usize)
     }
 
-    /// Finds out by the digest what the frame is: plain, or compressed with one of `methods`.
+    /// Verifies the frame, which can be uncompressed or compressed with one of `methods`.
     ///
-    /// A plain frame is always accepted. No announcement is trusted: methods are tried by the mark
-    /// at the front of their output, and only a good digest decides.
+    /// An uncompressed frame is always accepted. The method is detected by its signature, not by
+    /// the peer's announcement, and only a matching digest confirms it.
     ///
     /// # Errors
-    /// No reading of the bytes has a good digest, or one expands beyond `limits.decompressed`. The
-    /// link is of no more use.
+    /// No decoding matches the digest, or one exceeds `limits.decompressed`. The link must be
+    /// closed.
     // Wherever a frame is handed on, what moves it is compiled into the caller and what only looks
     // is called: moved through memory right after it was cut off, a frame delays the next one's
     // hash by a third (measured in `benches/wire.rs`, with 64 bytes of payload).
@@ -197,7 +200,8 @@ impl RawFrame {
         self.into_plain().or_else(|raw| raw.decompress(methods, limits))
     }
 
-    /// The frame, if it is plain and nothing marks it as compressed, as with most. It takes no other memory.
+    /// Verifies an uncompressed frame without a compression signature, which is the common case. It
+    /// does not allocate.
     ///
     /// # Errors
     /// It has to be [decompressed](Self::decompress), or is invalid.
@@ -212,7 +216,8 @@ impl RawFrame {
         Compression::sniff(data).is_none() && is_good(data)
     }
 
-    /// As [`verify`](Self::verify), for a frame that [`into_plain`](Self::into_plain) has given back.
+    /// Like [`verify`](Self::verify), for a frame that [`into_plain`](Self::into_plain) has
+    /// rejected.
     ///
     /// # Errors
     /// As [`verify`](Self::verify).

@@ -1,4 +1,4 @@
-//! Names: of messages, and how nodes write theirs.
+//! Message ids, and the encodings of node ids.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,9 +7,9 @@ use rmpv::Value;
 
 use crate::digest::DIGEST;
 
-/// SHA-256 of a message's encoded body: the name under which nodes recognise a broadcast.
+/// The SHA-256 of a message's encoded body, by which nodes recognise duplicates.
 ///
-/// Ordered as the bytes are.
+/// Ids are ordered by their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MessageId([u8; DIGEST]);
 
@@ -27,8 +27,8 @@ impl From<[u8; DIGEST]> for MessageId {
     }
 }
 
-/// By words, as every frame received is looked up among those seen: a call that compares bytes
-/// costs more than the rest of the search.
+/// Compares words, because a byte comparison costs more than the rest of a lookup, which every
+/// received frame needs.
 impl Ord for MessageId {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -64,8 +64,7 @@ impl fmt::Debug for MessageId {
 
 /// How a node encodes ids: py2p as MessagePack binary, js2p as text.
 ///
-/// Each of the two misunderstands ids in the other form, so a node answers each peer in the
-/// peer's own.
+/// Each of the two fails on the other's encoding, so a node uses the encoding of its peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdEncoding {
     /// MessagePack `bin`, as py2p.
@@ -75,7 +74,7 @@ pub enum IdEncoding {
 }
 
 impl IdEncoding {
-    /// An id in this form.
+    /// Encodes an id as a value.
     #[must_use]
     pub fn value(self, id: &str) -> Value {
         match self {
@@ -84,7 +83,7 @@ impl IdEncoding {
         }
     }
 
-    /// The form of a value that holds an id.
+    /// The encoding of a text or binary value.
     #[must_use]
     pub fn of(value: &Value) -> Option<Self> {
         match value {

@@ -1,21 +1,21 @@
-//! How much of a peer's input is worth reading.
+//! Limits for the frames and messages of a peer.
 
-/// Bounds on what one frame from a peer may cost.
+/// Limits on the memory that one frame from a peer can take.
 ///
-/// The protocol itself has none below 4 GiB; the defaults suit nodes that exchange messages of up
-/// to a few megabytes. Every violation is an error of its own that names the limit.
+/// The protocol itself allows almost 4 GiB. The defaults suit messages of up to a few megabytes.
+/// Each limit has its own error, which names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes behind the length header of a frame, as it stands on the wire. Checked before
-    /// anything is buffered. 64 KiB is a sane minimum: handshakes and peers lists need it.
+    /// Maximum length of a frame on the wire, without its length header. It is checked before the
+    /// frame is buffered. Use at least 64 KiB, for handshakes and peers lists.
     pub frame: u32,
     /// Bytes of digest and body after decompression. Decompression stops there.
     pub decompressed: u32,
-    /// How deep arrays and maps may be nested; the message itself is depth 1. Values above
-    /// [`Limits::MAX_DEPTH`] count as that.
+    /// Maximum nesting of arrays and maps; the message itself has depth 1. It is capped at
+    /// [`Limits::MAX_DEPTH`].
     pub depth: u16,
-    /// How many values one message may hold in all, each element of an array and each key and
-    /// value of a map counted. A decoded value takes about 40 bytes of memory.
+    /// Maximum number of values in a message, counting each array element, map key and map value. A
+    /// decoded value takes about 40 bytes of memory.
     pub items: u32,
 }
 
@@ -30,7 +30,7 @@ impl Limits {
 }
 
 impl Default for Limits {
-    /// Frames of 16 MiB, as large when expanded, 64 levels, a million values.
+    /// Frames of 16 MiB before and after decompression, 64 levels, and a million values.
     fn default() -> Self {
         Self { frame: 16 << 20, decompressed: 16 << 20, depth: 64, items: 1_000_000 }
     }

@@ -19,9 +19,8 @@ use crate::writer::{MessageWriter, Pieces};
 
 /// A message: `[kind, sender, time, payload...]` in MessagePack, together with its frame.
 ///
-/// The encoded bytes are kept as they came. A message that is relayed is therefore neither
-/// encoded nor hashed again, and cloning one copies no bytes. The payload is decoded on demand.
-/// Two messages are equal when their ids are.
+/// The message keeps its bytes as received, so relaying needs no encoding or hashing, and cloning
+/// copies no bytes. The payload is decoded on demand. Two messages are equal if their ids are.
 ///
 /// ```
 /// use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
@@ -61,12 +60,12 @@ pub(crate) struct Span {
 }
 
 impl Message {
-    /// Length of a signature in bytes: a public key of 32 bytes, and what was made with its secret key.
+    /// Length of a signature in bytes: a public key (32) and the signature itself (64).
     pub const SIGNATURE: usize = 96;
     /// An extension of MessagePack with this length and the type 83.
     const SIGNATURE_HEAD: [u8; 3] = [0xc7, Self::SIGNATURE as u8, 83];
 
-    /// Writes a message of the smallest encoding, as py2p does, and hashes it.
+    /// Encodes a message in the shortest form, as py2p does, and hashes it.
     ///
     /// `time` is in whole seconds since the Unix epoch. `payload` begins with the sub-flag.
     ///
@@ -107,8 +106,8 @@ impl Message {
         Self { frame, head, is_validated: false }
     }
 
-    /// The same message under another id: a number is put behind the message, where every node
-    /// ignores it. The originals take two equal broadcasts within a second for one.
+    /// Returns the same message with another id. It appends a number, which all nodes ignore.
+    /// Otherwise, two equal broadcasts within one second would count as duplicates.
     ///
     /// # Errors
     /// The frame would be longer than `limits` allow.
@@ -124,8 +123,8 @@ impl Message {
         Ok(Self { frame: pieces.frame(), head: self.head, is_validated: self.is_validated })
     }
 
-    /// The same message with the signature of its author behind it, where nodes that do not know it ignore
-    /// it. The signature is for the [`body`](Self::body) of this message, and has to come last.
+    /// Appends the author's signature, which nodes without support for it ignore. The signature
+    /// must cover the [`body`](Self::body) of this message, and nothing can follow it.
     ///
     /// # Errors
     /// The frame would be longer than `limits` allow.
@@ -153,12 +152,12 @@ impl Message {
         Some((rest.strip_suffix(&Self::SIGNATURE_HEAD)?, signature))
     }
 
-    /// Reads the head of a verified frame's body. The payload is not looked at; bytes behind the
-    /// message are ignored, as by both references.
+    /// Parses the header of a verified frame's body. It does not inspect the payload, and ignores
+    /// trailing bytes, as legacy peers do.
     ///
     /// # Errors
-    /// The body is not a MessagePack array, is cut short, or its first three elements are not a
-    /// whole number, an id and a time.
+    /// The body is not a MessagePack array, is truncated, or does not begin with an integer, an id
+    /// and a time.
     #[inline(always)]
     pub fn parse(frame: Frame) -> Result<Self, MessageError> {
         let head = Head::read(frame.body())?;
@@ -171,20 +170,20 @@ impl Message {
         Self { frame: self.frame.detach(), ..self }
     }
 
-    /// Its name: the SHA-256 of [`body`](Self::body).
+    /// The message id: the SHA-256 of [`body`](Self::body).
     #[must_use]
     #[inline]
     pub fn id(&self) -> MessageId {
         self.frame.id()
     }
 
-    /// How it travels.
+    /// The main flag.
     #[must_use]
     pub fn kind(&self) -> MainFlag {
         self.head.kind
     }
 
-    /// The author's id, as text in base 58 if the author is honest. Anything may stand here.
+    /// The unvalidated sender field: the author's id in base 58, if the author is honest.
     #[must_use]
     #[inline]
     pub fn sender(&self) -> &[u8] {
@@ -192,25 +191,25 @@ impl Message {
         &self.body()[at..at + self.head.sender.length as usize]
     }
 
-    /// The form in which the author wrote its id.
+    /// The encoding of the sender field.
     #[must_use]
     pub fn sender_encoding(&self) -> IdEncoding {
         self.head.sender_encoding
     }
 
-    /// When the author says it was written, in seconds since the Unix epoch.
+    /// The author's timestamp, in seconds since the Unix epoch.
     #[must_use]
     pub fn time(&self) -> u64 {
         self.head.time
     }
 
-    /// How many elements the payload has, the sub-flag among them.
+    /// The number of payload elements, including the sub-flag.
     #[must_use]
     pub fn payload_len(&self) -> u32 {
         self.head.payload.length
     }
 
-    /// First element of the payload, when it is a number at all.
+    /// The first element of the payload, if it is a non-negative integer.
     #[must_use]
     #[inline]
     pub fn sub_flag(&self) -> Option<SubFlag> {
@@ -233,12 +232,11 @@ impl Message {
         Walk::new(self.body(), at as usize, limits).values(length, 1)
     }
 
-    /// The elements of the payload, read straight from the message's bytes: as
-    /// [`payload`](Self::payload), without setting memory aside.
+    /// Iterates over the payload without allocating, unlike [`payload`](Self::payload).
     ///
     /// # Errors
-    /// As [`payload`](Self::payload), found before the first element is read. A
-    /// [`into_validated`](Self::into_validated) message has none, whatever the limits are now.
+    /// As [`payload`](Self::payload), detected before the first element is read. After
+    /// [`into_validated`](Self::into_validated), it never fails, regardless of `limits`.
     pub fn elements(&self, limits: &Limits) -> Result<Elements<'_>, MessageError> {
         let Span { at, length } = self.head.payload;
         let at = at as usize;
@@ -248,9 +246,8 @@ impl Message {
         Ok(Elements::new(Reader::new(self.body(), at), length))
     }
 
-    /// The first value behind the message's array, where nodes that do not know it ignore it: see
-    /// [`MessageWriter::trailer`]. `None` when there is none, or none that can be read within
-    /// `limits`.
+    /// The first value after the message's array, which nodes without support for it ignore: see
+    /// [`MessageWriter::trailer`]. Returns `None` if it is missing, invalid or exceeds `limits`.
     #[must_use]
     pub fn trailer(&self, limits: &Limits) -> Option<Element<'_>> {
         let Span { at, length } = self.head.payload;
@@ -260,16 +257,16 @@ impl Message {
         Elements::new(reader, 1).next()
     }
 
-    /// Checks the payload as [`payload`](Self::payload) does, without building it, and that every
-    /// node can read its maps and timestamps.
+    /// Checks the payload like [`payload`](Self::payload) without decoding it, and checks that all
+    /// nodes can decode its maps and timestamps.
     ///
-    /// Both references drop the neighbour that hands them a payload they cannot read, so a relay
-    /// checks before it passes one on.
+    /// Legacy peers disconnect a neighbour that sends an undecodable payload, so a node validates a
+    /// message before it relays it.
     ///
     /// # Errors
-    /// As [`payload`](Self::payload); also a map that has a key twice, or an array or a map for a
-    /// key; a timestamp that is no date. A [`into_validated`](Self::into_validated) message has none, whatever
-    /// the limits are now.
+    /// As [`payload`](Self::payload); or a map has a duplicate key, a map key is an array or a map,
+    /// or a timestamp is invalid. After [`into_validated`](Self::into_validated), it never fails,
+    /// regardless of `limits`.
     #[inline]
     pub fn validate(&self, limits: &Limits) -> Result<(), MessageError> {
         if self.is_validated {
@@ -279,8 +276,8 @@ impl Message {
         Walk::new(self.body(), at as usize, limits).validate_portable(length, 1)
     }
 
-    /// The message, once its payload has passed [`validate`](Self::validate), which then costs nothing
-    /// any more: for who has time to look before others wait for the answer.
+    /// Runs [`validate`](Self::validate) and records the success, so that later checks are free.
+    /// Use it to validate outside a lock.
     ///
     /// # Errors
     /// As [`validate`](Self::validate).

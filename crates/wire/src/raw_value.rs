@@ -1,4 +1,4 @@
-//! Values kept as the bytes they have on the wire.
+//! Values in their encoded form.
 
 use std::fmt;
 
@@ -14,10 +14,10 @@ use crate::value::encoded_len_at;
 use crate::walk::Walk;
 use crate::writer::Pieces;
 
-/// A value in its encoding: for layers that keep what others wrote and hardly ever look into it.
+/// An encoded value, for layers that store the values of other nodes and rarely inspect them.
 ///
-/// Values that are built the same way have the same bytes, so equality is that of the bytes. Clones
-/// share them, and small values take no memory on the heap.
+/// Values are equal if their bytes are, which holds for values that were built in the same way.
+/// Clones share the bytes, and small values need no heap memory.
 ///
 /// ```
 /// use rs2p_wire::{RawValue, Limits, Value};
@@ -42,7 +42,7 @@ const UNLIMITED: Limits =
     Limits { frame: u32::MAX, decompressed: u32::MAX, depth: u16::MAX, items: u32::MAX };
 
 impl RawValue {
-    /// A value in its smallest encoding.
+    /// Encodes a value in its shortest form.
     ///
     /// # Errors
     /// It is nested deeper than `limits` allow.
@@ -53,10 +53,10 @@ impl RawValue {
         Ok(Self::known(bytes.into()))
     }
 
-    /// A value that was kept as bytes.
+    /// Validates and copies the bytes of an encoded value.
     ///
     /// # Errors
-    /// They are not exactly one value, or one over `limits`.
+    /// The bytes are not exactly one value, or it exceeds `limits`.
     pub fn from_bytes(bytes: &[u8], limits: &Limits) -> Result<Self, MessageError> {
         let mut walk = Walk::new(bytes, 0, limits);
         walk.validate(1, 1)?;
@@ -93,18 +93,19 @@ impl RawValue {
     /// Checks that every node can read it: see [`Message::validate`](crate::Message::validate).
     ///
     /// # Errors
-    /// A map has a key twice, or an array or a map for a key; a timestamp is no date; it exceeds `limits`.
+    /// A map has a duplicate key, a map key is an array or a map, a timestamp is invalid, or the
+    /// value exceeds `limits`.
     pub fn validate(&self, limits: &Limits) -> Result<(), MessageError> {
         Walk::new(&self.bytes, 0, limits).validate_portable(1, 1)
     }
 
-    /// The value, read straight from its bytes.
+    /// A borrowed view of the value.
     #[must_use]
     pub fn element(&self) -> Element<'_> {
         Elements::new(Reader::new(&self.bytes, 0), 1).next().unwrap_or(Element::Nil)
     }
 
-    /// The value.
+    /// Decodes the value.
     #[must_use]
     pub fn to_value(&self) -> Value {
         self.element().to_value()
@@ -119,7 +120,7 @@ impl RawValue {
         }
     }
 
-    /// How many bytes it has.
+    /// The encoded length in bytes.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "a value has at least one byte")]
     pub fn len(&self) -> usize {

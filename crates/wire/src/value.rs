@@ -7,7 +7,7 @@ use crate::id::IdEncoding;
 use crate::limits::Limits;
 use crate::walk::Walk;
 
-/// The bytes of a text or binary value, and nothing of any other.
+/// The bytes of a text or binary value; `None` for other types.
 ///
 /// py2p writes keys and ids as binary, js2p as text; they are the same key and the same id, so
 /// compare them by these bytes.
@@ -20,7 +20,7 @@ pub fn text_bytes(value: &Value) -> Option<&[u8]> {
     }
 }
 
-/// Values one after the other, in their smallest encoding: for what is kept outside of messages.
+/// Encodes values consecutively in their shortest form, for storage outside of messages.
 #[must_use]
 pub fn write_values(values: &[Value]) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -31,11 +31,11 @@ pub fn write_values(values: &[Value]) -> Vec<u8> {
     bytes
 }
 
-/// Reads `count` values that stand one after the other.
+/// Decodes `count` consecutive values.
 ///
 /// # Errors
-/// There are fewer of them; broken MessagePack, invalid UTF-8 in a text, or more than `limits`
-/// allow.
+/// There are fewer values, the MessagePack or a text's UTF-8 is invalid, or the values exceed
+/// `limits`.
 pub fn read_values(bytes: &[u8], count: u32, limits: &Limits) -> Result<Vec<Value>, MessageError> {
     Walk::new(bytes, 0, limits).values(count, 1)
 }

@@ -1,4 +1,4 @@
-//! One walk over MessagePack, within [`Limits`], for all that is done with values.
+//! Traverses MessagePack within [`Limits`], to validate or decode values.
 
 use rmpv::Value;
 

@@ -1,4 +1,4 @@
-//! Messages written piece by piece.
+//! Incremental encoding of messages.
 
 use rmpv::Value;
 
@@ -13,8 +13,8 @@ use crate::message::{Head, Message, Span};
 use crate::raw_value::RawValue;
 use crate::value::encoded_len_of;
 
-/// Writes a message piece by piece: what [`Message::encode`] writes, for payloads that would cost
-/// much to build as values first.
+/// Encodes a message incrementally. It produces the same bytes as [`Message::encode`], without
+/// building values first.
 ///
 /// ```
 /// use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageWriter, SubFlag, Value};
@@ -47,8 +47,8 @@ impl MessageWriter {
     /// What stands before a payload takes no more than this, the sender's id not counted.
     const HEAD: usize = FRAME_HEAD + 5 + 9 + 5 + 9;
 
-    /// A message whose payload is about to be written: `elements` values, the first of which is the
-    /// sub-flag. `time` is in whole seconds since the Unix epoch.
+    /// Begins a message with a payload of `elements` values, the first of which is the sub-flag.
+    /// `time` is in whole seconds since the Unix epoch.
     #[must_use]
     pub fn new(
         kind: MainFlag,
@@ -60,7 +60,7 @@ impl MessageWriter {
         Self::with_room(0, kind, sender_encoding, sender, time, elements)
     }
 
-    /// As [`new`](Self::new), with memory set aside for a payload of so many bytes.
+    /// Like [`new`](Self::new), and reserves memory for a payload of `bytes` bytes.
     #[must_use]
     pub fn with_room(
         bytes: usize,
@@ -96,57 +96,57 @@ impl MessageWriter {
         Self { pieces, head, missing: elements, depth: 1, deepest: 1 }
     }
 
-    /// Nothing.
+    /// Writes nil.
     pub fn nil(&mut self) {
         self.count();
         self.pieces.0.push(0xc0);
     }
 
-    /// True or false.
+    /// Writes a boolean.
     pub fn boolean(&mut self, boolean: bool) {
         self.count();
         self.pieces.0.push(0xc2 | u8::from(boolean));
     }
 
-    /// A whole number.
+    /// Writes an unsigned integer.
     pub fn unsigned(&mut self, number: u64) {
         self.count();
         self.pieces.unsigned(number);
     }
 
-    /// A text.
+    /// Writes a text.
     pub fn text(&mut self, text: &str) {
         self.id(text, IdEncoding::Str);
     }
 
-    /// Bytes.
+    /// Writes a binary value.
     pub fn binary(&mut self, bytes: &[u8]) {
         self.text_bytes(bytes, IdEncoding::Bin);
     }
 
-    /// What [`text_bytes`](crate::text_bytes) reads: as text, which it then has to be, or as
-    /// binary.
+    /// Writes bytes as text or as binary: the inverse of [`text_bytes`](crate::text_bytes). As
+    /// text, they must be valid UTF-8.
     pub fn text_bytes(&mut self, bytes: &[u8], encoding: IdEncoding) {
         self.count();
         self.pieces.id(bytes, encoding);
     }
 
-    /// An id, as text or binary.
+    /// Writes an id as text or binary.
     pub fn id(&mut self, id: &str, encoding: IdEncoding) {
         self.count();
         self.pieces.id(id.as_bytes(), encoding);
     }
 
-    /// A number in base 58, as ids are written, as text or binary.
+    /// Writes a base 58 number, such as an id, as text or binary.
     pub fn base58(&mut self, text: &Text, encoding: IdEncoding) {
         self.count();
         self.pieces.id(text.as_bytes(), encoding);
     }
 
-    /// An array of `length` values, which `write` writes.
+    /// Writes an array of `length` values, which `write` supplies.
     ///
     /// # Panics
-    /// It writes less or more of them.
+    /// `write` writes another number of values.
     pub fn array(&mut self, length: usize, write: impl FnOnce(&mut Self)) {
         self.count();
         self.pieces.array_head(length);
@@ -159,7 +159,7 @@ impl MessageWriter {
         self.missing = missing;
     }
 
-    /// A value of any kind.
+    /// Writes any value.
     ///
     /// # Errors
     /// It is nested deeper than `limits` allow. Nothing was written then.
@@ -169,19 +169,18 @@ impl MessageWriter {
         Ok(())
     }
 
-    /// A value that is encoded already.
+    /// Writes an encoded value.
     pub fn raw(&mut self, value: &RawValue) {
         self.count();
         self.deepest = self.deepest.max(self.depth.saturating_add(value.depth()));
         self.pieces.0.extend_from_slice(value.as_bytes());
     }
 
-    /// Writes `length` values behind the message, once its payload is complete. Every node passes
-    /// them on with the message, and those that do not know them ignore them:
-    /// [`Message::trailer`] reads the first.
+    /// Appends `length` values after the complete payload. All nodes relay them with the message,
+    /// and nodes without support for them ignore them. [`Message::trailer`] reads the first.
     ///
     /// # Panics
-    /// The payload is not complete yet, or `write` writes less or more values.
+    /// The payload is incomplete, or `write` writes another number of values.
     pub fn trailer(&mut self, length: usize, write: impl FnOnce(&mut Self)) {
         assert_eq!(self.missing, 0, "what stands behind a message comes last");
         self.missing = length;
@@ -189,13 +188,13 @@ impl MessageWriter {
         assert_eq!(self.missing, 0, "what stands behind a message is as long as it was said to be");
     }
 
-    /// The message.
+    /// Hashes and returns the message.
     ///
     /// # Errors
     /// The frame is longer, or nested deeper, than `limits` allow.
     ///
     /// # Panics
-    /// The payload is shorter than it was said to be.
+    /// The payload does not have the declared number of elements.
     pub fn finish(self, limits: &Limits) -> Result<Message, EncodeError> {
         if self.deepest > limits.nesting() {
             return Err(EncodeError::TooDeep { limit: limits.nesting() });
