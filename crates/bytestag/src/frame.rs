@@ -1,4 +1,19 @@
-//! Datagrams of the windowed transfer between rs2p nodes, which keeps many pieces in flight.
+//! Datagrams of the windowed transfer between rs2p nodes: many pieces of a value are in flight at a
+//! time instead of one.
+//!
+//! They are no zlib streams, which begin with a byte whose lower half is 8. All begin with `0x52` and
+//! their kind; numbers are big-endian.
+//!
+//! | kind | from | content after the first two bytes |
+//! | --- | --- | --- |
+//! | 0, 1 | sender | a piece: transfer (20 bytes), sequence number (4), number of the piece (2), length of the whole value (4), up to 1,200 bytes. Kind 1 asks for an acknowledgement at once |
+//! | 2 | receiver | an acknowledgement: the highest sequence number received (4), then a bit for each of the 1,024 numbers before it, in words of 64 bits, the nearest one lowest |
+//! | 3, 4 | receiver | the transfer (20) has ended: the value is right (3), or not wanted (4) |
+//! | 5, 6, 7 | sender | the value of the transfer (20) cannot be sent: it is not here (5), its file has changed (6), or too many are being sent (7) |
+//! | 8 | sender | the request for the transfer (20) has no valid token: repeat it with this one (8) |
+//!
+//! Sequence numbers count the pieces to one address, whatever transfer they belong to; a piece that
+//! is sent again gets a new one. So one acknowledgement covers all transfers between two nodes.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use rs2p_kad::Key;
