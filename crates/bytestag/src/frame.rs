@@ -1,5 +1,4 @@
-//! Datagrams of the windowed transfer between rs2p nodes: many pieces of a value are in flight at a
-//! time instead of one.
+//! Datagrams of the windowed transfer between rs2p nodes, which keeps many pieces in flight.
 //!
 //! They are no zlib streams, which begin with a byte whose lower half is 8. All begin with `0x52` and
 //! their kind; numbers are big-endian.

@@ -1,60 +1,60 @@
-//! How a node is.
+//! The state and counters of a node.
 
 use std::net::{IpAddr, SocketAddr};
 
 use rs2p_base::Time;
 
-/// How a node is, at one moment.
+/// A snapshot of a node's state and counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DhtStatus {
-    /// Nodes in the routing table.
+    /// The number of nodes in the routing table.
     pub contacts: usize,
-    /// Since when no other node has answered, although there are seeds or former contacts.
+    /// The time since which no node has responded, although there are seeds or former contacts.
     pub isolated_since: Option<Time>,
-    /// From which address contacts receive this node's datagrams, if they have reported it: the one
-    /// on the Internet if there is one.
+    /// This node's address as its contacts report it, if they have. A public address is preferred.
     pub seen_from: Option<IpAddr>,
-    /// Where another node runs under this node's id: see [`DhtEvent::SameId`](crate::DhtEvent::SameId).
+    /// The address of another node with this node's id: see
+    /// [`DhtEvent::SameId`](crate::DhtEvent::SameId).
     pub same_id: Option<SocketAddr>,
-    /// Values published here, parts of shared files included.
+    /// The number of values published by this node, including parts of shared files.
     pub own_values: usize,
-    /// Values of others that are kept here.
+    /// The number of other nodes' values stored here.
     pub foreign_values: usize,
-    /// Their bytes.
+    /// The total size of other nodes' values in bytes.
     pub foreign_bytes: u64,
-    /// The most that these may be.
+    /// The limit on `foreign_bytes`.
     pub capacity: u64,
-    /// Values being sent.
+    /// The number of values being sent.
     pub uploads: usize,
-    /// Values being received.
+    /// The number of values being received.
     pub downloads: usize,
-    /// Questions that wait for an answer.
+    /// The number of requests that await a response.
     pub questions: usize,
-    /// Operations under way, those that the node does by itself included.
+    /// The number of operations in progress, including background ones.
     pub operations: usize,
-    /// Own values that wait for their time to be published.
+    /// The number of own values scheduled for publication.
     pub to_publish: usize,
-    /// Own values that no other node has been seen to have yet.
+    /// The number of own values that no other node is known to have yet.
     pub unpublished: usize,
-    /// What has happened so far.
+    /// The datagram counters.
     pub counts: Counts,
 }
 
-/// What has happened so far, in datagrams.
+/// Counters of datagrams since the node started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Sent.
+    /// Datagrams sent.
     pub sent: u64,
-    /// Received and read.
+    /// Datagrams received and parsed, including those that were then dropped.
     pub received: u64,
-    /// Dropped: more came from one address than it may send.
+    /// Datagrams dropped because their source exceeded the rate limit.
     pub over_rate: u64,
-    /// Dropped: none of this protocol.
+    /// Datagrams dropped because they are not valid in this protocol.
     pub unreadable: u64,
-    /// Dropped: answers to nothing that was asked, such as late ones.
+    /// Datagrams dropped because they match no request or transfer, such as late responses.
     pub unexpected: u64,
-    /// Questions to which nobody answered.
+    /// Requests that timed out.
     pub silent: u64,
 }

@@ -1,8 +1,8 @@
-//! Values on their way out by the windowed transfer.
+//! The sending side of the windowed transfer.
 //!
-//! All transfers to one address share a window. Values that the other node asked for go before those
-//! that it is to store, and each group in the order of its requests. A value is read when its turn
-//! comes, so that waiting requests take no memory.
+//! All transfers to one address share a window. Values that the peer requested go before those that
+//! it is to store, each group in request order. A value is only read when its turn comes, so queued
+//! requests take no memory.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

@@ -1,8 +1,8 @@
-//! Tokens: proofs that a node receives what is sent to its address.
+//! Tokens, which prove that a peer receives datagrams at its address.
 //!
-//! The source address of a datagram can be forged. So a node adds a token to its answers, which only the
-//! owner of the address receives, and does what is expensive only for requests that contain it (as in
-//! BEP 5). Nothing is stored for each address.
+//! Source addresses can be forged. A node therefore adds a token to its responses, which only the
+//! owner of the address receives. It only does expensive work for requests that contain the token,
+//! as in BEP 5. It keeps no state per address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

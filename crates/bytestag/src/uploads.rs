@@ -1,4 +1,4 @@
-//! Values on their way out to legacy peers, one piece at a time.
+//! Sends values to legacy peers, one piece at a time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

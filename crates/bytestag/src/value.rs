@@ -1,4 +1,4 @@
-//! What a value is called.
+//! The ids of values.
 
 use std::fmt;
 
@@ -7,41 +7,41 @@ use sha1::{Digest as _, Sha1};
 
 use crate::share::FileInfo;
 
-/// The name of a value: the key under which it is filed, and the SHA-1 of its bytes.
+/// The id of a value: the key under which it is stored, and the SHA-1 hash of its bytes.
 ///
-/// Several values may lie under one key. Most values have the index as their key; the description
-/// of a file lies under the key of the file.
+/// One key can have several values. For most values, key and index are equal. The description of a
+/// file is stored under the hash of that file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ValueId {
-    /// Which nodes hold it: those nearest to this key.
+    /// The key, which determines the nodes that store the value: those closest to it.
     pub key: Key,
     /// The SHA-1 of the value's bytes.
     pub index: Key,
 }
 
 impl ValueId {
-    /// The value with this SHA-1, filed under just that.
+    /// Returns the id of the value whose key and index are both `key`.
     #[must_use]
     pub const fn plain(key: Key) -> Self {
         Self { key, index: key }
     }
 
-    /// The name of these bytes when they are filed under their SHA-1.
+    /// Returns the id of `bytes` when stored under their own SHA-1 hash.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         Self::plain(sha1_of(bytes))
     }
 
-    /// Whether these are the bytes that the name stands for.
+    /// Returns `true` if the SHA-1 hash of `bytes` equals the index.
     #[must_use]
     pub fn fits(&self, bytes: &[u8]) -> bool {
         sha1_of(bytes) == self.index
     }
 
-    /// Whether these bytes have their place here: they are those that the name stands for, and
-    /// the key is their SHA-1 or, if they describe a file, the SHA-1 of that file.
+    /// Returns `true` if `bytes` match both the index and the key.
     ///
-    /// Nothing else ties a value to a key that is not its SHA-1, so nothing else is to be stored.
+    /// The key must be the SHA-1 hash of `bytes`, or of the file that they describe. No other key
+    /// can be verified, so nodes should store no other values.
     #[must_use]
     pub fn belongs(&self, bytes: &[u8]) -> bool {
         let is_of_key = || FileInfo::from_bytes(bytes).is_ok_and(|info| *info.hash() == self.key);

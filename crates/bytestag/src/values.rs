@@ -1,4 +1,4 @@
-//! The values a node has: which ones, since when, and for how long.
+//! The values that a node stores, with their timestamps and lifetimes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,28 +15,28 @@ use crate::packet::Entry;
 use crate::publishers::{Place, Publisher, Publishers};
 use crate::value::ValueId;
 
-/// What is noted of a value that is kept.
+/// The metadata of a stored value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Its length in bytes.
+    /// The size of the value in bytes.
     pub size: u64,
-    /// When it was last published, by its publisher's clock.
+    /// The time of the last publication, by the publisher's clock.
     pub stamp: Time,
-    /// How long it lives from then on.
+    /// The lifetime, counted from `stamp`.
     pub lives: Duration,
-    /// Whether it was published here: such a value does not expire.
+    /// Whether this node published the value. Such a value does not expire.
     pub original: bool,
 }
 
 impl Record {
-    /// From when on it is not kept any more.
+    /// Returns the expiry time, or `None` for a value that this node published.
     #[must_use]
     pub fn expires(&self) -> Option<Time> {
         (!self.original).then(|| self.stamp + self.lives)
     }
 
-    /// Its bytes in a file: size, time stamp and life in milliseconds, each as eight bytes, and a byte that
-    /// is 1 for a value published here.
+    /// Encodes the record for storage: the size, the timestamp in milliseconds and the lifetime in
+    /// milliseconds, each as a big-endian `u64`, then one byte that is 1 if `original` is set.
     #[must_use]
     pub fn encode(&self) -> [u8; 25] {
         let lives = u64::try_from(self.lives.as_millis()).unwrap_or(u64::MAX);
@@ -47,7 +47,7 @@ impl Record {
         bytes
     }
 
-    /// The record of these bytes, if they are one.
+    /// Decodes a record, or returns `None` if `bytes` has the wrong length.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (numbers, [original]) = bytes.as_chunks::<8>() else { return None };
@@ -142,8 +142,8 @@ impl Values {
         }
     }
 
-    /// Whether a value that another publishes is to be taken (spec, section 10 and D11, D16). If
-    /// it is here and was published again, it lives longer from now on.
+    /// Decides whether to accept a peer's value (D11 and D16 in `docs/protocol/bytestag.md`). If
+    /// the value is already stored, a newer timestamp extends its lifetime.
     pub(crate) fn judge(
         &mut self,
         now: Time,
@@ -334,11 +334,11 @@ impl Values {
     }
 }
 
-/// How long a value lives on a node that knows so many nodes nearer to it: the whole time below
-/// `k` of them, since it belongs there, and the shorter the more there are (spec, section 10).
+/// Returns the lifetime of a value on a node with `nearer` contacts closer to its key: the full
+/// time if there are fewer than `k`, and exponentially less otherwise.
 ///
-/// The reference counts the nodes of all farther buckets as well, so that the nearest nodes of a
-/// large network would forget a value within seconds.
+/// Bytestag also counts the nodes of all farther buckets. In a large network, that would make even
+/// the closest nodes drop a value within seconds.
 pub(crate) fn lifetime(whole: Duration, nearer: usize, k: usize) -> Duration {
     if nearer < k {
         return whole;

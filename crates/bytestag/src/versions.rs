@@ -18,7 +18,7 @@ use crate::datagram::Object;
 use crate::machine::Dht;
 use crate::packet::{Ask, Contact, EXTENDED, PADDED, Request, SEEN_FROM};
 
-/// The version of the extension of Bytestag's protocol that this crate uses and announces.
+/// The version of the rs2p extension to Bytestag's protocol that this crate uses and announces.
 pub const PROTOCOL_VERSION: u64 = 2;
 
 /// Peers whose version is not [`PROTOCOL_VERSION`].
@@ -68,7 +68,7 @@ impl OtherVersions {
 }
 
 impl Dht {
-    /// The contacts that are rs2p nodes of another version than [`PROTOCOL_VERSION`], each with its
+    /// Returns the rs2p contacts whose version differs from [`PROTOCOL_VERSION`], with that
     /// version. All operations work with them, but transfers are as slow as with legacy peers.
     #[must_use]
     pub fn other_versions(&self) -> Vec<(Contact, u64)> {

@@ -1,4 +1,4 @@
-//! The addresses at which nodes are found.
+//! The addresses of simulated nodes.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -15,13 +15,13 @@ impl NodeIndex {
     const PREFIX_V4: u32 = 10 << 24;
     const PORT: u16 = 4_444;
 
-    /// The address at which the node is dialled.
+    /// Returns the address at which peers dial this node.
     #[must_use]
     pub fn address<A: From<SocketAddr>>(self) -> A {
         self.socket_address().into()
     }
 
-    /// The address from which its datagrams over IPv4 come, and to which they go.
+    /// Returns the address at which this node sends and receives IPv4 datagrams.
     #[must_use]
     pub fn address_v4(self) -> SocketAddr {
         SocketAddr::new(Ipv4Addr::from(Self::PREFIX_V4 | self.0).into(), Self::PORT)
@@ -34,7 +34,7 @@ impl NodeIndex {
 }
 
 impl<M: Machine> Sim<M> {
-    /// The node at an address, if there has ever been one.
+    /// Returns the node that has this address, whether it is up or down.
     #[must_use]
     pub fn at_address(&self, address: &AddressOf<M>) -> Option<NodeIndex> {
         let own = M::Payload::socket_address(address);
@@ -42,10 +42,10 @@ impl<M: Machine> Sim<M> {
         own.or_else(|| self.addresses.get(address).copied())
     }
 
-    /// Lets another address lead to a node, such as a host name. Later calls for the same address replace
-    /// earlier ones, as when a name or an address is given to another host.
+    /// Adds an alias for a node, such as a host name. A later call for the same address reassigns
+    /// it, as when a name or address moves to another host.
     ///
-    /// The node's own address leads to it in any case. It is also the address that a peer sees when a link
+    /// The node's own address always remains valid, and is the one that peers see when a link
     /// opens.
     pub fn add_address(&mut self, node: NodeIndex, address: AddressOf<M>) {
         self.addresses.insert(address, node);

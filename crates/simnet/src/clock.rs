@@ -1,4 +1,4 @@
-//! The clocks of nodes.
+//! The clocks of simulated nodes, with skew and drift.
 
 use rs2p_machine::Time;
 

@@ -1,4 +1,4 @@
-//! Datagrams: they get lost, come twice, and overtake each other.
+//! Delivers datagrams, with loss, duplication and reordering.
 
 use std::net::SocketAddr;
 

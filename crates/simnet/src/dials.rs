@@ -1,4 +1,4 @@
-//! Dials, until a link opens or they fail.
+//! Tracks dials until they open a link or fail.
 
 use std::io;
 

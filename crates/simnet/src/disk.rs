@@ -1,4 +1,4 @@
-//! The disk of a node: what is on it after a crash.
+//! A simulated disk, and the data that survives a crash.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -8,18 +8,18 @@ use thiserror::Error;
 
 use crate::streams::Draws;
 
-/// The disk of a node: a map of values, as files in a directory, or as the entries of a store.
+/// The simulated disk of a node: a key-value map, like files in a directory or entries in a store.
 ///
-/// A [trial](crate::Trial::persist) writes to it in the place of the node's driver. A write takes a
-/// while, and is lost if the node stops before. There are two ways to write:
+/// A [trial](crate::Trial::persist) writes to it on behalf of the node's driver. A write takes
+/// time, and is lost if the node stops first. There are two kinds of write:
 ///
-/// - [`commit`](Self::commit) is a transaction, as of a database: after a crash, all of its changes
-///   are there or none, and no later transaction without the earlier ones. Damage is detected, and
-///   nothing is read from a damaged disk. `rs2p-store` behaves like this.
-/// - [`write`](Self::write) is a plain write to a file. Until a [`sync`](Self::sync), it is only in the
-///   memory of the host: it survives a crash of the process, but not always of the host. Then any of
-///   the writes since the last sync can be missing, whatever their order, or torn: the file has only
-///   the beginning of the value.
+/// - [`commit`](Self::commit) is a database transaction. It is atomic across a crash, and never
+///   survives without the earlier transactions. Corruption is detected, and nothing is read from a
+///   corrupt disk. `rs2p-store` behaves like this.
+/// - [`write`](Self::write) is a plain file write. Until a [`sync`](Self::sync), it is only in the
+///   host's memory, so it survives a process crash but not always a host crash. After a host crash,
+///   any unsynced write can be missing, regardless of order, or torn: only a prefix of the value
+///   remains.
 #[derive(Debug)]
 pub struct Disk {
     values: BTreeMap<Bytes, Stored>,
@@ -34,11 +34,11 @@ pub struct Disk {
     power_fails_at: Option<u64>,
 }
 
-/// A transaction or a sync of a [`Disk`], by the order in which they were started.
+/// The id of a transaction or sync on a [`Disk`]. Ids increase in start order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WriteId(u64);
 
-/// Why a [`Disk`] has not written something.
+/// An error writing to a [`Disk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DiskError {
@@ -115,13 +115,13 @@ impl Disk {
         }
     }
 
-    /// Starts a transaction that gives these keys new values, or removes those with `None`. Its result
-    /// comes from [`poll_result`](Self::poll_result).
+    /// Starts a transaction that sets each key to its value, or removes it if the value is `None`.
+    /// [`poll_result`](Self::poll_result) returns the result.
     pub fn commit(&mut self, changes: impl IntoIterator<Item = Change>) -> WriteId {
         self.start(Write::Commit(changes.into_iter().collect()))
     }
 
-    /// Writes a value, or removes it, without waiting until that is durable.
+    /// Writes or removes a value, without waiting for durability.
     ///
     /// # Errors
     /// The disk is full or fails. Nothing has changed.
@@ -133,19 +133,19 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes everything durable that was written before. Its result comes from
-    /// [`poll_result`](Self::poll_result).
+    /// Starts making all earlier writes durable. [`poll_result`](Self::poll_result) returns the
+    /// result.
     pub fn sync(&mut self) -> WriteId {
         self.start(Write::Sync)
     }
 
-    /// The next result of a transaction or a sync, in the order in which they were started. Those that
-    /// failed have changed nothing.
+    /// Returns the next result of a transaction or sync, in start order. A failed one has changed
+    /// nothing.
     pub fn poll_result(&mut self) -> Option<(WriteId, Result<(), DiskError>)> {
         self.results.pop_front()
     }
 
-    /// Whether a transaction or a sync has no result yet.
+    /// Returns `true` if a transaction or sync is pending, or its result has not been polled.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         !self.results.is_empty() || self.queue.iter().any(Pending::is_barrier)

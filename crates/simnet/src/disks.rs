@@ -1,4 +1,4 @@
-//! The disks of all nodes, and when they have something to report.
+//! The disks of all nodes, and the times of their next events.
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,8 @@ use crate::outcome::TraceWindow;
 use crate::sim::NodeIndex;
 use crate::world::World;
 
-/// Why a bound or an invariant is violated: facts for the reader, and the part of a trace that shows them.
+/// The explanation of a violated bound or invariant: facts for the reader, and the part of a trace
+/// that shows them.
 ///
 /// ```
 /// use std::time::Duration;
@@ -27,12 +28,12 @@ use crate::world::World;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// One sentence each.
+    /// The facts, one sentence each.
     pub facts: Vec<String>,
-    /// The nodes that a trace has to show, the most important one first.
+    /// The nodes to trace, the most important one first.
     pub nodes: Vec<NodeIndex>,
-    /// The time that a trace has to show, since the start of the simulation. If it ends at
-    /// [`Duration::MAX`], the simulator chooses it: see [`missing_since`](Self::missing_since).
+    /// The time range to trace, since the start of the simulation. If it ends at [`Duration::MAX`],
+    /// the simulator chooses it: see [`missing_since`](Self::missing_since).
     pub during: Range<Duration>,
 }
 
@@ -40,16 +41,17 @@ impl Evidence {
     /// Nodes of a trace. More would hide what matters.
     const NODES: usize = 4;
 
-    /// Evidence about something that happened during this time since the start of the simulation.
+    /// Creates evidence for a time range, measured from the start of the simulation.
     #[must_use]
     pub fn new(during: Range<Duration>) -> Self {
         Self { facts: Vec::new(), nodes: Vec::new(), during }
     }
 
-    /// Evidence that something should have happened since then, and has not.
+    /// Creates evidence for something that should have happened after `since`, but has not.
     ///
-    /// The trace shows 5 s, and ends at the violation at the latest. If faults were active in these 5 s, and
-    /// have ended since, it begins at their end: they may have prevented it so far, but not afterwards.
+    /// The trace covers 5 s, and ends no later than the violation. If faults were active in those 5
+    /// s and have since ended, the trace starts at their end, because they may have caused the
+    /// delay until then.
     #[must_use]
     pub fn missing_since(since: Duration) -> Self {
         Self::new(since..Duration::MAX)
@@ -108,14 +110,14 @@ impl TraceWindow {
 }
 
 impl<M: Machine> World<M> {
-    /// A loss in words, with the fault that caused it.
+    /// Describes a loss, and the fault that caused it.
     #[must_use]
     pub fn describe_loss(&self, loss: &Loss) -> String {
         let (at, fault) = (loss.at.as_secs_f64(), self.describe_fault(loss.fault));
         format!("lost at {at:.3} s: {}{fault}", loss.reason)
     }
 
-    /// Why a message is still queued, in words, with the fault that blocks it.
+    /// Describes why a message is still queued, and the fault that blocks it.
     #[must_use]
     pub fn describe_queued(&self, queued: &Queued) -> String {
         let reason = if queued.is_blocked { "a partition" } else { "earlier messages" };

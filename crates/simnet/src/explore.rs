@@ -1,4 +1,4 @@
-//! Searches seeds for one with which a test fails.
+//! Searches for a seed that makes a test fail.
 
 use std::env;
 use std::num::NonZeroUsize;
@@ -9,7 +9,7 @@ use std::thread;
 
 use crate::panics::{self, Panic};
 
-/// Runs a test with each of these seeds, on all cores, and fails with the smallest one that fails.
+/// Runs `test` with each seed on all cores, and panics with the smallest seed that fails.
 ///
 /// ```
 /// use std::time::Duration;

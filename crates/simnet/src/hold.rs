@@ -1,4 +1,4 @@
-//! Nodes that do not keep up: paused ones, and slow ones.
+//! Queues the inputs of paused and slow nodes.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -39,8 +39,8 @@ impl<P: Payload> Default for Hold<P> {
 }
 
 impl<M: Machine> Sim<M> {
-    /// Stops a node for a while, as its system or a debugger might: its links stay open, nothing is
-    /// read, and its clock goes on. `false` when it is down.
+    /// Suspends a node, as an operating system or debugger would. Its links stay open and its clock
+    /// keeps running, but it reads nothing. Returns `false` if the node is down.
     pub fn pause(&mut self, node: NodeIndex) -> bool {
         let is_up = self.is_up(node);
         if is_up {
@@ -50,7 +50,7 @@ impl<M: Machine> Sim<M> {
         is_up
     }
 
-    /// Makes a node take `each` for every input and timeout. `false` when it is down.
+    /// Makes a node spend `each` on every input and timeout. Returns `false` if the node is down.
     pub fn slow_down(&mut self, node: NodeIndex, each: Duration) -> bool {
         let is_up = self.is_up(node);
         if is_up {
@@ -59,8 +59,8 @@ impl<M: Machine> Sim<M> {
         is_up
     }
 
-    /// Lets a paused or slow node go on as usual; what has come meanwhile comes now. Tells how many
-    /// things were held up.
+    /// Restores a paused or slow node to normal speed, and delivers its queued inputs. Returns the
+    /// number of inputs and timeouts that were delayed.
     pub fn resume(&mut self, node: NodeIndex) -> u64 {
         let Some(mut hold) = self.let_go_on(node) else { return 0 };
         self.note(node, What::Paused(false));
@@ -72,7 +72,7 @@ impl<M: Machine> Sim<M> {
         hits
     }
 
-    /// How many things have been held up at a paused or slow node so far.
+    /// Returns the number of inputs and timeouts delayed so far at a paused or slow node.
     #[must_use]
     pub fn held_up(&self, node: NodeIndex) -> u64 {
         self.nodes[node.0 as usize].hold.as_ref().map_or(0, |hold| hold.hits)

@@ -1,4 +1,4 @@
-//! What a node that starts is given.
+//! The parameters of a starting node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,27 +10,28 @@ use rs2p_machine::{Machine, Time};
 use crate::links::AddressOf;
 use crate::sim::NodeIndex;
 
-/// A node that is about to start, for the first time or again.
+/// The parameters of a node that is about to start or restart.
 #[derive(Debug)]
 pub struct NodeInit<M: Machine> {
-    /// Its number.
+    /// The index of the node.
     pub node: NodeIndex,
     /// The address at which other nodes dial it. Its address for datagrams over IPv4 is
     /// [`node.address_v4()`](NodeIndex::address_v4).
     pub address: AddressOf<M>,
     /// The time by the clock of its host.
     pub now: Time,
-    /// The seed for its random choices: another one for each node and each start.
+    /// The seed for its random choices, which differs for each node and each start.
     pub seed: u64,
     /// The address of the first node of the network; `None` for that node itself.
     pub first: Option<AddressOf<M>>,
-    /// How often it has been started before.
+    /// The number of earlier starts.
     pub lives: u64,
-    /// Its state when it went down, to take from it what would be on its disk. `None` for a node that
-    /// starts for the first time, or lost its state, and in a [trial](crate::Trial) that uses
+    /// The node's machine at the time it went down, from which to take persistent state. `None` on
+    /// the first start, after a loss of state, and in a [trial](crate::Trial) that uses
     /// [disks](Self::disk).
     pub former: Option<M>,
-    /// What is on its disk: see [`Trial::persist`](crate::Trial::persist). Empty if disks are not used.
+    /// The contents of its disk: see [`Trial::persist`](crate::Trial::persist). Empty if disks are
+    /// not used.
     pub disk: BTreeMap<Bytes, Bytes>,
     /// How many nodes it can choose its seeds from, itself included if it was there before.
     pub(crate) nodes: u32,
@@ -40,8 +41,8 @@ pub struct NodeInit<M: Machine> {
 }
 
 impl<M: Machine> NodeInit<M> {
-    /// Up to `count` other nodes that were added before, chosen at random, up or down. Each call
-    /// returns the same nodes.
+    /// Returns up to `count` other existing nodes, up or down, chosen at random. Each call returns
+    /// the same nodes.
     #[must_use]
     pub fn others(&self, count: usize) -> Vec<NodeIndex> {
         let is_other = |node: &&NodeIndex| node.0 < self.nodes && **node != self.node;
@@ -60,7 +61,7 @@ impl<M: Machine> NodeInit<M> {
         chosen
     }
 
-    /// The addresses of [`others`](Self::others), to join the network.
+    /// Returns the addresses of [`others`](Self::others), for joining the network.
     #[must_use]
     pub fn seeds(&self, count: usize) -> Vec<AddressOf<M>> {
         self.others(count).into_iter().map(NodeIndex::address).collect()

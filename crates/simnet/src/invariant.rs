@@ -1,4 +1,4 @@
-//! What must hold, whatever happens.
+//! Invariants and their violations.
 
 use std::time::Duration;
 
@@ -10,56 +10,56 @@ use crate::sim::{NodeIndex, Sim};
 use crate::time::duration;
 use crate::trace::Moment;
 
-/// What was seen that must not be.
+/// An observation that violates an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// At which node, if at one.
+    /// The affected node, if the observation concerns one node.
     pub node: Option<NodeIndex>,
-    /// What was seen, in words.
+    /// A description of the observation.
     pub seen: String,
-    /// What explains it. By default, a trace shows the last things that happened at the node.
+    /// The explanation. Without one, a trace shows the node's most recent events.
     pub evidence: Option<Box<Evidence>>,
 }
 
 impl Broken {
-    /// Something seen at a node.
+    /// Creates an observation about one node.
     #[must_use]
     pub fn at(node: NodeIndex, seen: impl Into<String>) -> Self {
         Self { node: Some(node), seen: seen.into(), evidence: None }
     }
 
-    /// Something seen of the network as a whole.
+    /// Creates an observation about the whole network.
     #[must_use]
     pub fn anywhere(seen: impl Into<String>) -> Self {
         Self { node: None, seen: seen.into(), evidence: None }
     }
 
-    /// Adds what explains it.
+    /// Attaches an explanation.
     #[must_use]
     pub fn because(self, evidence: Evidence) -> Self {
         Self { evidence: Some(Box::new(evidence)), ..self }
     }
 }
 
-/// The first time that something was seen that must not be.
+/// The first violation of an invariant in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The invariant's name.
     pub invariant: String,
-    /// What was seen.
+    /// The observation that violates it.
     pub broken: Broken,
     /// The seed of the run.
     pub seed: u64,
-    /// When, since the start of the simulation.
+    /// The time since the start of the simulation.
     pub at: Duration,
-    /// The last things that happened: at that node, if it is about one.
+    /// The most recent events: those of the affected node, if there is one.
     pub recent: Vec<Moment>,
 }
 
 /// Something that must hold at any time, as one who sees everything judges it.
 type Check<'a, M> = Box<dyn FnMut(&Sim<M>) -> Result<(), Broken> + 'a>;
 
-/// Lets a simulation run, and looks at intervals and at the end whether all is as it must be.
+/// Runs a simulation, and checks invariants at regular intervals and at the end.
 ///
 /// ```
 /// use rs2p_base::{LinkConfig, Links, LocalNode, NetworkId, NodeId};
@@ -93,14 +93,14 @@ pub struct Watch<'a, M: Machine> {
 }
 
 impl<'a, M: Machine> Watch<'a, M> {
-    /// A watch that checks at this interval: one microsecond at least.
+    /// Creates a watch that checks at this interval, which is raised to at least 1 µs.
     #[must_use]
     pub fn every(interval: Duration) -> Self {
         let interval = interval.max(Duration::from_micros(1));
         Self { interval, next: interval, invariants: Vec::new() }
     }
 
-    /// Something that must always hold.
+    /// Adds an invariant.
     #[must_use]
     pub fn always(
         mut self,
@@ -111,11 +111,11 @@ impl<'a, M: Machine> Watch<'a, M> {
         self
     }
 
-    /// Runs until `until` after the start of the simulation, and calls `on_event` for each event that a
-    /// node emits.
+    /// Runs until `until` after the start of the simulation, and calls `on_event` for each event
+    /// that a node emits.
     ///
     /// # Errors
-    /// Something does not hold. The simulation has stopped there.
+    /// Returns the first violation. The simulation stops at that time.
     pub fn run_until(
         &mut self,
         sim: &mut Sim<M>,
@@ -143,7 +143,7 @@ impl Violation {
     /// How many of the last moments are told.
     const RECENT: usize = 24;
 
-    /// What was just seen.
+    /// Creates a violation at the current time of `sim`, with its most recent events.
     pub fn new<M: Machine>(sim: &Sim<M>, invariant: &str, broken: Broken) -> Self {
         let is_about = |moment: &&Moment| broken.node.is_none_or(|node| moment.node == node);
         let mut recent: Vec<Moment> =

@@ -1,4 +1,4 @@
-//! Links: byte streams between two nodes, of which whole messages are carried.
+//! Simulated links, which carry byte streams or whole messages between two nodes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -510,7 +510,7 @@ impl<M: Machine> Sim<M> {
         end.is_blocked || self.rules.is_blocked(end.node, end.peer)
     }
 
-    /// The other end of a link.
+    /// Returns the other end of a link.
     #[must_use]
     pub fn other_end(&self, link: LinkId) -> Option<LinkId> {
         self.ends.get(link).map(|end| end.other)
@@ -526,8 +526,8 @@ impl<M: Machine> Sim<M> {
         self.ends.get_open(link).map(|end| end.is_blocked = true).is_some()
     }
 
-    /// Ends [`block_link`](Self::block_link), and sends what has waited. Returns `false` if the link was not
-    /// blocked.
+    /// Undoes [`block_link`](Self::block_link), and sends the queued data. Returns `false` if the
+    /// link was not blocked.
     pub fn unblock_link(&mut self, link: LinkId) -> bool {
         let was_blocked =
             self.ends.get_mut(link).is_some_and(|end| std::mem::take(&mut end.is_blocked));
@@ -537,14 +537,14 @@ impl<M: Machine> Sim<M> {
         was_blocked
     }
 
-    /// Closes a link for a reason that the driver has, such as invalid data. The node is informed at once,
-    /// and its peer after all that was sent before.
+    /// Closes a link as a driver would, for example after invalid data. The node is notified
+    /// immediately, and its peer after receiving all data sent before.
     pub fn close_link(&mut self, link: LinkId, reason: impl Into<CloseReasonOf<M>>) {
         self.close(link, reason.into());
     }
 
-    /// Breaks a link, as a fault of the network would: both ends hear of a reset, and what was
-    /// under way is lost. `false` when it is not open.
+    /// Resets a link as a network fault would: both ends see a reset, and data in flight is lost.
+    /// Returns `false` if the link is not open.
     pub fn reset_link(&mut self, link: LinkId) -> bool {
         let is_whole = self.ends.get_open(link).is_some_and(|end| !end.is_broken);
         if is_whole {

@@ -1,4 +1,4 @@
-//! Messages and datagrams that were lost on their way, and the reasons.
+//! Records lost messages and datagrams, and the causes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -12,13 +12,13 @@ use crate::time::duration;
 /// A message or datagram that was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// When, since the start of the simulation.
+    /// The time since the start of the simulation.
     pub at: Duration,
     /// The sender.
     pub from: NodeIndex,
     /// The node that did not receive it.
     pub to: NodeIndex,
-    /// The beginning of its digest, as in [`What::Message`](crate::What::Message).
+    /// The prefix of the message's digest, as in [`What::Message`](crate::What::Message).
     pub message: u32,
     /// The reason.
     pub reason: LossReason,
@@ -108,19 +108,19 @@ impl Losses {
 }
 
 impl<M: Machine> Sim<M> {
-    /// The last messages and datagrams that were lost, from the oldest to the newest: up to 65,536.
+    /// Returns the most recent 65,536 lost messages and datagrams, oldest first.
     pub fn losses(&self) -> impl DoubleEndedIterator<Item = &Loss> {
         self.losses.last.iter()
     }
 
-    /// The copies of a message that were lost on their way to a node, among the last losses. `message` is
-    /// the beginning of its digest.
+    /// Returns the recent losses of a message on its way to the node `to`. `message` is the prefix
+    /// of its digest.
     pub fn losses_of(&self, message: u32, to: NodeIndex) -> impl Iterator<Item = &Loss> {
         self.losses().filter(move |loss| loss.message == message && loss.to == to)
     }
 
-    /// The copies of a message that are still queued at their senders, on links to a node. `message` is the
-    /// beginning of its digest.
+    /// Returns the copies of a message that are still queued on links to the node `to`. `message`
+    /// is the prefix of its digest.
     pub fn queued(&self, message: u32, to: NodeIndex) -> impl Iterator<Item = Queued> {
         let holds = move |frame: &M::Payload| mark(frame.digest()) == message;
         let ends = self.ends.iter().filter(move |end| end.peer == to && end.waiting().any(holds));

@@ -1,4 +1,4 @@
-//! The memory of the process, for runs that do not share it with others.
+//! Measures the memory use of a run that has the process to itself.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

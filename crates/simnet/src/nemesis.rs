@@ -1,4 +1,4 @@
-//! Makes the faults of a plan happen, and counts their effects.
+//! Injects the faults of a plan, and counts their effects.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the network between the nodes is like.
+//! The properties of the simulated network.
 
 use std::time::Duration;
 
@@ -7,41 +7,41 @@ use thiserror::Error;
 use crate::streams::Draws;
 use crate::time::{duration, micros};
 
-/// What links and datagrams meet on their way. Times are exact to a microsecond.
+/// The properties of the simulated network. Times have a resolution of one microsecond.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// One way, between nodes of the same region and of different ones: the shortest and the
-    /// longest. Each link, and each pair of nodes that exchange datagrams, draws its own once.
+    /// The range of one-way latencies, within and between regions. Each link, and each pair of
+    /// nodes that exchange datagrams, draws its latency once.
     pub latency: Latency,
-    /// By how much a single delivery may be later than that. Streams stay in order.
+    /// The maximum random delay added to each delivery. Streams stay in order.
     pub jitter: Duration,
-    /// Bytes per second that a link carries in each direction; `None` for as many as come.
+    /// The bandwidth of a link in bytes per second and direction, or `None` for no limit.
     pub bandwidth: Option<u64>,
-    /// Bytes that may be under way on a link in each direction, or wait to be read, before its
-    /// sender has to wait; `None` for as many as come. One frame always passes.
+    /// The bytes per link and direction that may be in flight or unread before the sender must
+    /// wait, or `None` for no limit. A single frame always passes.
     pub buffer: Option<usize>,
-    /// Bytes that may wait at the sender of a link, as in the tokio driver's send queue. A link
-    /// that exceeds it is closed as [`SlowReader`](rs2p_machine::Disconnect::SlowReader).
+    /// The size in bytes of a link's send queue, as in the tokio driver. A link that exceeds it is
+    /// closed as [`SlowReader`](rs2p_machine::Disconnect::SlowReader).
     pub send_queue: usize,
-    /// How long a dial may go without an answer.
+    /// The time after which an unanswered dial fails.
     pub dial_timeout: Duration,
-    /// What becomes of datagrams.
+    /// The loss, duplication and reordering of datagrams.
     pub datagrams: Datagrams,
     /// Whether each message is encoded, and decoded on arrival, as on a real link. Without it, nodes
     /// receive the same messages, and a run is faster.
     pub encoded: bool,
 }
 
-/// What becomes of datagrams, as shares from 0 to 1. Rules may make it worse.
+/// The probabilities of datagram faults, each from 0 to 1. Rules can add further faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Datagrams {
-    /// How many are lost.
+    /// The probability that a datagram is lost.
     pub loss: f64,
-    /// How many arrive twice.
+    /// The probability that a datagram arrives twice.
     pub duplication: f64,
-    /// How many are held up, so that later ones overtake them.
+    /// The probability that a datagram is delayed, so that later ones can overtake it.
     pub reordering: f64,
-    /// For how long at the most.
+    /// The maximum delay of a reordered datagram.
     pub held_up: Duration,
 }
 
@@ -58,14 +58,14 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// One region for all.
+    /// Creates a single region with latencies from `shortest` to `longest`.
     #[must_use]
     pub fn uniform(shortest: Duration, longest: Duration) -> Self {
         Self { matrix: vec![vec![(micros(shortest), micros(longest.max(shortest)))]] }
     }
 
-    /// A matrix of `(shortest, longest)`: a row for each region of a sender, with a column for each
-    /// region of a receiver. The two directions of a link can differ.
+    /// Creates regions from a matrix of `(shortest, longest)`, with a row per sending region and a
+    /// column per receiving region. The two directions of a link can differ.
     ///
     /// # Errors
     /// The matrix is not square, or empty.
@@ -79,13 +79,13 @@ impl Latency {
         Ok(Self { matrix: matrix.collect() })
     }
 
-    /// How many regions there are.
+    /// Returns the number of regions.
     #[must_use]
     pub fn region_count(&self) -> usize {
         self.matrix.len()
     }
 
-    /// The shortest and the longest from one region to another.
+    /// Returns the shortest and longest latency from one region to another.
     #[must_use]
     pub fn between(&self, from: usize, to: usize) -> (Duration, Duration) {
         let (shortest, longest) = self.micros_between(from, to);
@@ -109,14 +109,14 @@ impl Latency {
     }
 }
 
-/// A matrix of regions has as many rows as columns, and one at least.
+/// The error for a latency matrix that is empty or not square.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("a latency matrix needs as many rows as columns, and one at least")]
 pub struct NotSquare;
 
 impl Default for Network {
-    /// 10 to 80 ms one way, 2 ms of jitter, links that carry as much as comes, the tokio driver's
-    /// send queue of 16 MiB, dials of 10 s at most, and datagrams that all arrive once.
+    /// A network with 10 to 80 ms of one-way latency, 2 ms of jitter, unlimited bandwidth, the
+    /// tokio driver's 16 MiB send queue, a 10 s dial timeout, and no datagram faults.
     fn default() -> Self {
         Self {
             latency: Latency::uniform(Duration::from_millis(10), Duration::from_millis(80)),

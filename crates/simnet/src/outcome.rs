@@ -1,57 +1,57 @@
-//! What a run came to, as data: for tables, reports, comparisons and other programs.
+//! The results of a run, as data for tables, reports, comparisons and other programs.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What became of one scenario with one seed.
+/// The result of running one scenario with one seed.
 ///
-/// All of it but [`speed`](Self::speed) is the same every time.
+/// All fields except [`speed`](Self::speed) are deterministic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
     /// The scenario's name.
     pub scenario: String,
-    /// What it is about, in a sentence.
+    /// A one-sentence description of the scenario.
     pub about: String,
     /// The layer under test.
     pub layer: String,
     /// The seed.
     pub seed: u64,
-    /// Nodes at the start.
+    /// The initial number of nodes.
     pub nodes: u32,
     /// The bug that was planted, if any.
     pub bug: Option<String>,
     /// The command that repeats this run, if it was started by a command.
     pub reproduce: Option<String>,
-    /// The scenario as it stood in its file.
+    /// The text of the scenario file.
     pub source: String,
-    /// What the seed drew where the scenario leaves room, by the place in the scenario.
+    /// The values drawn from the seed, by their location in the scenario.
     pub drawn: BTreeMap<String, String>,
-    /// The digest of the run: equal digests are equal runs.
+    /// The digest of the run. Equal digests indicate equal runs.
     pub digest: String,
-    /// The phases, in order; those after a broken invariant are missing.
+    /// The phases, in order. Phases after a violated invariant are missing.
     pub phases: Vec<PhaseOutcome>,
-    /// What is wrong. Nothing when the run has passed.
+    /// The failures. Empty if the run passed.
     pub failures: Vec<Failure>,
     /// Figures over time.
     pub series: Vec<Series>,
     /// Distributions over the whole run.
     pub distributions: Vec<Distribution>,
-    /// The network as it was at the end.
+    /// The topology at the end of the run.
     pub graph: Graph,
-    /// What it cost this computer.
+    /// The real time and memory that the run used.
     pub speed: Speed,
 }
 
 impl Outcome {
-    /// Whether every bound and invariant held and every fault fired.
+    /// Returns `true` if all bounds and invariants held, and every fault had an effect.
     #[must_use]
     pub fn passed(&self) -> bool {
         self.failures.is_empty()
     }
 
-    /// A figure of the last phase that has it.
+    /// Returns a figure from the last phase that measured it.
     #[must_use]
     pub fn figure(&self, name: &str) -> Option<f64> {
         let mut last_first = self.phases.iter().rev();
@@ -59,69 +59,69 @@ impl Outcome {
     }
 }
 
-/// What became of a phase.
+/// The result of a phase.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PhaseOutcome {
-    /// Its name.
+    /// The name of the phase.
     pub name: String,
-    /// When it began and ended, in virtual seconds since the start.
+    /// The start time, in virtual seconds since the start of the run.
     pub from: f64,
-    /// When it ended.
+    /// The end time, in the same unit.
     pub to: f64,
-    /// What was measured in it, by the names that bounds use.
+    /// The measured figures, by the names that bounds use.
     pub figures: BTreeMap<String, f64>,
-    /// The bounds it stated, and whether they held.
+    /// The bounds of the phase, and whether they held.
     pub bounds: Vec<BoundOutcome>,
-    /// The faults that began in it.
+    /// The faults that began in this phase.
     pub faults: Vec<FaultOutcome>,
 }
 
-/// Whether a bound held.
+/// The result of checking a bound.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BoundOutcome {
-    /// As it stands in the scenario: `heard >= 0.999`.
+    /// The bound as written in the scenario, such as `heard >= 0.999`.
     pub bound: String,
-    /// What was measured; nothing when there was nothing to measure.
+    /// The measured value, or `None` if there was nothing to measure.
     pub measured: Option<f64>,
-    /// Whether it held.
+    /// Whether the bound held.
     pub held: bool,
 }
 
-/// What a fault did.
+/// The effect of a fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultOutcome {
-    /// Its number in the run, by which it can be left out.
+    /// The number of the fault in the run, which can be used to omit it.
     #[serde(default)]
     pub number: usize,
-    /// What it was: `partition of 500 nodes`.
+    /// A description, such as `partition of 500 nodes`.
     pub fault: String,
-    /// When it began, in virtual seconds since the start.
+    /// The start time, in virtual seconds since the start of the run.
     pub from: f64,
-    /// When it ended; the end of the run for one that never did.
+    /// The end time, or the end of the run if the fault never ended.
     pub to: f64,
-    /// How often it had an effect; a run with a fault that had none fails.
+    /// The number of times that the fault had an effect. A fault without effect fails the run.
     pub hits: u64,
-    /// What was counted: `messages, dials and datagrams held up`.
+    /// What `hits` counts, such as `messages, dials and datagrams blocked`.
     pub counted: String,
 }
 
-/// Something that is wrong.
+/// A reason why a run failed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Failure {
-    /// Which rule was broken: an invariant's name, a bound, or `fault without effect`.
+    /// The violated rule: the name of an invariant, a bound, or `fault without effect`.
     pub rule: String,
-    /// What was seen, in words.
+    /// A description of the observation.
     pub seen: String,
-    /// When, in virtual seconds since the start.
+    /// The time, in virtual seconds since the start of the run.
     pub at: f64,
-    /// At which node, if at one.
+    /// The affected node, if the failure concerns one node.
     pub node: Option<u32>,
-    /// The last things that happened there before, a line each.
+    /// The events that preceded the failure, one per line.
     pub recent: Vec<String>,
-    /// Facts that explain it, a sentence each.
+    /// Facts that explain the failure, one sentence each.
     #[serde(default)]
     pub evidence: Vec<String>,
-    /// What a trace has to show to explain it, if that is known.
+    /// The nodes and time range to trace for an explanation, if known.
     #[serde(default)]
     pub trace: Option<Box<TraceWindow>>,
 }
@@ -136,17 +136,17 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Some nodes during some time: what a [trace](crate::Catalog::trace) shows.
+/// The nodes and time range that a [trace](crate::Catalog::trace) covers.
 ///
-/// Its text (`Display`) are the options of the command line that print it. Times are rounded outwards, to
+/// `Display` writes the command-line options that print this trace. It rounds times outwards to
 /// whole milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TraceWindow {
     /// The nodes, by number.
     pub nodes: Vec<u32>,
-    /// From when on, in virtual seconds since the start.
+    /// The start time, in virtual seconds since the start of the run.
     pub from: f64,
-    /// Until when.
+    /// The end time, in the same unit.
     pub to: f64,
 }
 
@@ -161,7 +161,7 @@ impl fmt::Display for TraceWindow {
 /// A figure over time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Series {
-    /// What it shows.
+    /// The name of the figure.
     pub name: String,
     /// Its unit; empty for a count or share.
     pub unit: String,
@@ -169,63 +169,63 @@ pub struct Series {
     pub points: Vec<(f64, f64)>,
 }
 
-/// A distribution.
+/// The cumulative distribution of a quantity.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Distribution {
-    /// What is distributed.
+    /// The name of the quantity.
     pub name: String,
     /// Its unit.
     pub unit: String,
-    /// How many values there were.
+    /// The number of samples.
     pub count: u64,
-    /// `(value, share of all that are no larger)`, rising.
+    /// `(value, fraction of samples that are no larger)`, in ascending order.
     pub points: Vec<(f64, f64)>,
 }
 
-/// The network as it was at a moment. Of a large one a sample, drawn from the seed.
+/// A snapshot of the topology. For a large network, it is a sample drawn from the seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Graph {
     /// The nodes shown, by number.
     pub nodes: Vec<GraphNode>,
-    /// Links between nodes shown, as places in `nodes`.
+    /// The links between the nodes shown, as indices into `nodes`.
     pub links: Vec<(u32, u32)>,
-    /// How many nodes there are in all.
+    /// The total number of nodes in the network.
     pub of: u32,
 }
 
 /// A node in a [`Graph`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GraphNode {
-    /// Its number.
+    /// The index of the node.
     pub node: u32,
-    /// Where it stands on the ring of ids, 0 to 1.
+    /// The position on the ring of ids, from 0 to 1.
     pub position: f64,
     /// Whether it is up.
     pub is_up: bool,
-    /// How many links it has, those to nodes not shown included.
+    /// The number of links, including those to nodes that are not shown.
     pub links: u32,
-    /// The first node of its component; its own number when it is alone or down.
+    /// The first node of its component, or its own index if it is isolated or down.
     pub component: u32,
-    /// Whether it misbehaves on purpose.
+    /// Whether it is byzantine.
     pub is_byzantine: bool,
 }
 
-/// What a run cost the computer. Differs from run to run.
+/// The real time and memory that a run used. These vary between runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Speed {
-    /// Seconds on the computer's clock.
+    /// The wall-clock time in seconds.
     pub wall: f64,
     /// Virtual seconds that passed.
     pub virtual_seconds: f64,
     /// Messages and datagrams delivered.
     pub deliveries: u64,
-    /// Bytes of memory for each node, taken over the whole process once all nodes had joined;
-    /// nothing where the system does not tell, or where other runs share the process.
+    /// The memory per node in bytes, measured over the whole process once all nodes had joined.
+    /// `None` if the system does not report it, or other runs share the process.
     pub bytes_per_node: Option<u64>,
 }
 
 impl Speed {
-    /// Deliveries for each second on the computer's clock.
+    /// Returns the deliveries per wall-clock second.
     #[must_use]
     pub fn deliveries_per_second(&self) -> f64 {
         if self.wall > 0.0 { self.deliveries as f64 / self.wall } else { 0.0 }

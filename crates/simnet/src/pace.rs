@@ -1,4 +1,4 @@
-//! How often users act.
+//! The rate of user operations.
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -6,11 +6,11 @@ use serde::Deserialize;
 
 use crate::spread::{Span, Spread};
 
-/// How often the users of a network act during a phase.
+/// The rate of user operations during a phase.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pace {
-    /// The time from one operation to the next, 100 µs at least. Each is drawn anew from the range.
+    /// The interval between operations, at least 100 µs. Each interval is drawn from this range.
     pub every: Spread<Span>,
     /// How long before the end of the phase the operations end, so that their effects can be measured.
     /// Default: 0.
@@ -21,8 +21,8 @@ pub struct Pace {
 impl Pace {
     const SHORTEST: u64 = 100;
 
-    /// When the next operation begins, after one at `from`; `None` if it is the last one of a phase that
-    /// ends at `until`.
+    /// Returns the time of the operation after the one at `from`, or `None` if no more fit into a
+    /// phase that ends at `until`.
     #[must_use]
     pub fn next(&self, from: Span, until: Span, rng: &mut Xoshiro256PlusPlus) -> Option<Span> {
         let least = self.every.least().0.max(Self::SHORTEST);

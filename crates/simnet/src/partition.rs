@@ -1,4 +1,4 @@
-//! Partitions: nodes that cannot reach each other for a while.
+//! Network partitions, and the connected components of a network.
 
 use rs2p_machine::Machine;
 
@@ -13,8 +13,8 @@ pub struct Partition(Vec<RuleId>);
 impl<M: Machine> Sim<M> {
     /// Separates `nodes` from all other nodes, including those that are added later.
     ///
-    /// Open links stay open: what is sent over them arrives after the partition, as TCP repeats it. Dials
-    /// time out, and datagrams are lost.
+    /// Open links stay open, and their data arrives after the partition heals, as with TCP
+    /// retransmission. Dials time out, and datagrams are lost.
     pub fn partition(&mut self, nodes: &[NodeIndex]) -> Partition {
         let nodes = set(nodes);
         let others = nodes.others();
@@ -27,7 +27,7 @@ impl<M: Machine> Sim<M> {
         self.cut(&[(&one, &other), (&other, &one)])
     }
 
-    /// Blocks one direction: nothing that nodes `from` one group send reaches the nodes of the other one.
+    /// Blocks traffic in one direction, from the nodes in `from` to those in `to`.
     pub fn partition_one_way(&mut self, from: &[NodeIndex], to: &[NodeIndex]) -> Partition {
         self.cut(&[(&set(from), &set(to))])
     }
@@ -38,8 +38,8 @@ impl<M: Machine> Sim<M> {
         partition.0.into_iter().map(|rule| self.remove_rule(rule)).sum()
     }
 
-    /// Which nodes can reach each other over open links through which something gets now: for each
-    /// node the first one of its component; nothing for nodes that are down.
+    /// Returns the connected components over open, unblocked links. The entry for each node is the
+    /// first node of its component, or `None` if the node is down.
     #[must_use]
     pub fn components(&self) -> Vec<Option<NodeIndex>> {
         let mut root: Vec<u32> = (0..self.nodes.len() as u32).collect();

@@ -1,4 +1,4 @@
-//! Byte streams arrive in other pieces than they were sent in, as with TCP.
+//! Splits and merges the chunks of byte streams, as TCP does.
 //!
 //! Half of the pieces that a node sends are split, and the second part arrives up to a millisecond later. A
 //! node reads a piece together with the next one if that arrives within a millisecond, half of the time; a

@@ -1,4 +1,4 @@
-//! Rules that stand between nodes: what happens to what one says to another.
+//! Rules that block, delay or break the traffic between nodes.
 
 use std::time::Duration;
 
@@ -7,40 +7,41 @@ use crate::sim::NodeIndex;
 use crate::streams::Draws;
 use crate::time::micros;
 
-/// What befalls everything that nodes of one set send to nodes of another, for as long as the rule
-/// stands. Rules stack: each that fits has its say.
+/// An effect on all traffic from one set of nodes to another, until the rule is removed. Rules
+/// stack: every matching rule applies.
 #[derive(Clone, Debug)]
 pub struct Rule {
-    /// Whose words.
+    /// The senders.
     pub from: NodeSet,
-    /// To whom.
+    /// The receivers.
     pub to: NodeSet,
-    /// What befalls them.
+    /// The effect on their traffic.
     pub effect: Effect,
 }
 
-/// What a [`Rule`] does.
+/// The effect of a [`Rule`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Effect {
-    /// Nothing gets through. What goes onto a link waits for the rule to end, as TCP repeats it;
-    /// dials time out; datagrams are lost.
+    /// Blocks all traffic. Data on links waits until the rule ends, as with TCP retransmission.
+    /// Dials time out, and datagrams are lost.
     Block,
-    /// Everything takes so much longer.
+    /// Adds a fixed delay to all traffic.
     Delay(Duration),
-    /// A link carries no more than so many bytes a second.
+    /// Limits each link to this many bytes per second.
     Bandwidth(u64),
-    /// A message resets its link so often (0 to 1), and is lost with it; a datagram is lost.
+    /// With this probability (0 to 1), a message resets its link and is lost, or a datagram is
+    /// lost.
     Break(f64),
-    /// Everything takes longer, by a heavy-tailed time with this median. One in ten is later than 6
-    /// times the median, one in a hundred than 40 times, and one in a thousand than 200 times; nothing
-    /// is later than a minute. Links stay in order, so one late message delays those behind it.
+    /// Adds a heavy-tailed delay with this median. One delay in ten exceeds 6 times the median, one
+    /// in a hundred 40 times, and one in a thousand 200 times. The maximum is one minute. Links
+    /// stay in order, so a late message also delays those after it.
     Tail(Duration),
     /// Datagrams are lost, duplicated or delayed. Messages on links are not.
     Datagrams(Datagrams),
 }
 
-/// A rule that stands.
+/// The id of an active rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleId(pub(crate) u64);
 
@@ -53,20 +54,20 @@ pub struct NodeSet {
 }
 
 impl NodeSet {
-    /// All nodes, those still to come included.
+    /// Returns the set of all nodes, including those added later.
     #[must_use]
     pub fn all() -> Self {
         Self { words: Vec::new(), beyond: true }
     }
 
-    /// All nodes that are not in this set, those still to come included.
+    /// Returns the complement of this set, with respect to all present and future nodes.
     #[must_use]
     pub fn others(&self) -> Self {
         let words = self.words.iter().map(|word| !word).collect();
         Self { words, beyond: !self.beyond }
     }
 
-    /// Whether a node is in it.
+    /// Returns `true` if the set contains `node`.
     #[must_use]
     pub fn contains(&self, node: NodeIndex) -> bool {
         let word = self.words.get(node.0 as usize / 64);

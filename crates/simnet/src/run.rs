@@ -15,20 +15,20 @@ use crate::streams::stream;
 use crate::trial::Trial;
 use crate::world::World;
 
-/// What a run is to be like, beside its scenario.
+/// The settings of a run that are not part of its scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The seed.
     pub seed: u64,
-    /// How many nodes, if not as many as the scenario says.
+    /// The number of nodes, overriding the scenario's.
     pub nodes: Option<u32>,
-    /// A bug to plant in every node, by its name.
+    /// The name of a bug to plant in every node.
     pub bug: Option<String>,
-    /// Faults to leave out, by number.
+    /// The numbers of the faults to omit.
     pub without: BTreeSet<usize>,
 }
 
-/// The faults that a scenario plans for these settings, in words, by number.
+/// Describes the faults that a scenario plans for these settings, indexed by fault number.
 #[must_use]
 pub fn planned_faults<L: Trial>(
     scenario: &Scenario<L::Options, L::Workload>,
@@ -38,9 +38,11 @@ pub fn planned_faults<L: Trial>(
     plan.faults.iter().map(ToString::to_string).collect()
 }
 
-/// Runs a scenario to its end, or to the first time that something does not hold which must.
-/// `progress` is told the share of virtual time that has passed. `source` is the scenario's text,
-/// for the record. A panic of a machine or of the trial is a failure in the outcome.
+/// Runs a scenario to its end, or to the first violation of an invariant.
+///
+/// `progress` receives the fraction of virtual time that has passed. `source` is the scenario's
+/// text, which is copied into the outcome. A panic in a machine or the trial becomes a failure in
+/// the outcome.
 pub fn run<L: Trial>(
     scenario: &Scenario<L::Options, L::Workload>,
     source: &str,
@@ -80,8 +82,8 @@ pub fn run<L: Trial>(
     }
 }
 
-/// Runs a scenario as [`run`] does, up to the end of `window`, and calls `print` with a line for each
-/// thing that happens to the nodes of the window, and for each fault. Returns the failures until then.
+/// Runs a scenario like [`run`], up to the end of `window`, and returns the failures until then.
+/// Calls `print` with one line for each fault, and for each event at the window's nodes.
 pub fn trace<L: Trial>(
     scenario: &Scenario<L::Options, L::Workload>,
     settings: &Settings,

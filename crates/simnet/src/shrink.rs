@@ -1,10 +1,10 @@
-//! Finding the few that matter.
+//! Reduces a failing input by delta debugging.
 
-/// The fewest `items` that still make `fails` true, as far as leaving out parts of them finds:
-/// delta debugging (Zeller and Hildebrandt, 2002). None can be left out of what comes back.
+/// Returns a minimal subset of `items` for which `fails` returns `true`, using delta debugging
+/// (Zeller and Hildebrandt, 2002). Removing any single item from the result makes it pass.
 ///
-/// `fails` is asked some n log n times where few items matter, and n² times at the worst. All
-/// items come back when they do not fail together.
+/// `fails` is called about n log n times if few items matter, and n² times in the worst case. If
+/// `items` as a whole does not fail, all items are returned.
 pub fn shrink<T: Clone>(items: &[T], mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     if !fails(items) {
         return items.to_vec();

@@ -1,4 +1,4 @@
-//! The engine: nodes, and what happens to them when.
+//! The simulation engine: nodes and their event loop.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -21,7 +21,7 @@ use crate::trace::{Counts, Moment, Recent, TraceDigest, What};
 use crate::tracer::Tracer;
 use crate::wheel::Wheel;
 
-/// A node of a simulation, by the order in which it was added.
+/// The index of a simulated node, in the order in which nodes were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeIndex(pub u32);
 
@@ -31,25 +31,23 @@ impl fmt::Display for NodeIndex {
     }
 }
 
-/// How a node goes down.
+/// The way in which a node crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// Its process ends: the system closes its links, and refuses new ones.
+    /// The process exits. The operating system closes its links and refuses new ones.
     Process,
-    /// Its host is gone without a word: links stay open for the peers to find out by themselves,
-    /// dials time out.
+    /// The host disappears. Links stay open until peers detect the failure, and dials time out.
     Host,
 }
 
 /// A network of machines in virtual time.
 ///
-/// The same seed and the same calls give the same run, whatever else the computer does:
-/// [`digest`](Self::digest) tells. Time is counted in microseconds inside and handed to machines
-/// in milliseconds.
+/// The same seed and calls always produce the same run, which [`digest`](Self::digest) identifies.
+/// The simulator counts time in microseconds, and passes it to machines in milliseconds.
 ///
-/// A simulation panics if the next deadline of a machine is not later after a timeout: it would never end.
-/// With debug assertions, it also panics if a machine violates its side of the contract in other ways: it only
-/// uses open links, and each of its dials has a number of its own until it is answered.
+/// A simulation panics if a machine's deadline does not advance after a timeout, because the run
+/// would never end. With debug assertions, it also panics if a machine uses a link that is not
+/// open, or reuses the id of a pending dial.
 pub struct Sim<M: Machine> {
     pub(crate) seed: u64,
     pub(crate) network: Network,
@@ -97,7 +95,7 @@ pub(crate) struct Node<M: Machine> {
 }
 
 impl<M: Machine> Sim<M> {
-    /// An empty network.
+    /// Creates a simulation without nodes.
     #[must_use]
     pub fn new(seed: u64, network: Network) -> Self {
         Self {
@@ -157,10 +155,10 @@ impl<M: Machine> Sim<M> {
         index
     }
 
-    /// Sets the clock of a node's host, which then runs on from there: `sim.now()` sets it right.
+    /// Sets the clock of a node's host, which keeps running from there. `sim.now()` corrects it.
     ///
-    /// As with the tokio driver, a running machine follows a step ahead at once. After a step back its
-    /// time continues as before, until the node restarts.
+    /// As with the tokio driver, a running machine follows a forward step immediately. After a
+    /// backward step, its time continues unchanged until the node restarts.
     pub fn set_clock(&mut self, node: NodeIndex, time: Time) {
         let skew = i128::from(time.as_millis()) - i128::from(self.now().as_millis());
         self.set_skew(node, i64::try_from(skew).unwrap_or(i64::MAX));
@@ -173,82 +171,83 @@ impl<M: Machine> Sim<M> {
         self.set_timer(node);
     }
 
-    /// Makes the clock of a node's host run too fast by so many parts per million, or too slowly: from
-    /// -500,000 to 500,000. With 0 it is right again: a machine that is up follows it at once if it
-    /// was behind, and otherwise when it starts again.
+    /// Sets the drift of a host's clock in parts per million, from -500,000 to 500,000.
+    ///
+    /// A drift of 0 corrects the clock. A running machine follows immediately if it was behind, and
+    /// otherwise at its next start.
     pub fn set_drift(&mut self, node: NodeIndex, ppm: i32) {
         let slot = &mut self.nodes[node.0 as usize];
         slot.clock.drift(self.now, ppm.clamp(-500_000, 500_000), slot.machine.is_some());
         self.set_timer(node);
     }
 
-    /// The region of a node.
+    /// Returns the region of a node.
     #[must_use]
     pub fn region_of(&self, node: NodeIndex) -> usize {
         self.nodes[node.0 as usize].region
     }
 
-    /// The seed of the run.
+    /// Returns the seed of the run.
     #[must_use]
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// Virtual time, by a clock that is right. Simulations begin at 1,800,000,000 s since the Unix epoch.
+    /// Returns the true virtual time. Simulations begin at 1,800,000,000 s after the Unix epoch.
     #[must_use]
     pub fn now(&self) -> Time {
         Clock::right(self.now)
     }
 
-    /// Virtual time, by a node's own clock.
+    /// Returns the time on a node's own clock.
     #[must_use]
     pub fn clock_of(&self, node: NodeIndex) -> Time {
         self.nodes[node.0 as usize].clock.read(self.now)
     }
 
-    /// Virtual time since the start of the simulation.
+    /// Returns the virtual time since the start of the simulation.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         duration(self.now)
     }
 
-    /// A node's machine, if it is up.
+    /// Returns a node's machine, or `None` if the node is down.
     #[must_use]
     pub fn machine(&self, node: NodeIndex) -> Option<&M> {
         self.nodes.get(node.0 as usize)?.machine.as_ref()
     }
 
-    /// A node's machine, if it is up, to change how it behaves from now on.
+    /// Returns a node's machine for reconfiguration, or `None` if the node is down.
     ///
-    /// To call an operation, use [`call`](Self::call), which also carries out what the machine then wants done.
+    /// To start an operation, use [`call`](Self::call), which also processes the machine's outputs.
     pub fn machine_mut(&mut self, node: NodeIndex) -> Option<&mut M> {
         self.nodes.get_mut(node.0 as usize)?.machine.as_mut()
     }
 
-    /// All nodes, up or down.
+    /// Returns all nodes, up or down.
     pub fn nodes(&self) -> impl DoubleEndedIterator<Item = NodeIndex> + ExactSizeIterator + use<M> {
         (0..self.nodes.len() as u32).map(NodeIndex)
     }
 
-    /// Whether `holds` is true for each node that is up. `false` if all nodes are down.
+    /// Returns `true` if at least one node is up, and `holds` is true for all that are.
     pub fn all(&self, holds: impl FnMut(&M) -> bool) -> bool {
         let mut machines = self.nodes().filter_map(|node| self.machine(node)).peekable();
         machines.peek().is_some() && machines.all(holds)
     }
 
-    /// Whether a node is up.
+    /// Returns `true` if the node is up.
     #[must_use]
     pub fn is_up(&self, node: NodeIndex) -> bool {
         self.machine(node).is_some()
     }
 
-    /// How often a node has been started.
+    /// Returns the number of times that a node has started.
     #[must_use]
     pub fn lives(&self, node: NodeIndex) -> u64 {
         self.nodes[node.0 as usize].lives
     }
 
-    /// Calls a node's machine, as its user would. `None` when it is down.
+    /// Calls a node's machine, as its user would. Returns `None` if the node is down.
     pub fn call<R>(&mut self, node: NodeIndex, act: impl FnOnce(&mut M, Time) -> R) -> Option<R> {
         if self.tracer.is_some() && self.is_up(node) {
             self.trace_call(node);
@@ -281,8 +280,8 @@ impl<M: Machine> Sim<M> {
         }
     }
 
-    /// Runs until a node emits an event, which is returned, or until `until` after the start of the
-    /// simulation.
+    /// Runs until a node emits an event, and returns it. Returns `None` once the time since the
+    /// start reaches `until`.
     pub fn next_event(&mut self, until: Duration) -> Option<(NodeIndex, M::Event)> {
         self.step(micros(until))
     }
@@ -302,7 +301,7 @@ impl<M: Machine> Sim<M> {
         }
     }
 
-    /// Runs until `holds` is true, but not longer than `timeout`, and returns whether it is.
+    /// Runs until `holds` is true, for at most `timeout`. Returns whether it became true.
     ///
     /// `holds` is checked at the start, after each event of a node, and at the end. The events are
     /// discarded.
@@ -321,15 +320,15 @@ impl<M: Machine> Sim<M> {
         self.run_until(self.elapsed().saturating_add(time), |_, _, _| {});
     }
 
-    /// Takes a node down. Its state is kept for [`restart`](Self::restart).
+    /// Crashes a node. Its state is kept for [`restart`](Self::restart).
     pub fn crash(&mut self, node: NodeIndex, how: Crash) {
         for link in self.take_down(node, how) {
             self.vanish(link, how == Crash::Process);
         }
     }
 
-    /// Shuts a node down in order: its peers receive all that it has sent, and then see that it has closed its
-    /// links. Its state is kept for [`restart`](Self::restart).
+    /// Shuts a node down gracefully: its peers receive all that it has sent, and then see its links
+    /// close. Its state is kept for [`restart`](Self::restart).
     pub fn stop(&mut self, node: NodeIndex) {
         for link in self.take_down(node, Crash::Process) {
             self.close(link, Disconnect::Requested.into());
@@ -350,8 +349,8 @@ impl<M: Machine> Sim<M> {
         open
     }
 
-    /// Starts a node that is down. `make` can take what would be on the node's disk from
-    /// [`former`](NodeInit::former). `false` if the node is up.
+    /// Restarts a node that is down. `make` can take persistent state from
+    /// [`former`](NodeInit::former). Returns `false` if the node is up.
     pub fn restart(&mut self, node: NodeIndex, make: impl FnOnce(NodeInit<M>) -> M) -> bool {
         let start = u64::from(node.0) << 32 | self.lives(node);
         self.restart_with(node, stream(self.seed, "seeds", start), make)
@@ -392,67 +391,67 @@ impl<M: Machine> Sim<M> {
         true
     }
 
-    /// The nodes that a node has open links to, as they really are.
+    /// Returns the peers to which a node has open links, regardless of its machine's view.
     pub fn neighbours(&self, node: NodeIndex) -> impl Iterator<Item = NodeIndex> {
         let open = self.nodes[node.0 as usize].open.iter();
         open.filter_map(|link| self.ends.peer_of(*link))
     }
 
-    /// The node at the other end of an open link.
+    /// Returns the node at the other end of an open link.
     #[must_use]
     pub fn peer_of(&self, link: LinkId) -> Option<NodeIndex> {
         self.ends.open_node(link)?;
         self.ends.peer_of(link)
     }
 
-    /// The open ends of a node's links.
+    /// Returns a node's open links.
     #[must_use]
     pub fn links_of(&self, node: NodeIndex) -> &[LinkId] {
         &self.nodes[node.0 as usize].open
     }
 
-    /// Sets a rule up. [`hits`](Self::hits) tells whether it ever had an effect.
+    /// Adds a rule. [`hits`](Self::hits) reports whether it had an effect.
     pub fn add_rule(&mut self, rule: Rule) -> RuleId {
         self.rules.add(rule, self.fault)
     }
 
-    /// Ends a rule, and tells how often it had an effect. What waited for it goes on.
+    /// Removes a rule, releases the data that it blocked, and returns how often it had an effect.
     pub fn remove_rule(&mut self, rule: RuleId) -> u64 {
         let hits = self.rules.remove(rule);
         self.release_links();
         hits
     }
 
-    /// How often a standing rule has had an effect.
+    /// Returns how often an active rule has had an effect.
     #[must_use]
     pub fn hits(&self, rule: RuleId) -> u64 {
         self.rules.hits(rule)
     }
 
-    /// From now on no rule holds between nodes of this set; `None` ends that.
+    /// Exempts the traffic among `nodes` from all rules. `None` ends the exemption.
     pub fn spare(&mut self, nodes: Option<NodeSet>) {
         self.rules.spare(nodes);
         self.release_links();
     }
 
-    /// A digest of all that has happened.
+    /// Returns a digest of the run so far.
     #[must_use]
     pub fn digest(&self) -> TraceDigest {
         self.digest
     }
 
-    /// What has happened, counted.
+    /// Returns the counters of the run so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.counts
     }
 
-    /// The last things that happened, from the oldest to the newest: some thousands at the most.
+    /// Returns the most recent events of the simulation, oldest first: at most 4,096.
     pub fn recent(&self) -> impl DoubleEndedIterator<Item = &Moment> {
         self.recent.iter()
     }
 
-    /// What is still to happen, counted.
+    /// Returns the number of scheduled events, such as deliveries and timeouts.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.wheel.len()

@@ -1,4 +1,4 @@
-//! The simulated network on which a schedule is carried out.
+//! The simulated testbed on which a schedule runs.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,4 +1,4 @@
-//! Quantities in scenarios: fixed, or left to the seed within a range.
+//! Quantities in scenarios, which are either fixed or drawn from a range.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, Error, Visitor};
 use crate::streams::Draws;
 use crate::time::micros;
 
-/// A span of time in a scenario: `"250 ms"`, `"5 min"`, `"365 days"`.
+/// A duration in a scenario, such as `"250 ms"`, `"5 min"` or `"365 days"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span(
     /// In microseconds.
@@ -17,13 +17,13 @@ pub struct Span(
 );
 
 impl Span {
-    /// So many seconds.
+    /// Creates a span from whole seconds.
     #[must_use]
     pub const fn from_secs(seconds: u64) -> Self {
         Self(seconds * 1_000_000)
     }
 
-    /// In seconds.
+    /// Returns the span in seconds.
     #[must_use]
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6
@@ -49,15 +49,15 @@ impl From<Span> for Duration {
     }
 }
 
-/// What a [`Spread`] can be of.
+/// A type that a [`Spread`] can range over.
 pub trait Quantity: Copy + PartialOrd + fmt::Display {
-    /// What a scenario may say, in words.
+    /// A description of the accepted syntax, for error messages.
     const EXPECTED: &'static str;
-    /// Reads one.
+    /// Parses a quantity from text.
     fn parse(text: &str) -> Option<Self>;
-    /// Reads one that is written as a bare number.
+    /// Converts a bare number, or returns `None` if it is not valid for this type.
     fn from_number(number: f64) -> Option<Self>;
-    /// The one that lies so far, 0 to 1, between two.
+    /// Interpolates between `least` and `most`, with `share` from 0 to 1.
     fn mix(least: Self, most: Self, share: f64) -> Self;
 }
 
@@ -112,7 +112,7 @@ impl Quantity for u64 {
     }
 }
 
-/// A quantity, or the range from which each run draws one.
+/// A fixed quantity, or a range from which each run draws one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread<T> {
     least: T,
@@ -120,35 +120,35 @@ pub struct Spread<T> {
 }
 
 impl<T: Quantity> Spread<T> {
-    /// This quantity and no other.
+    /// Creates a fixed quantity.
     pub const fn fixed(quantity: T) -> Self {
         Self { least: quantity, most: quantity }
     }
 
-    /// Something in between, both included.
+    /// Creates an inclusive range.
     pub fn between(least: T, most: T) -> Self {
         Self { least, most: if most < least { least } else { most } }
     }
 
-    /// The least it can be.
+    /// Returns the lower bound.
     #[must_use]
     pub fn least(&self) -> T {
         self.least
     }
 
-    /// The most it can be.
+    /// Returns the upper bound.
     #[must_use]
     pub fn most(&self) -> T {
         self.most
     }
 
-    /// Whether it is left to the seed.
+    /// Returns `true` if the value depends on the seed.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.least < self.most
     }
 
-    /// What this seed draws for this place in a scenario.
+    /// Draws the value for this seed and this location in a scenario.
     #[must_use]
     pub fn draw(&self, seed: u64, place: &str) -> T {
         let share = Draws::new(seed, place, 0).next() as f64 / u64::MAX as f64;

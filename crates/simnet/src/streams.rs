@@ -1,4 +1,4 @@
-//! Random streams with names.
+//! Named streams of random numbers.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::time::micros;
 
-/// The stream of random numbers for one purpose of a run.
+/// Returns the random number generator for one purpose within a run.
 ///
-/// Streams of different names or indices have nothing to do with each other, so one more node,
-/// link or fault changes nothing for the others.
+/// Streams with different names or indices are independent, so adding a node, link or fault does
+/// not change the random choices of the others.
 #[must_use]
 pub fn stream(seed: u64, name: &str, index: u64) -> Xoshiro256PlusPlus {
     Xoshiro256PlusPlus::seed_from_u64(derive(seed, name, index))
 }
 
-/// A time from the exponential distribution with this mean, 1 µs at least: until the next of many
-/// independent events, such as failures.
+/// Draws an exponentially distributed duration with this mean, at least 1 µs. This models the time
+/// between independent events, such as failures.
 #[must_use]
 pub fn exponential(rng: &mut Xoshiro256PlusPlus, mean: Duration) -> Duration {
     let share: f64 = rng.random_range(f64::EPSILON..1.0);

@@ -1,5 +1,4 @@
-//! Machines that misbehave on purpose: byzantine nodes, and bugs planted to prove that they are
-//! found.
+//! Wrappers that make machines misbehave: byzantine nodes, and bugs planted to test the checks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -9,12 +8,12 @@ use rs2p_machine::{Input, LinkId, Machine, Output, Payload, RequestId, Time};
 
 type OutputOf<M> = Output<<M as Machine>::Event, <M as Machine>::Payload>;
 
-/// What stands between a machine and the world, and changes what passes.
+/// A wrapper that intercepts and changes the inputs and outputs of a machine.
 ///
-/// A machine can have several: inputs and outputs pass through all of them, in the order in which
-/// they were added.
+/// A machine can have several wrappers. Inputs and outputs pass through all of them, in the order
+/// in which they were added.
 pub trait Tamper<M: Machine> {
-    /// What the machine gets to see of an input; nothing, if it is to miss it.
+    /// Returns the input to pass to the machine, or `None` to drop it.
     fn input(
         &mut self,
         _machine: &mut M,
@@ -24,7 +23,7 @@ pub trait Tamper<M: Machine> {
         Some(input)
     }
 
-    /// What becomes of something that the machine wants done or told.
+    /// Decides what happens to an output of the machine.
     fn output(&mut self, _machine: &M, _now: Time, output: OutputOf<M>) -> Fate<M> {
         Fate::Pass(output)
     }
@@ -35,26 +34,26 @@ pub trait Tamper<M: Machine> {
         None
     }
 
-    /// When to poll [`poll_send`](Self::poll_send) next, even if nothing happens before. Only times
-    /// after the last poll count.
+    /// Returns when to call [`poll_send`](Self::poll_send) next, even without input. Times up to
+    /// the last poll are ignored.
     fn poll_timeout(&self) -> Option<Time> {
         None
     }
 }
 
-/// What becomes of an output.
+/// The verdict of a wrapper on an output.
 pub enum Fate<M: Machine> {
-    /// It goes out as it is.
+    /// Emit the output unchanged.
     Pass(OutputOf<M>),
-    /// It goes out later.
+    /// Emit the output after a delay.
     Later(OutputOf<M>, Duration),
-    /// Something else goes out in its place.
+    /// Emit this output instead.
     Instead(OutputOf<M>),
-    /// It does not go out. The machine believes that it did.
+    /// Drop the output. The machine treats it as sent.
     Drop,
 }
 
-/// A machine that may be tampered with. Without a [`Tamper`] it is the machine itself.
+/// A machine with any number of wrappers. Without a [`Tamper`], it behaves like the inner machine.
 pub struct Tampered<M: Machine> {
     machine: M,
     tampering: Option<Box<Tampering<M>>>,
@@ -82,7 +81,7 @@ impl<M: Machine> Tampered<M> {
     /// The name of a planted bug.
     const BUG: u64 = u64::MAX;
 
-    /// A machine, and the bug planted in it, if there is one.
+    /// Wraps a machine, with an optional planted bug.
     #[must_use]
     pub fn new(machine: M, bug: Option<Box<dyn Tamper<M> + Send>>) -> Self {
         let mut tampered = Self { machine, tampering: None };
@@ -92,8 +91,7 @@ impl<M: Machine> Tampered<M> {
         tampered
     }
 
-    /// From now on it also misbehaves like that, until [`behave`](Self::behave) is called with the
-    /// same name.
+    /// Adds a wrapper, which stays until [`behave`](Self::behave) is called with the same name.
     pub fn tamper_with(&mut self, name: u64, tamper: Box<dyn Tamper<M> + Send>) {
         let tampering = self.tampering.get_or_insert_with(|| {
             Box::new(Tampering {
@@ -108,8 +106,7 @@ impl<M: Machine> Tampered<M> {
         tampering.wrappers.push(Wrapper { name, tamper, hits: 0 });
     }
 
-    /// From now on it no longer misbehaves like that. What was held back is lost, if it no longer
-    /// misbehaves in any way.
+    /// Removes the wrappers with this name. Delayed outputs are lost if no wrapper remains.
     pub fn behave(&mut self, name: u64) {
         let Some(tampering) = &mut self.tampering else { return };
         tampering.wrappers.retain(|wrapper| wrapper.name != name);
@@ -127,25 +124,26 @@ impl<M: Machine> Tampered<M> {
         }
     }
 
-    /// How many inputs and outputs each wrapper has changed, held back or added, by name.
+    /// Returns each wrapper's name, and the number of inputs and outputs that it has dropped, or
+    /// outputs that it has changed, delayed or added.
     pub fn hits(&self) -> impl Iterator<Item = (u64, u64)> {
         let wrappers = self.tampering.iter().flat_map(|tampering| &tampering.wrappers);
         wrappers.map(|wrapper| (wrapper.name, wrapper.hits))
     }
 
-    /// Whether it misbehaves in another way than by a planted bug.
+    /// Returns `true` if the machine has a wrapper other than a planted bug.
     #[must_use]
     pub fn is_byzantine(&self) -> bool {
         self.hits().any(|(name, _)| name != Self::BUG)
     }
 
-    /// The machine itself.
+    /// Returns the inner machine.
     #[must_use]
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// The machine itself, for its user's operations at this moment.
+    /// Returns the inner machine, for a user operation at the time `now`.
     pub fn machine_mut(&mut self, now: Time) -> &mut M {
         if let Some(tampering) = &mut self.tampering {
             tampering.now = now;
@@ -153,7 +151,7 @@ impl<M: Machine> Tampered<M> {
         &mut self.machine
     }
 
-    /// The machine itself, for good.
+    /// Unwraps the inner machine.
     #[must_use]
     pub fn into_machine(self) -> M {
         self.machine

@@ -1,4 +1,4 @@
-//! One machine in virtual time, whose peers and user are played by a test.
+//! Runs one machine in virtual time, with the test acting as its peers and user.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -11,10 +11,10 @@ use rs2p_machine::{DialError, DialId, Input, LinkId, Machine, Origin, Output, Pa
 
 use crate::links::{AddressOf, CloseReasonOf};
 
-/// Runs one [`Machine`] in virtual time. The test plays its peers and its user.
+/// Runs one [`Machine`] in virtual time. The test acts as its peers and its user.
 ///
-/// Use it to test what a machine does in response to exactly one message, and what it does in response to
-/// messages that no honest peer sends. To test many machines together, use [`Sim`](crate::Sim).
+/// Use it to test a machine's response to a single message, or to messages that no honest peer
+/// sends. To test many machines together, use [`Sim`](crate::Sim).
 ///
 /// ```
 /// use std::net::SocketAddr;
@@ -96,11 +96,11 @@ pub struct TestBench<M: Machine> {
 /// A datagram that a machine has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentDatagram {
-    /// When.
+    /// The time of sending.
     pub at: Time,
-    /// To which address.
+    /// The destination.
     pub to: SocketAddr,
-    /// Its content.
+    /// The payload.
     pub data: Bytes,
 }
 
@@ -125,8 +125,8 @@ where
         Self::start(now, make(), Some(make()))
     }
 
-    /// Starts a machine of which there can be only one, because it uses a file, for instance. The test
-    /// bench does not check that equal inputs cause equal outputs.
+    /// Starts a machine that cannot be created twice, for example because it uses a file. The test
+    /// bench then does not check that equal inputs cause equal outputs.
     pub fn without_twin(now: Time, machine: M) -> Self {
         Self::start(now, machine, None)
     }
@@ -147,13 +147,13 @@ where
         bench
     }
 
-    /// The machine.
+    /// Returns the machine.
     #[must_use]
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// Virtual time.
+    /// Returns the virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
@@ -177,7 +177,7 @@ where
         self.settle();
     }
 
-    /// Lets time pass. Each timeout of the machine fires at its deadline.
+    /// Advances time. Each timeout of the machine fires at its deadline.
     pub fn run_for(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(deadline) = self.machine.poll_timeout().filter(|it| *it <= end) {
@@ -187,12 +187,12 @@ where
         self.now = end;
     }
 
-    /// The events that the machine has emitted since the last call.
+    /// Returns the events that the machine has emitted since the last call.
     pub fn take_events(&mut self) -> Vec<M::Event> {
         std::mem::take(&mut self.events)
     }
 
-    /// The events that the next [`take_events`](Self::take_events) will return.
+    /// Returns the events that the next [`take_events`](Self::take_events) will return.
     #[must_use]
     pub fn events(&self) -> &[M::Event] {
         &self.events
@@ -203,38 +203,38 @@ where
         self.input(Input::Datagram { from, data: data.into() });
     }
 
-    /// The datagrams that the machine has sent since the last call.
+    /// Returns the datagrams that the machine has sent since the last call.
     pub fn take_datagrams(&mut self) -> Vec<SentDatagram> {
         std::mem::take(&mut self.datagrams)
     }
 
-    /// A peer at this address opens a link to the machine.
+    /// Opens a link to the machine from a peer at `remote`.
     pub fn open(&mut self, remote: AddressOf<M>) -> LinkId {
         self.add_link(Origin::Accepted, remote)
     }
 
-    /// The dials of the machine that wait for an answer: [`accept`](Self::accept) or
-    /// [`refuse`](Self::refuse) them.
+    /// Returns the machine's pending dials, to [`accept`](Self::accept) or
+    /// [`refuse`](Self::refuse).
     #[must_use]
     pub fn dials(&self) -> &[(DialId, AddressOf<M>)] {
         &self.dials
     }
 
-    /// A peer accepts a dial of the machine, which opens a link.
+    /// Accepts a dial of the machine, which opens a link.
     #[track_caller]
     pub fn accept(&mut self, dial: DialId) -> LinkId {
         let remote = self.remove_dial(dial);
         self.add_link(Origin::Dialled(dial), remote)
     }
 
-    /// A dial of the machine fails.
+    /// Fails a dial of the machine with this error.
     #[track_caller]
     pub fn refuse(&mut self, dial: DialId, kind: io::ErrorKind) {
         let error = DialError::new(self.remove_dial(dial), &kind.into());
         self.input(Input::DialFailed { dial, error });
     }
 
-    /// A peer sends data to the machine. Data for a closed link is lost.
+    /// Sends data to the machine on a link. Data for a closed link is lost.
     #[track_caller]
     pub fn send(&mut self, link: LinkId, message: <M::Payload as Payload>::Received) {
         if self.link(link).closed.is_none() {
@@ -242,13 +242,13 @@ where
         }
     }
 
-    /// What a peer has received since the last call.
+    /// Returns the data that the peer on a link has received since the last call.
     #[track_caller]
     pub fn take_received(&mut self, link: LinkId) -> Vec<M::Payload> {
         std::mem::take(&mut self.link(link).received)
     }
 
-    /// Defines what a peer answers immediately to whatever it receives.
+    /// Sets a function that immediately responds to everything that the peer on a link receives.
     #[track_caller]
     pub fn respond(
         &mut self,
@@ -258,13 +258,13 @@ where
         self.link(link).responder = Some(Box::new(responder));
     }
 
-    /// A peer stops reading. What the machine sends stays in the send queue of the link.
+    /// Stops the peer from reading. The machine's data then stays in the link's send queue.
     #[track_caller]
     pub fn pause(&mut self, link: LinkId) {
         self.link(link).is_paused = true;
     }
 
-    /// A paused peer reads at most `count` messages or pieces of data. Returns how many it has read.
+    /// Lets a paused peer read at most `count` messages or chunks, and returns the number read.
     #[track_caller]
     pub fn read(&mut self, link: LinkId, count: usize) -> usize {
         for read in 0..count {
@@ -275,21 +275,21 @@ where
         count
     }
 
-    /// How many bytes wait in the send queue of a link, because the peer is paused.
+    /// Returns the number of bytes in a link's send queue that a paused peer has not read.
     #[must_use]
     pub fn unread_bytes(&self, link: LinkId) -> usize {
         let link = self.links.get(link.0 as usize);
         link.map_or(0, |link| link.unread.iter().map(Payload::size).sum())
     }
 
-    /// A link ends, because the peer has closed it, for instance.
+    /// Closes a link, for example on behalf of the peer.
     #[track_caller]
     pub fn close(&mut self, link: LinkId, reason: impl Into<CloseReasonOf<M>>) {
         self.end_link(link, reason.into());
         self.settle();
     }
 
-    /// Why a link was closed. `None` while it is open.
+    /// Returns why a link was closed, or `None` while it is open.
     #[must_use]
     pub fn close_reason(&self, link: LinkId) -> Option<&CloseReasonOf<M>> {
         self.links.get(link.0 as usize)?.closed.as_ref()

@@ -1,12 +1,12 @@
-//! What a run comes to: a digest of all that happened, counts of it, and the last of it.
+//! The record of a run: its digest, counters and most recent events.
 
 use std::fmt;
 
 use crate::sim::NodeIndex;
 use crate::streams::finish;
 
-/// A digest of every delivery and event of a run. Equal digests mean equal runs, as far as 64 bits
-/// can tell.
+/// A 64-bit digest of every delivery and event of a run. Equal digests mean equal runs, barring
+/// collisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TraceDigest(u64);
 
@@ -22,80 +22,81 @@ impl fmt::Display for TraceDigest {
     }
 }
 
-/// What has happened in a run.
+/// The counters of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Messages that reached a node, those included that it knew by their id and passed over.
+    /// Messages that reached a node, including duplicates.
     pub deliveries: u64,
-    /// Of those, the ones that it passed over.
+    /// Delivered messages that the node recognised by id and skipped.
     pub duplicates: u64,
-    /// Bytes of all of them, as they would be on the wire without compression.
+    /// The uncompressed wire size of all delivered messages, in bytes.
     pub bytes: u64,
-    /// Messages that were under way on a link when it broke.
+    /// Messages lost because their link broke or closed.
     pub lost: u64,
     /// Links opened.
     pub links: u64,
     /// Links broken by a fault, not closed by a node.
     pub broken: u64,
-    /// Dials that came to nothing.
+    /// Dials that failed.
     pub dials_failed: u64,
     /// Dials to addresses at which there has never been a node.
     pub dials_nowhere: u64,
     /// Datagrams that reached a node.
     pub datagrams: u64,
-    /// Datagrams that did not, or never left.
+    /// Datagrams that were lost or could not be sent.
     pub datagrams_lost: u64,
-    /// Deadlines that nodes acted on.
+    /// Timeouts that nodes handled.
     pub timeouts: u64,
-    /// Events told by nodes.
+    /// Events that nodes emitted.
     pub events: u64,
 }
 
 impl Counts {
-    /// Whether nodes have only exchanged datagrams so far: figures of links say nothing then.
+    /// Returns `true` if nodes have only exchanged datagrams, so figures about links are
+    /// meaningless.
     #[must_use]
     pub const fn is_without_links(&self) -> bool {
         self.datagrams > 0 && self.links == 0 && self.dials_failed == 0
     }
 }
 
-/// One thing that happened to a node.
+/// An entry in the record of recent events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// When, in microseconds since the start.
+    /// The time, in microseconds since the start.
     pub at: u64,
-    /// To which node.
+    /// The affected node.
     pub node: NodeIndex,
-    /// What.
+    /// The kind of event.
     pub what: What,
 }
 
-/// What can happen to a node.
+/// A kind of event at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum What {
-    /// It was started, for the first time or again.
+    /// The node started or restarted.
     Started,
-    /// It went down.
+    /// The node crashed or was stopped.
     Crashed,
-    /// It stopped for a while, or was let go on.
+    /// The node was paused (`true`) or resumed (`false`).
     Paused(bool),
-    /// A link to this node opened.
+    /// A link to this peer opened.
     Opened(NodeIndex),
-    /// A link to this node closed.
+    /// A link to this peer closed.
     Closed(NodeIndex),
-    /// A dial came to nothing.
+    /// A dial failed.
     DialFailed,
-    /// A message came from this node; the first four bytes of its id.
+    /// A message arrived from this peer. The number is the first four bytes of its id.
     Message(NodeIndex, u32),
-    /// A message came that it knew already.
+    /// A duplicate message arrived, and was skipped.
     Duplicate(NodeIndex, u32),
-    /// A datagram came from this node.
+    /// A datagram arrived from this peer.
     Datagram(NodeIndex),
-    /// It acted on a deadline.
+    /// The node handled a timeout.
     Timeout,
-    /// It told its user something.
+    /// The node emitted an event.
     Event,
 }
 

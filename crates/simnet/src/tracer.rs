@@ -1,4 +1,4 @@
-//! Records what passes between chosen nodes and the network, with its content.
+//! Records the inputs and outputs of selected nodes, including their content.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,23 +12,22 @@ use crate::sim::{NodeIndex, Sim};
 use crate::time::{duration, micros};
 use crate::trace::{Stamp, What};
 
-/// Something that a node did, or that happened to it: see [`Sim::trace`].
+/// One entry of a trace: see [`Sim::trace`].
 ///
-/// Its text (`Display`) is one line, with the content of messages, datagrams and events as their `Debug`
-/// output.
+/// `Display` writes one line, with the `Debug` output of messages, datagrams and events.
 #[derive(Debug)]
 pub struct TraceRecord<'a, E, P: Payload> {
-    /// When, since the start of the simulation.
+    /// The time since the start of the simulation.
     pub at: Duration,
     /// The node.
     pub node: NodeIndex,
     /// The node at the other end of the link, dial or datagram.
     pub peer: Option<NodeIndex>,
-    /// What happened.
+    /// The recorded step.
     pub step: Step<'a, E, P>,
 }
 
-/// What a node did, or what happened to it.
+/// An input, output or other event of a traced node.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Step<'a, E, P: Payload> {
@@ -57,7 +56,8 @@ pub enum Content<'a, E, P: Payload> {
 }
 
 impl<E: fmt::Debug, P: Payload> TraceRecord<'_, E, P> {
-    /// The text of the record. `describe` returns the text of a content, or `None` for its `Debug` output.
+    /// Formats the record. `describe` returns the text for its content, or `None` to use the
+    /// `Debug` output.
     #[must_use]
     pub fn text(&self, describe: impl Fn(&Content<'_, E, P>) -> Option<String>) -> String {
         let text =
@@ -141,8 +141,8 @@ pub(crate) struct Tracer<E, P: Payload> {
 type Record<E, P> = Box<dyn FnMut(TraceRecord<'_, E, P>) + Send>;
 
 impl<M: Machine> Sim<M> {
-    /// Calls `record` for all that these nodes receive, send and report during this time since the start
-    /// of the simulation. A second call replaces the first one.
+    /// Calls `record` for every input and output of `nodes` in the time range `during`, measured
+    /// from the start of the simulation. A second call replaces the first.
     ///
     /// ```
     /// # use bytes::Bytes;

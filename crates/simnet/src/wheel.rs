@@ -1,4 +1,4 @@
-//! What is to happen, in order.
+//! The timing wheel that orders scheduled events.
 
 /// Events ordered by time, and by the order in which they were put in where times are equal.
 ///

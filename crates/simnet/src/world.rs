@@ -1,4 +1,4 @@
-//! A simulated network, and what is wrong in it on purpose.
+//! A simulated network together with its active faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,9 +11,9 @@ use crate::sim::{Crash, NodeIndex, Sim};
 use crate::tamper::Tampered;
 use crate::time::micros;
 
-/// The network of a scenario, as one who sees everything sees it.
+/// The global view of a scenario's network.
 pub struct World<M: Machine> {
-    /// The network itself.
+    /// The underlying simulation.
     pub sim: Sim<Tampered<M>>,
     /// The behaviours of byzantine nodes, by fault. They outlive a restart.
     pub(crate) byzantine: BTreeMap<NodeIndex, BTreeMap<usize, String>>,
@@ -40,7 +40,8 @@ impl<M: Machine> World<M> {
         Self { sim, byzantine, past_hits, core, disturbed, held, disks, duplicates, faults }
     }
 
-    /// Whether a node counts: it is up, honest, no duplicate, and of the core, if one has been named.
+    /// Returns `true` if checks consider this node: it is up, honest, not a duplicate, and in the
+    /// core if the scenario defines one.
     #[must_use]
     pub fn counts(&self, node: NodeIndex) -> bool {
         self.sim.is_up(node)
@@ -49,20 +50,21 @@ impl<M: Machine> World<M> {
             && self.is_core(node)
     }
 
-    /// Whether a fault has started the node from a copy of another node's disk, so that both have the
-    /// same identity.
+    /// Returns `true` if a fault started the node from a copy of another node's disk, so that both
+    /// have the same identity.
     #[must_use]
     pub fn is_duplicate(&self, node: NodeIndex) -> bool {
         self.duplicates.contains(&node)
     }
 
-    /// The nodes that count.
+    /// Returns the nodes that checks consider.
     pub fn counting(&self) -> impl Iterator<Item = NodeIndex> {
         self.sim.nodes().filter(|node| self.counts(*node))
     }
 
-    /// Whether a node counts and has run without interruption since `at`, a time since the start of the
-    /// simulation: it was neither started nor stopped, and is neither paused nor slow now.
+    /// Returns `true` if checks consider this node, and it has run without interruption since `at`,
+    /// measured from the start of the simulation. It must not have started or stopped since, and
+    /// must not be paused or slow now.
     #[must_use]
     pub fn is_steady_since(&self, node: NodeIndex, at: Duration) -> bool {
         self.counts(node)
@@ -70,31 +72,31 @@ impl<M: Machine> World<M> {
             && self.disturbed.get(node.0 as usize).is_some_and(|disturbed| *disturbed <= micros(at))
     }
 
-    /// Whether a node misbehaves on purpose.
+    /// Returns `true` if the node is byzantine.
     #[must_use]
     pub fn is_byzantine(&self, node: NodeIndex) -> bool {
         self.byzantine.contains_key(&node)
     }
 
-    /// Whether any node misbehaves on purpose.
+    /// Returns `true` if any node is byzantine.
     #[must_use]
     pub fn has_byzantine(&self) -> bool {
         !self.byzantine.is_empty()
     }
 
-    /// Whether a node is of the core, or none has been named.
+    /// Returns `true` if the node is in the core, or the scenario defines no core.
     #[must_use]
     pub fn is_core(&self, node: NodeIndex) -> bool {
         self.core.as_ref().is_none_or(|core| core.contains(node))
     }
 
-    /// A node's machine, if it is up.
+    /// Returns a node's machine, or `None` if the node is down.
     #[must_use]
     pub fn machine(&self, node: NodeIndex) -> Option<&M> {
         self.sim.machine(node).map(Tampered::machine)
     }
 
-    /// Calls a node's machine, as its user would. `None` if the node is down or paused.
+    /// Calls a node's machine, as its user would. Returns `None` if the node is down or paused.
     pub fn call<R>(
         &mut self,
         node: NodeIndex,

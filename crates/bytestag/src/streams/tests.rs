@@ -1,4 +1,4 @@
-//! Transfers over links that are slow, far, lossy, or all of it, in virtual time.
+//! Tests of transfers over slow, distant and lossy links, in virtual time.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,4 @@
-//! What is taken and for how long, as far as the reference and we agree.
+//! Tests of which values a node accepts and for how long, where rs2p agrees with Bytestag.
 
 use super::*;
 use crate::contents::MemoryContents;

@@ -239,7 +239,7 @@ impl Bench {
         }
     }
 
-    /// What holds for everything that a node sends (spec, section 15).
+    /// Checks a sent datagram against the numbered rules in `docs/protocol/bytestag.md`.
     fn look_at(&mut self, sent: &Sent) {
         // Rule 3: never more than an old node can read.
         assert!(sent.raw.len() <= MAX_SENT, "{} bytes", sent.raw.len());

@@ -116,7 +116,7 @@ fn a_node_joins_by_others_although_it_hears_itself_first() {
     assert!(matches!(bench.ended(request), Some(DhtEvent::Joined { result: Ok(1), .. })));
 }
 
-/// D17 and section 7: alone with itself, a node has joined nothing.
+/// D17: a node that only reaches itself has not joined.
 #[test]
 fn a_join_by_the_own_address_alone_fails() {
     let mut bench = Bench::new(DhtConfig::default());
@@ -206,7 +206,7 @@ fn a_lookup_led_on_by_liars_ends() {
     assert!(asked <= 400, "{asked} questions");
 }
 
-/// D19, and section 4: an answer counts once, and only from where the question went.
+/// D19: a response counts once, and only if it comes from the address of the request.
 #[test]
 fn answers_from_elsewhere_and_second_answers_are_dropped() {
     let mut bench = Bench::new(DhtConfig::default());
@@ -442,7 +442,7 @@ fn an_answer_goes_to_where_the_question_came_from() {
     }
 }
 
-/// Section 3: another network is nobody's business here.
+/// A node ignores packets with another `netid`.
 #[test]
 fn nodes_of_another_network_are_neither_answered_nor_learned() {
     let mut bench = Bench::new(DhtConfig::default());

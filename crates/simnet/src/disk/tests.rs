@@ -1,4 +1,4 @@
-//! What is left on a disk after crashes and faults.
+//! Tests of the data that survives crashes and disk faults.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a kind of fault has to define.
+//! The trait that each kind of fault implements.
 
 use std::fmt;
 

@@ -1,8 +1,7 @@
-//! Faults: what goes wrong on purpose, and when.
+//! Fault injection: the kinds of fault, and their timing.
 //!
-//! Each kind has a file of its own in `kinds`, with its options, its effect and its words, and a line
-//! in the list below. Everything else follows from that: the names in scenarios, `chaos`, and the
-//! count of effects.
+//! Each kind has a file in `kinds` with its options, effect and description, and an entry in the
+//! list below. The names in scenarios, `chaos` and the counting of effects derive from that list.
 
 mod chaos;
 mod kind;
@@ -27,20 +26,20 @@ use options::Options;
 pub use spec::FaultSpec;
 pub use target::Target;
 
-/// A fault with everything drawn that the scenario left to the seed.
+/// A fault whose random parameters have been drawn from the seed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlannedFault {
-    /// Its number in the run, by which it can be left out.
+    /// The number of the fault in the run, which can be used to omit it.
     pub number: usize,
-    /// The chaos that it belongs to, if any. Of each chaos, only one fault has to have an effect.
+    /// The `chaos` group of the fault, if any. Only one fault per group must have an effect.
     pub chaos: Option<usize>,
-    /// When it begins, in microseconds since the start.
+    /// The start time, in microseconds since the start of the run.
     pub at: u64,
-    /// When it ends; `None`: with the run.
+    /// The end time, or `None` if the fault lasts until the end of the run.
     pub until: Option<u64>,
-    /// The nodes that it affects.
+    /// The affected nodes.
     pub target: Target,
-    /// What it does.
+    /// The kind of fault and its parameters.
     pub fault: Fault,
 }
 
@@ -55,7 +54,7 @@ impl fmt::Display for PlannedFault {
 
 macro_rules! faults {
     ($($name:ident)*) => {
-        /// What a fault does. Each kind is described at its type.
+        /// A kind of fault with its parameters. The type in each variant documents its effect.
         #[derive(Clone, Debug, PartialEq)]
         #[non_exhaustive]
         pub enum Fault {
@@ -102,7 +101,7 @@ macro_rules! faults {
                 Target::Share(1.0)
             }
 
-            /// The name of its kind in scenarios.
+            /// Returns the name of this kind in scenarios.
             #[must_use]
             pub fn kind(&self) -> &'static str {
                 match self { $(Self::$name(_) => kinds::$name::NAME,)* }

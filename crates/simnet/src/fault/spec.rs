@@ -1,4 +1,4 @@
-//! A fault as a scenario states it.
+//! The definition of a fault in a scenario file.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::options::Options;
 use super::{Fault, PlannedFault, Target};
 use crate::spread::Span;
 
-/// A fault as a scenario states it.
+/// The definition of a fault in a scenario file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "Table")]
 pub struct FaultSpec(Table);

@@ -9,19 +9,19 @@ use super::options::Options;
 use crate::sim::NodeIndex;
 use crate::streams::stream;
 
-/// The nodes that a fault affects, of those that are up when it begins.
+/// The nodes that a fault affects, chosen among those that are up when it begins.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Target {
-    /// A share of them, from 0 to 1: at least one node, unless the share is 0.
+    /// A fraction of the nodes, from 0 to 1. Selects at least one node, unless the fraction is 0.
     Share(f64),
-    /// This many of them.
+    /// A number of nodes.
     Count(u64),
-    /// These.
+    /// The nodes with these indices.
     Only(Vec<u32>),
-    /// The share of them that joined last, from 0 to 1.
+    /// The fraction of the nodes that joined last, from 0 to 1.
     Newest(f64),
-    /// All nodes of this region. If it has none, the next one that has: in a small network, not
-    /// every region has nodes.
+    /// All nodes of this region. If it is empty, as can happen in a small network, the next
+    /// non-empty region is used.
     Region(u64),
 }
 
@@ -44,8 +44,8 @@ impl Target {
         }
     }
 
-    /// The affected nodes of these, in order, drawn for the fault with this number. `region` tells
-    /// the region of a node.
+    /// Selects the affected nodes from `nodes`, in order. `seed` and the fault's `number` determine
+    /// the random choice, and `region` returns the region of a node.
     #[must_use]
     pub fn pick(
         &self,

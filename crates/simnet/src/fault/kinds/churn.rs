@@ -1,4 +1,4 @@
-//! Nodes that come and go.
+//! Nodes that repeatedly stop and restart.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::spread::Span;
 use crate::streams::exponential;
 use crate::trial::Trial;
 
-/// Nodes stop and restart again and again, each at its own times.
+/// Nodes repeatedly stop and restart, independently of each other.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Churn {
     /// Mean time that they are up. Times are distributed exponentially.

@@ -1,4 +1,4 @@
-//! Disks that lose what was on them.
+//! Disk corruption.
 
 use std::fmt;
 
@@ -11,9 +11,8 @@ use crate::nemesis::Scene;
 use crate::sim::{Crash, NodeIndex};
 use crate::trial::Trial;
 
-/// Nodes stop, and a part of their disk is damaged when they restart. What has checksums, as the
-/// transactions of [`Disk::commit`](crate::Disk::commit), is then gone; in other values, a bit has
-/// changed.
+/// Nodes stop, and restart with part of their disk corrupted. Checksummed data, such as that of
+/// [`Disk::commit`](crate::Disk::commit), is then lost. In other values, one bit is flipped.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Corrupt;
 

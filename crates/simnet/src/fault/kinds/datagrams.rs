@@ -1,4 +1,4 @@
-//! Datagrams that are lost, duplicated or overtaken.
+//! Datagram loss, duplication and reordering.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::rules::Effect;
 use crate::spread::Span;
 use crate::trial::Trial;
 
-/// Datagrams of these nodes are lost, duplicated or delayed, beside what happens to all datagrams of
-/// the network.
+/// Datagrams from these nodes are lost, duplicated or delayed, in addition to the network's own
+/// datagram faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Datagrams(pub network::Datagrams);
 

@@ -12,9 +12,9 @@ use crate::nemesis::Scene;
 use crate::sim::NodeIndex;
 use crate::trial::Trial;
 
-/// A second node starts from a copy of the disk of a running one, as when a virtual machine is
-/// cloned: it has the same identity, at another address. It stops when the fault ends. Scenarios do
-/// not judge the copy, but the other nodes.
+/// A second node starts from a copy of a running node's disk, as when a virtual machine is cloned.
+/// It has the same identity at another address, and stops when the fault ends. Scenarios check only
+/// the other nodes, not the copy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Duplicate;
 

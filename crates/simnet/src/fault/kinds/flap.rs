@@ -1,4 +1,4 @@
-//! Links that are reset again and again.
+//! Links that are reset repeatedly.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::sim::NodeIndex;
 use crate::spread::Span;
 use crate::trial::Trial;
 
-/// One link of each node is reset again and again.
+/// One link of each node is reset repeatedly.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Flap {
     /// The time between two resets.

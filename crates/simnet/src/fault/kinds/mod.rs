@@ -1,4 +1,4 @@
-//! The values of faults, by kind. [`Fault`](crate::Fault) is one of them.
+//! The parameters of each kind of fault. A [`Fault`](crate::Fault) holds one of these types.
 
 mod byzantine;
 mod churn;

@@ -15,8 +15,8 @@ use crate::rules::{Effect, NodeSet};
 use crate::sim::NodeIndex;
 use crate::trial::Trial;
 
-/// No messages between two nodes, which still reach all others. Each node of the target loses
-/// contact with one of its peers, or, if the target is a list, with the other nodes of the list.
+/// Blocks messages between two nodes, which still reach all others. Each target node loses contact
+/// with one of its peers or, if the target is a list, with the other listed nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pair;
 

@@ -1,4 +1,4 @@
-//! Networks that fall apart.
+//! Network partitions.
 
 use std::fmt;
 
@@ -13,10 +13,10 @@ use crate::nemesis::Scene;
 use crate::rules::{Effect, NodeSet};
 use crate::trial::Trial;
 
-/// No messages between these nodes and all others.
+/// Blocks messages between these nodes and all others.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Partition {
-    /// Only the messages of these nodes are blocked. They still receive those of the others.
+    /// Whether to block only the messages that these nodes send. They still receive from others.
     pub one_way: bool,
 }
 

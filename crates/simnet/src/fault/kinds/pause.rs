@@ -1,4 +1,4 @@
-//! Nodes that stand still.
+//! Paused nodes.
 
 use std::fmt;
 

@@ -14,8 +14,8 @@ use crate::sim::NodeIndex;
 use crate::trial::Trial;
 use crate::world::World;
 
-/// The hosts of nodes lose power in the middle of their next write, and restart when the fault ends.
-/// [`Disk`](crate::Disk) says what is left.
+/// Hosts lose power during their next write, and restart when the fault ends. [`Disk`](crate::Disk)
+/// describes which data survives.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Power;
 

@@ -12,9 +12,9 @@ use crate::nemesis::Scene;
 use crate::sim::NodeIndex;
 use crate::trial::Trial;
 
-/// A copy of the disk is taken when the fault begins. When it ends, the nodes stop and restart from
-/// the copy, as from a backup or a snapshot of a virtual machine: they have forgotten what they wrote
-/// in between, and the others have not.
+/// Nodes restart from an old copy of their disk, as from a backup or a virtual machine snapshot.
+/// The copy is taken when the fault begins, and restored when it ends. The nodes lose the writes in
+/// between, while other nodes keep their state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Restore;
 

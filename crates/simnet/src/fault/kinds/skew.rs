@@ -1,4 +1,4 @@
-//! Clocks that are wrong.
+//! Clock skew and drift.
 
 use std::fmt;
 

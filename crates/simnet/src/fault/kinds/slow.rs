@@ -1,4 +1,4 @@
-//! Nodes that do not keep up.
+//! Slow nodes.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::spread::Span;
 use crate::trial::Trial;
 use crate::world::World;
 
-/// Nodes need time for each input.
+/// Nodes take time to process each input.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Slow {
-    /// The time for an input.
+    /// The processing time per input.
     pub each: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Links on which messages are late, or lost.
+//! Links that delay or lose messages.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::rules::Effect;
 use crate::spread::Span;
 use crate::trial::Trial;
 
-/// Messages of these nodes take longer; messages to them do not.
+/// Delays the messages that these nodes send, but not those that they receive.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delay {
-    /// The additional time.
+    /// The additional delay.
     pub by: Duration,
 }
 
