@@ -79,7 +79,7 @@ struct ColdState {
     left_at: Time,
     /// For a py2p peer: what it cannot be sent yet.
     window: Option<Box<Window>>,
-    /// What to repeat when an old peer asks for it.
+    /// The last frame, which a legacy peer can request again.
     last_sent: Option<Box<Message>>,
     output: VecDeque<LinkOutput>,
 }
@@ -114,8 +114,8 @@ pub struct QueueFull {
 }
 
 impl Link {
-    /// Frames kept that come before the handshake, and their bytes. Old peers send one at the
-    /// most, a short one.
+    /// Maximum number and size of frames that are buffered before the handshake. Legacy peers send
+    /// at most one short frame.
     const MAX_EARLY: usize = 8;
     const MAX_EARLY_BYTES: usize = 64 << 10;
     /// Bytes that may be held back from a py2p peer, where a driver does not see them: as many as

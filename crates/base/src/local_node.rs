@@ -93,7 +93,7 @@ impl LocalNode {
         mut config: LinkConfig,
     ) -> Self {
         config.compression.retain(|method| Compression::AVAILABLE.contains(method));
-        // Only js2p speaks WebSocket among the old peers.
+        // Among legacy peers, only js2p supports WebSocket.
         let websocket = matches!(protocol.encryption(), "ws" | "wss");
         Self {
             id,

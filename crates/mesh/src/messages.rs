@@ -206,7 +206,7 @@ impl Mesh {
             return;
         }
         let Some(neighbour) = self.links.get(link).and_then(Link::peer).cloned() else { return };
-        // Old peers drop the neighbour that hands them what they cannot read.
+        // Legacy peers disconnect a neighbour that relays a message that they cannot decode.
         let message = match check(message, &limits) {
             Ok(message) => message,
             Err(error) => {

@@ -36,8 +36,8 @@ impl Compression {
         Self::Lzma,
     ];
 
-    /// Memory that an `.xz` stream may claim for its dictionary. The strongest preset takes
-    /// 65 MiB to read; both references use the default one with 9 MiB.
+    /// Memory that an `.xz` stream may claim for its dictionary. The strongest preset takes 65 MiB
+    /// to read; legacy peers use the default one with 9 MiB.
     #[cfg(feature = "lzma")]
     const LZMA_MEMORY: u64 = 72 << 20;
 
