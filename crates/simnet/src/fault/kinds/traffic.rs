@@ -45,7 +45,8 @@ impl fmt::Display for Delay {
     }
 }
 
-/// Messages of these nodes take longer, by a heavy-tailed time: most hardly, and a few very much.
+/// Adds a heavy-tailed delay to the messages that these nodes send: mostly short, but rarely very
+/// long.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tail {
     /// The median of the additional time. See [`Effect::Tail`] for its distribution.
