@@ -250,7 +250,7 @@ mod tests {
             assert_eq!(datagram.len() as u64, case.value["raw_size"], "{}", case.id);
             let expect = &case.value["expect"];
             let ours = match case.id.as_str() {
-                // This is no JSON, though the reference reads it.
+                // This is no JSON, though Bytestag reads it.
                 "nan" => false,
                 _ => expect["decodes"] == true,
             };

@@ -71,7 +71,8 @@ struct Fetching {
     /// Bytes of [`Get::data`] that come before what it sends.
     offset: usize,
     tries: u32,
-    /// It sent something of another SHA-1 once. Old nodes leave holes, so it gets a second chance.
+    /// It sent something of another SHA-1 once. Legacy peers leave holes, so it gets a second
+    /// chance.
     was_wrong: bool,
 }
 

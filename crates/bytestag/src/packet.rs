@@ -84,7 +84,7 @@ const LONGEST_ITEM: usize = 160;
 /// The longest id of a transfer or a request that is echoed, in bytes.
 const MAX_ID: usize = 128;
 
-/// The name of a transfer. The reference treats it as any text; ours are [`Key`]s in base64.
+/// The name of a transfer. Bytestag treats it as any text; ours are [`Key`]s in base64.
 pub(crate) type TransferId = String;
 
 /// A datagram by what it is for.

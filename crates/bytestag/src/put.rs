@@ -241,7 +241,7 @@ impl Dht {
     ) {
         match answer.transfer {
             None if put.holders.contains_key(&node.id) => {
-                // It has it, and may have noted that it was published again: old nodes do not.
+                // It has it, and may have noted that it was published again: legacy peers do not.
                 put.settle(&node.id);
                 self.load.give_back(node.address, Way::Sent);
                 put.copies.had += 1;
@@ -330,7 +330,7 @@ impl Dht {
         self.advance_put(now, request, put);
     }
 
-    /// An old node told what it has after it was sent the value.
+    /// A legacy peer told what it has after it was sent the value.
     pub(crate) fn on_verified(
         &mut self,
         now: Time,

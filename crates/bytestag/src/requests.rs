@@ -216,8 +216,8 @@ impl Dht {
             let value = value.and_then(Result::ok).flatten();
             return Answer { entries: Some(vec![entry]), value, ..plain };
         }
-        // Old nodes take any value of the key for the one that they asked for, and would not store
-        // it here. Whoever names one is told of no others, and of nodes instead.
+        // Legacy peers take any value of the key for the one that they asked for, and would not
+        // store it here. Whoever names one is told of no others, and of nodes instead.
         if index.is_some() {
             return plain;
         }

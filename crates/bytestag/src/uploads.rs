@@ -94,7 +94,7 @@ enum Way {
     Held,
     /// One piece at a time.
     Chunks { sent: usize, request_id: Key, datagram: Bytes, is_second: bool },
-    /// All is sent. An old node that is asked at once what it has may not have filed it yet.
+    /// All is sent. A legacy peer that is asked at once what it has may not have filed it yet.
     Filed,
 }
 

@@ -56,8 +56,8 @@ fn from_base32(text: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// As lenient as the reference: foreign characters are skipped, a `=` counts only where one is
-/// due, and nothing after the last of them is read.
+/// As lenient as Bytestag: foreign characters are skipped, a `=` counts only where one is due, and
+/// nothing after the last of them is read.
 fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len() * 3 / 4);
     let mut bits = Bits::default();

@@ -5,8 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::share::vectors::{Case, cases, hex_key};
 
-/// Numbers say the same however they are written: the reference writes whole seconds without a
-/// point.
+/// Numbers say the same however they are written: Bytestag writes whole seconds without a point.
 fn is_same(ours: &Value, theirs: &Value) -> bool {
     match (ours, theirs) {
         (Value::Number(ours), Value::Number(theirs)) => ours.as_f64() == theirs.as_f64(),
@@ -64,7 +63,7 @@ fn every_real_datagram_is_read_and_written_again_with_the_same_meaning() {
         let ours = written(packet, theirs);
         let mut theirs = theirs.clone();
         if theirs["rpc"] == "store" {
-            // The reference reads whole seconds, and so do we write them.
+            // Bytestag reads whole seconds, and so do we write them.
             theirs["timestmp"] = (theirs["timestmp"].as_f64().unwrap() as i64).into();
         }
         assert!(is_same(&ours, &theirs), "{}: {ours} for {theirs}", case.id);
@@ -161,7 +160,7 @@ fn only_texts_are_keys() {
     let all: Vec<_> = all.filter(|case| case.value["kind"] == "parse_json").collect();
     assert_eq!(all.len(), 4);
     for case in all {
-        // Where the reference makes up a random key, it is a defect (D16).
+        // Where Bytestag makes up a random key, it is a defect (D16).
         assert_eq!(key(&case.value["value"]), None, "{}", case.id);
     }
 }

@@ -317,12 +317,12 @@ mod tests {
                     assert_eq!(hex::encode(&written), expected["bytes_hex"], "{id}");
                     assert_eq!(written == bytes, expected["same_as_input"], "{id}");
                 }
-                // Numbers in another form than the shortest: the original takes them.
+                // Numbers in another form than the shortest: Bytestag takes them.
                 "quirk" => {
                     let is_refused = matches!(read, Err(BencodeError::NotANumber { .. }));
                     assert!(is_refused, "{id}: {read:?}");
                 }
-                // The original fails over a list of pairs; it is a list.
+                // Bytestag fails over a list of pairs; it is a list.
                 "defect" => assert!(matches!(read, Ok(Bencode::List(_))), "{id}: {read:?}"),
                 other => panic!("{id}: {other}"),
             }

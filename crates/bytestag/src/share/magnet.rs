@@ -286,7 +286,7 @@ mod tests {
                 "{id}"
             );
             assert_eq!(magnet.parameter("xt"), expected["exact_topic"].as_str(), "{id}");
-            // The original looks at the first topic alone.
+            // Bytestag looks at the first topic alone.
             let first = magnet.parameters("xt").next().map(Magnet::topic_of);
             let topic = first.unwrap_or(Err(MagnetError::NoTopic));
             let (bytestag, torrent) =

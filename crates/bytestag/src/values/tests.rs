@@ -16,9 +16,9 @@ fn item(case: &Case, name: &str) -> (ValueId, Bytes) {
     (id, hex::decode(item["value_hex"].as_str().unwrap()).unwrap().into())
 }
 
-/// Where the reference takes what it has when the time stamp is another: its plain tables take the
-/// bytes once more, a whole client refuses them and forgets the time (D11). We note a newer time
-/// and need no bytes; we never go back.
+/// Where Bytestag takes what it has when the time stamp is another: its plain tables take the bytes
+/// once more, a whole client refuses them and forgets the time (D11). We note a newer time and need
+/// no bytes; we never go back.
 fn verdict_of_known(stamp: u64) -> Verdict {
     if stamp > 100 { Verdict::Renewed } else { Verdict::Known }
 }
@@ -112,15 +112,15 @@ fn from_twenty_nearer_nodes_on_a_value_lives_as_the_formula_says() {
         if contacts >= 20 {
             assert!((ours / theirs - 1.0).abs() < 1e-6, "{}: {ours} for {theirs}", case.id);
         } else {
-            // The reference means to give the whole time here, and never does.
+            // Bytestag means to give the whole time here, and never does.
             assert_eq!(ours, 86_490.0, "{}", case.id);
         }
     }
 }
 
-/// The reference counts all nodes of farther buckets as nearer ones, so that the nodes next to a
-/// key keep its value the shortest; of its other buckets it looks into one. We count those that
-/// are really nearer, wherever they are.
+/// Bytestag counts all nodes of farther buckets as nearer ones, so that the nodes next to a key
+/// keep its value the shortest; of its other buckets it looks into one. We count those that are
+/// really nearer, wherever they are.
 #[test]
 fn only_nodes_that_are_really_nearer_make_a_life_shorter() {
     let all = cases("expiration").into_iter();

@@ -205,7 +205,7 @@ impl Bench {
         self.pass(Duration::from_millis(millis));
     }
 
-    /// As long passes as an old node has to be ready for a value.
+    /// As long passes as a legacy peer has to be ready for a value.
     pub(crate) fn pass_legacy_delay(&mut self) {
         self.pass(DhtConfig::default().legacy_delay);
     }
@@ -241,7 +241,7 @@ impl Bench {
 
     /// Checks a sent datagram against the numbered rules in `docs/protocol/bytestag.md`.
     fn look_at(&mut self, sent: &Sent) {
-        // Rule 3: never more than an old node can read.
+        // Rule 3: never more than a legacy peer can read.
         assert!(sent.raw.len() <= MAX_SENT, "{} bytes", sent.raw.len());
         if sent.is_binary() {
             // No windowed datagram to a node that did not say that it knows them.

@@ -29,7 +29,7 @@ impl Pair {
         pair
     }
 
-    /// The old node sends this, with what all of its packets have.
+    /// The legacy peer sends this, with what all of its packets have.
     fn says(&mut self, mut json: Json) {
         if json["xfer_id"].is_null() {
             json["netid"] = "BYTESTAG".into();
@@ -59,7 +59,7 @@ impl Pair {
         self.says(json);
     }
 
-    /// Lets ours find that the old node lacks a value and offer it.
+    /// Lets ours find that the legacy peer lacks a value and offer it.
     fn put(&mut self, value: &Bytes) -> ValueId {
         let (_, id) = self.bench.call(|dht, now| dht.put(now, None, value.clone())).unwrap();
         let question = self.hears();

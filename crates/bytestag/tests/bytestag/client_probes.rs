@@ -15,8 +15,8 @@ const LISTED: (Key, SocketAddr) =
 /// Where we differ, all of it optional or a defect.
 fn differs(id: &str) -> bool {
     match id {
-        // Who does not say who he is counts as silent; the reference takes that for a pong that
-        // it learns nothing from.
+        // Who does not say who he is counts as silent; Bytestag takes that for a pong that it
+        // learns nothing from.
         "ping-no-nodeid" => true,
         // A reply is a reply, whatever else is in it (D19).
         "ping-seq-too" => true,
@@ -57,7 +57,7 @@ fn every_answer_to_a_ping_is_taken_as_it_should_be() {
         let mut bench = Bench::new(DhtConfig::default());
         let request = bench.call(|dht, now| dht.ping(now, address(0)));
         let question = bench.sent_one();
-        // The question is that of the reference, but for its request_id.
+        // The question is that of Bytestag, but for its request_id.
         let expected = json!({ "netid": "BYTESTAG", "nodeid": own().to_base64(), "rpc": "ping",
             "seq_id": question.json["seq_id"] });
         assert_eq!(question.json, expected, "{id}");
@@ -98,7 +98,7 @@ fn every_answer_to_a_lookup_is_taken_as_it_should_be() {
         });
         let question = bench.sent_one();
         let mut asked = question.json.clone();
-        // The reference lacks only our own member.
+        // Bytestag lacks only our own member.
         let extension = asked.as_object_mut().unwrap().remove("rs2p");
         assert!(extension.is_some(), "{id}");
         let expected = json!({ "netid": "BYTESTAG", "nodeid": own().to_base64(),

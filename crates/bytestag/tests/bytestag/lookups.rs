@@ -388,7 +388,7 @@ fn a_question_for_a_value_that_can_be_named_has_its_index() {
     assert!(bench.sent().iter().all(|sent| sent.json["index"].is_string()));
 }
 
-/// Rule 10: a question without an index can hang an old node, so few are asked, nearest first.
+/// Rule 10: a question without an index can hang a legacy peer, so few are asked, nearest first.
 #[test]
 fn without_an_index_the_nearest_are_asked_first_and_a_found_value_ends_the_search() {
     let mut bench = Bench::knowing(DhtConfig::default(), 20);

@@ -1,4 +1,4 @@
-//! A plain socket speaks to a node: what the reference answered, and what we do.
+//! A plain socket speaks to a node: what Bytestag answered, and what we do.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -100,7 +100,7 @@ fn ours(id: &str, step: usize) -> Option<Vec<Json>> {
     })
 }
 
-/// Whether we hold what the reference holds at the end of a case.
+/// Whether we hold what Bytestag holds at the end of a case.
 fn holds(id: &str, theirs: bool) -> bool {
     match id {
         // A transfer that exceeds what was announced is dropped (D16).
@@ -154,7 +154,7 @@ fn play(case: &Json) {
         }
     }
     let before = case["node_holds"].as_object().unwrap().len();
-    // The one value that a defect of the reference loses (D2).
+    // The one value that a defect of Bytestag loses (D2).
     let saved = usize::from(id == "chunk-repeated");
     let kept = if holds(id, true) { stored.len() } else { 0 };
     assert_eq!(bench.dht().status().foreign_values, before + kept + saved, "{id}");
@@ -185,9 +185,9 @@ fn every_probe_of_the_reference_is_answered_as_it_should_be() {
     let cases = cases("probes", 73);
     let differing =
         cases.iter().filter(|case| (0..5).any(|step| ours(text(case, "id"), step).is_some()));
-    // What all must agree on is not among what we do otherwise. Which values old nodes are told of
-    // by who lacks the one they named is recorded as such, but they can read either answer, and
-    // the one of the reference keeps them from storing what they have.
+    // What all must agree on is not among what we do otherwise. Which values legacy peers are told
+    // of by who lacks the one they named is recorded as such, but they can read either answer, and
+    // the one of Bytestag keeps them from storing what they have.
     let must = differing.clone().filter(|case| case["compat"] == "must");
     assert!(must.map(|case| text(case, "id")).eq(["findval-unknown-index"]));
     assert_eq!(differing.count(), 9);

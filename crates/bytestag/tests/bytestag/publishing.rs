@@ -10,7 +10,7 @@ use crate::bench::{
     BEGIN, Bench, Held, Sent, address, confirmation, entry, listed, number_of, peer, ping,
 };
 
-/// An old node: it answers what it is asked.
+/// A legacy peer: it answers what it is asked.
 #[derive(Default)]
 struct Old {
     holds: Vec<(ValueId, u64)>,
@@ -303,7 +303,7 @@ fn an_old_node_has_ten_seconds_to_grant_a_store() {
     assert_eq!(sent[0].json["xfer_id"], "first");
 }
 
-/// Rule 14 and D14: old nodes forget what others stored within the hour.
+/// Rule 14 and D14: legacy peers forget what others stored within the hour.
 #[test]
 fn old_nodes_that_forget_a_value_within_the_hour_are_given_it_again() {
     let held = Held::of(&[1; 900]);

@@ -1,10 +1,10 @@
-//! Whole exchanges of the reference, with our node in the place of one side. The other side says
-//! what it said then.
+//! Whole exchanges of Bytestag, with our node in the place of one side. The other side says what it
+//! said then.
 //!
-//! What may differ: request_ids and transfers that are made up, our members `rs2p` and `rs2p_nodes`, the order of
-//! independent conversations, and questions that we ask beyond those of the reference: we go on
-//! until the nearest nodes have answered, ask a node that told of values for nodes as well, and ask
-//! an old node after a store whether it kept the value.
+//! What may differ: request_ids and transfers that are made up, our members `rs2p` and
+//! `rs2p_nodes`, the order of independent conversations, and questions that we ask beyond those of
+//! Bytestag: we go on until the nearest nodes have answered, ask a node that told of values for
+//! nodes as well, and ask a legacy peer after a store whether it kept the value.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -46,7 +46,7 @@ fn essence(json: &Json) -> Json {
     for made_up in ["seq_id", "reply_id", "xfer_id", "xferid", "rs2p", "rs2p_nodes"] {
         members.remove(made_up);
     }
-    // Lists of nodes come from tables that only the reference had.
+    // Lists of nodes come from tables that only Bytestag had.
     if members.contains_key("nodes") {
         members.insert("nodes".into(), json!([]));
     }
@@ -59,11 +59,11 @@ fn essence(json: &Json) -> Json {
     json
 }
 
-/// Our node serves: it is told what the other side said, and says what the reference said.
+/// Our node serves: it is told what the other side said, and says what Bytestag said.
 fn serve(case: &Json, name: &str, held: Vec<Held>) -> Bench {
     let id = text(case, "id");
     let mut bench = bench(case, name, held);
-    // Tickets and transfers that we make up, by those of the reference.
+    // Tickets and transfers that we make up, by those of Bytestag.
     let mut ours: BTreeMap<String, Json> = BTreeMap::new();
     let mut said = Vec::new();
     for event in list(case, "events") {
@@ -77,7 +77,7 @@ fn serve(case: &Json, name: &str, held: Vec<Held>) -> Bench {
             }
             let from = node(case, text(event, "from"));
             if json["rpc"] == "getval" {
-                // The reference begins with a longer piece, so only the whole is the same.
+                // Bytestag begins with a longer piece, so only the whole is the same.
                 assert_eq!(bench.fetch(from, &json), pieces(case, name), "{id}");
                 return bench;
             }
@@ -105,7 +105,7 @@ fn serve(case: &Json, name: &str, held: Vec<Held>) -> Bench {
     bench
 }
 
-/// The value that a node of the reference sends in pieces; nothing if it sends none.
+/// The value that a node of Bytestag sends in pieces; nothing if it sends none.
 fn pieces(case: &Json, from: &str) -> Option<Vec<u8>> {
     let pieces = list(case, "events").iter().filter(|event| event["from"] == from);
     let mut pieces = pieces.filter_map(|event| event["json"]["xfer_data"].as_str()).peekable();
@@ -131,7 +131,7 @@ impl<'a> Others<'a> {
         Self { case, name, answered, pieces: BTreeMap::new(), said, stored }
     }
 
-    /// What the reference said to such a question of ours: the datagrams that it sent.
+    /// What Bytestag said to such a question of ours: the datagrams that it sent.
     fn recorded(&mut self, sent: &Sent) -> Option<Json> {
         let events = list(self.case, "events");
         let asked = |event: &Json| {
@@ -189,7 +189,7 @@ impl<'a> Others<'a> {
         }
     }
 
-    /// The answer to a question that the reference never asked.
+    /// The answer to a question that Bytestag never asked.
     fn improvise(&self, bench: &mut Bench, sent: &Sent) {
         assert!(sent.is("findnode") || sent.is("findval"), "a question too many: {sent:?}");
         let nodes = self.case["nodes"].as_object().unwrap();
@@ -210,7 +210,7 @@ impl<'a> Others<'a> {
     }
 
     /// Plays until the node has nothing more to say, then looks at what it said: everything that
-    /// the reference said, in the same order to each peer.
+    /// Bytestag said, in the same order to each peer.
     fn play(&mut self, bench: &mut Bench) {
         for _ in 0..100 {
             for sent in bench.sent() {
@@ -330,8 +330,8 @@ fn we_ping_and_join_as_the_reference() {
     }
 }
 
-/// The reference waits 5 s before it asks again and 5 s more; we 1 s and 3 s, since a question is
-/// the same however often it comes, and another node is asked meanwhile.
+/// Bytestag waits 5 s before it asks again and 5 s more; we 1 s and 3 s, since a question is the
+/// same however often it comes, and another node is asked meanwhile.
 #[test]
 fn we_ask_twice_with_the_same_datagram_and_then_give_up() {
     let case = case("ping-silent");
@@ -395,7 +395,7 @@ fn we_store_as_the_reference() {
     }
 }
 
-/// D13: the reference sends nothing here, since the other has another value under the key.
+/// D13: Bytestag sends nothing here, since the other has another value under the key.
 #[test]
 fn we_store_where_the_reference_takes_another_value_for_the_same() {
     let case = case("store-other-index");
@@ -417,7 +417,7 @@ fn we_store_where_the_reference_takes_another_value_for_the_same() {
     assert_eq!(stores, 1);
 }
 
-/// Rule 5: the reference goes on with the next piece and leaves a hole; we send the end.
+/// Rule 5: Bytestag goes on with the next piece and leaves a hole; we send the end.
 #[test]
 fn we_do_not_go_on_when_a_piece_is_not_confirmed() {
     let case = case("store-lost-confirmation");
@@ -450,7 +450,7 @@ fn we_do_not_go_on_when_a_piece_is_not_confirmed() {
     assert_eq!(rest[2].json, theirs[5]["json"]);
 }
 
-/// The same as a server: the reference goes on for ever, we end after the first piece.
+/// The same as a server: Bytestag goes on for ever, we end after the first piece.
 #[test]
 fn we_send_the_end_to_who_confirms_nothing() {
     let case = case("get-never-confirmed");

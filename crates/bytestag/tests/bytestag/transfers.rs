@@ -362,7 +362,7 @@ fn a_question_that_was_lost_is_asked_again_with_a_new_transfer() {
     assert_ne!(again.json["xferid"], first.json["xferid"]);
 }
 
-/// Rule 8: three values at a time from one old node.
+/// Rule 8: three values at a time from one legacy peer.
 #[test]
 fn no_more_than_three_values_come_from_one_old_node_at_a_time() {
     let mut bench = Bench::knowing(DhtConfig::default(), 1);

@@ -94,8 +94,8 @@ fn we_agree_where_nobody_is_kept() {
     }
 }
 
-/// The members are the same. The order is not: the reference leaves a node that answered at the
-/// head, where the next newcomer has it pinged again.
+/// The members are the same. The order is not: Bytestag leaves a node that answered at the head,
+/// where the next newcomer has it pinged again.
 #[test]
 fn a_head_that_answered_is_moved_to_the_tail() {
     let steps = run("full-keep-old");
@@ -161,7 +161,7 @@ fn a_member_is_refreshed_while_a_ping_is_under_way() {
     assert_eq!((order[0].as_str(), &order[18..]), ("n01", &["n05".to_owned(), "n00".into()][..]));
 }
 
-/// Defect D9 of the reference: it has the oldest pinged, and the known node is there twice.
+/// Defect D9 of Bytestag: it has the oldest pinged, and the known node is there twice.
 #[test]
 fn a_member_of_a_full_bucket_is_refreshed_and_stays_one() {
     for (id, name) in [("full-known-member", "n07"), ("full-known-head", "n00")] {
@@ -176,7 +176,7 @@ fn a_member_of_a_full_bucket_is_refreshed_and_stays_one() {
     }
 }
 
-/// A quirk of the reference: it takes both. We have the known address pinged first.
+/// A quirk of Bytestag: it takes both. We have the known address pinged first.
 #[test]
 fn an_id_at_another_address_takes_no_second_place() {
     let steps = run("same-id-other-address");
@@ -186,7 +186,7 @@ fn an_id_at_another_address_takes_no_second_place() {
     assert!(pending);
 }
 
-/// An assertion in the reference. A late answer must not stop a node, so here it is nothing.
+/// An assertion in Bytestag. A late answer must not stop a node, so here it is nothing.
 #[test]
 fn an_outcome_that_nobody_asked_for_changes_nothing() {
     for (step, _, changed, order, pending) in run("keep-unasked") {

@@ -14,7 +14,7 @@ fn of_kind(kind: &str, count: usize) -> Vec<Json> {
     chosen
 }
 
-/// We are as lenient as the reference, so quirks are no exception.
+/// We are as lenient as Bytestag, so quirks are no exception.
 #[test]
 fn text_is_read_as_the_reference_reads_it() {
     for case in of_kind("parse", 56) {

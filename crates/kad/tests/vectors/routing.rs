@@ -24,7 +24,7 @@ fn nodes_lie_in_the_buckets_of_the_reference_and_the_closest_are_exact() {
             let wanted = key(text(target, "target_hex"));
             let bucket = target["bucket"].as_u64().unwrap();
             assert_eq!(u64::from(table.own().common_prefix(&wanted)), bucket);
-            // What the reference counts: it looks into the target's bucket alone, ...
+            // What Bytestag counts: it looks into the target's bucket alone, ...
             let own = table.own().distance(&wanted);
             let there = table.buckets().get(bucket as usize);
             let near = there.into_iter().flat_map(|bucket| bucket.nodes());
@@ -52,7 +52,7 @@ fn offered(case: &Json) -> RoutingTable<std::net::SocketAddr> {
         match table.update(Duration::ZERO, Node::new(key(&id), address)) {
             Update::Added => {}
             Update::Ping(oldest) => {
-                // The oldest answers, and the reference leaves it at the head: no matter here.
+                // The oldest answers, and Bytestag leaves it at the head: no matter here.
                 assert_eq!(table.get(&oldest.id), Some(&oldest));
                 refused += 1;
             }
@@ -64,7 +64,7 @@ fn offered(case: &Json) -> RoutingTable<std::net::SocketAddr> {
     table
 }
 
-/// The reference fails on both; a robust table refuses the one and answers the other.
+/// Bytestag fails on both; a robust table refuses the one and answers the other.
 #[test]
 fn a_table_refuses_its_own_key_and_tells_who_is_close_to_it() {
     let cases = cases("routing", 7);
