@@ -1,4 +1,4 @@
-//! How much a peer's compressed frames may decompress to.
+//! Limits the decompressed size of a peer's frames.
 
 use std::time::Duration;
 

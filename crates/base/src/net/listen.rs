@@ -1,4 +1,4 @@
-//! Where peers reach a node: at each address that its endpoint stands for, all with one port.
+//! Binds listeners to all addresses of an endpoint, with one common port.
 
 use std::future::Future;
 use std::io;
@@ -16,9 +16,9 @@ use crate::endpoint::Endpoint;
 #[derive(Debug, Error)]
 #[error("cannot listen on {address}: {source}")]
 pub struct ListenError {
-    /// Where.
+    /// The address that could not be bound.
     pub address: Endpoint,
-    /// Why.
+    /// The error of the operating system or transport.
     pub source: io::Error,
 }
 

@@ -9,7 +9,7 @@
 //! is never held across an `await`. Every queue between them is bounded: see [`NetConfig`] and
 //! [`StreamConfig`].
 //!
-//! # What is counted
+//! # Logs and metrics
 //!
 //! Each link's tasks run in a `tracing` span `link` with its number and address. The node logs the
 //! start of a [`NetProblem`] as a warning; its listening addresses and the end of a problem at
@@ -22,13 +22,13 @@
 //! | `rs2p_links_closed_total{reason}` | links ended, by [`CloseReason`](crate::CloseReason) |
 //! | `rs2p_links_refused_total{limit}` | peers rejected at the limit for `total` or `address` |
 //! | `rs2p_links_rejected_total{transport}` | peers that could not complete the handshake of the transport |
-//! | `rs2p_dials_failed_total{kind}` | dials that came to nothing, by [`std::io::ErrorKind`] |
-//! | `rs2p_frames_received_total`, `rs2p_bytes_received_total` | frames and bytes off links |
-//! | `rs2p_frames_sent_total`, `rs2p_bytes_sent_total` | frames and bytes onto links |
+//! | `rs2p_dials_failed_total{kind}` | failed dials, by [`std::io::ErrorKind`] |
+//! | `rs2p_frames_received_total`, `rs2p_bytes_received_total` | frames and bytes received |
+//! | `rs2p_frames_sent_total`, `rs2p_bytes_sent_total` | frames and bytes sent |
 //! | `rs2p_frames_duplicate_total` | frames dropped unread because their message is known |
-//! | `rs2p_frames_malformed_total` | good frames that held no message |
+//! | `rs2p_frames_malformed_total` | valid frames without a valid message |
 //! | `rs2p_datagrams_received_total`, `rs2p_datagrams_sent_total` | datagrams |
-//! | `rs2p_datagrams_dropped_total` | datagrams that the system did not take |
+//! | `rs2p_datagrams_dropped_total` | datagrams that could not be sent |
 
 mod clock;
 mod config;

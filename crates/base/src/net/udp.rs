@@ -1,8 +1,8 @@
 //! A UDP socket that sends and receives many datagrams with one system call, where the system can.
 //!
-//! Linux cuts one buffer into datagrams of equal length (UDP GSO), and hands over such datagrams in
-//! one buffer (UDP GRO). A system call costs more than a datagram of ordinary length is worth, so
-//! this multiplies the rate of bulk transfers.
+//! Linux splits one buffer into datagrams of equal length (UDP GSO), and delivers such datagrams in
+//! one buffer (UDP GRO). System calls dominate the cost of ordinary datagrams, so this multiplies
+//! the rate of bulk transfers.
 
 use std::io;
 use std::net::SocketAddr;
