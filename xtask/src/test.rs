@@ -1,20 +1,19 @@
-//! `cargo xtask test`: everything that must pass before a change is merged.
+//! `cargo xtask test`: all tests.
 
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::Path;
-use std::thread::available_parallelism;
+use std::thread::{self, available_parallelism};
 
 use crate::interop;
-use crate::step::{Step, StepError, run_all};
+use crate::step::{Step, StepError};
 use crate::workspace::Workspace;
 
-/// Check format and lints, and run all tests.
+/// Run all tests.
 ///
 /// Includes the house rules, doc tests, examples, tests with real processes, and tests with running
-/// py2p, js2p and Bytestag nodes. What those programs do under load is reported, but does not fail
-/// the run. Other tests that fail run a second time: a busy machine can stop a node for longer than
-/// its peers wait. Those that pass only then are listed at the end.
+/// py2p, js2p and Bytestag nodes. No test is repeated: a failure fails the run. The summary lists
+/// what could not run on this machine. `cargo xtask ci` has format, lints and the other checks.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  cargo xtask test\n\n\
     A single test: cargo test -p rs2p-wire --all-features NAME")]
@@ -22,79 +21,99 @@ pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let (root, selection) = (&workspace.root, &workspace.selection());
-    run_all(&steps(selection), root)?;
-    let unstable = run_tests(root, selection)?;
-    if let Err(error) = interop::run_in(workspace, None) {
-        println!("\n==> interop failed, which does not fail this run: {error}");
+    let mut report = Report::default();
+    // Before the build, so that a missing tool shows at once.
+    let has_peers = interop::install_peers(root, &mut report)?;
+    Step::new("build", &format!("cargo test {selection} --no-run")).run(root)?;
+
+    let step =
+        |name, targets: &str| test_step(name, &format!("{selection} --no-fail-fast {targets}"));
+    // Tests of the program mostly wait, and the others mostly compute.
+    let waiting =
+        [step("program", "--test cli"), step("real processes", "--test real -- --ignored")];
+    let computing = [step("libraries", &other_targets(workspace)), step("doc tests", "--doc")];
+    thread::scope(|scope| {
+        let other = scope.spawn(|| Report::of(&waiting, root));
+        report.add(Report::of(&computing, root));
+        report.add(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+    });
+    // Alone, because legacy peers fail under load.
+    if has_peers {
+        interop::run_tests(workspace, None, &mut report);
     }
-    println!("\nAll tests passed.");
-    for target in unstable {
-        println!("Only the second run passed: {target}");
-    }
-    Ok(())
+    report.finish()
 }
 
-fn steps(selection: &str) -> [Step; 3] {
-    let lints = format!("cargo clippy {selection} --all-targets -- -D warnings");
-    [
-        Step::new("format", "cargo fmt --all --check"),
-        Step::new("lints", &lints),
-        Step::new("build", &format!("cargo test {selection} --no-run")),
-    ]
+/// What has failed, and what has not run.
+#[derive(Default)]
+pub(crate) struct Report {
+    failures: Vec<StepError>,
+    notes: BTreeSet<String>,
 }
 
-/// Tests that one command runs.
-struct Suite {
-    name: &'static str,
-    /// Follows the name of the targets.
-    options: &'static str,
-    targets: &'static str,
+impl Report {
+    fn of(steps: &[Step], root: &Path) -> Self {
+        let mut report = Self::default();
+        steps.iter().for_each(|step| report.run(step, root));
+        report
+    }
+
+    /// Runs tests. One that cannot run here writes a line that begins with `skipped` to standard error.
+    pub(crate) fn run(&mut self, step: &Step, root: &Path) {
+        let result = step.run_reading(root, |line| {
+            if line.starts_with("skipped") {
+                self.notes.insert(line.to_owned());
+            }
+        });
+        self.failures.extend(result.err());
+    }
+
+    /// Adds a line to the summary, which does not fail the run.
+    pub(crate) fn note(&mut self, line: String) {
+        self.notes.insert(line);
+    }
+
+    fn add(&mut self, other: Self) {
+        self.failures.extend(other.failures);
+        self.notes.extend(other.notes);
+    }
+
+    /// Prints the summary.
+    ///
+    /// # Errors
+    /// A step has failed.
+    pub(crate) fn finish(self) -> Result<(), Box<dyn Error>> {
+        println!();
+        self.notes.iter().for_each(|note| println!("{note}"));
+        if !self.failures.is_empty() {
+            let failures: Vec<_> = self.failures.iter().map(ToString::to_string).collect();
+            return Err(failures.join("\n\n").into());
+        }
+        println!(
+            "{}",
+            if self.notes.is_empty() { "All tests passed." } else { "All other tests passed." }
+        );
+        Ok(())
+    }
 }
 
 /// Plain `cargo test`, so that a fresh machine needs nothing else.
-const SUITES: [Suite; 2] = [
-    Suite { name: "tests", targets: "--no-fail-fast", options: "" },
-    Suite { name: "real processes", targets: "--test real", options: " -- --ignored" },
-];
-
-impl Suite {
-    fn step(&self, selection: &str, targets: &str) -> Step {
-        // Property tests take the same inputs each time: new ones are for whoever runs `cargo test`, and
-        // must not fail somebody else's change.
-        let line = format!("cargo test {selection} {targets}{}", self.options);
-        let step = Step::new(self.name, &line).env("PROPTEST_RNG_SEED", "1");
-        // Tests on real sockets wait most of the time.
-        let is_small = available_parallelism().is_ok_and(|cores| cores.get() < 4);
-        if is_small { step.env("RUST_TEST_THREADS", "4") } else { step }
-    }
+fn test_step(name: &str, arguments: &str) -> Step {
+    // Property tests take the same inputs each time: new ones are for whoever runs `cargo test`, and
+    // must not fail somebody else's change.
+    let step = Step::new(name, &format!("cargo test {arguments}")).env("PROPTEST_RNG_SEED", "1");
+    // Tests on real sockets wait most of the time.
+    let is_small = available_parallelism().is_ok_and(|cores| cores.get() < 4);
+    if is_small { step.env("RUST_TEST_THREADS", "4") } else { step }
 }
 
-/// Runs all tests, and those that fail once more. Returns what passed only then.
-fn run_tests(root: &Path, selection: &str) -> Result<BTreeSet<String>, StepError> {
-    let mut unstable = BTreeSet::new();
-    for suite in SUITES {
-        let mut failed = BTreeSet::new();
-        let result = suite.step(selection, suite.targets).run_reading(root, |line| {
-            failed.extend(failed_target(line).map(str::to_owned));
-        });
-        if failed.is_empty() {
-            result?;
-        }
-        for target in failed {
-            println!("\n==> failed, and runs once more: {target}");
-            suite.step(selection, &target).run(root)?;
-            unstable.insert(target);
-        }
-    }
-    Ok(unstable)
-}
-
-/// What Cargo says to pass to run a failed target again, without its package: a selection of packages
-/// would change the features of their dependencies, and build them anew.
-fn failed_target(line: &str) -> Option<&str> {
-    let (_, rest) = line.split_once("to rerun pass `")?;
-    let (words, _) = rest.split_once('`')?;
-    words.find("--").map(|start| &words[start..])
+/// Selects what `cargo test` runs, without the doc tests and the tests of the program.
+fn other_targets(workspace: &Workspace) -> String {
+    let packages = workspace.packages.iter().filter(|package| package.name != "rs2p-nat");
+    let targets = packages.flat_map(|package| &package.targets).filter(|target| target.test);
+    let named = targets.filter(|it| ["test", "example"].contains(&&*it.kind) && it.name != "cli");
+    let named: BTreeSet<_> = named.map(|it| format!(" --{} {}", it.kind, it.name)).collect();
+    "--lib --bins".to_owned() + &named.into_iter().collect::<String>()
 }
 
 #[cfg(test)]
@@ -102,11 +121,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_target_is_named_by_cargo() {
-        let line = "error: test failed, to rerun pass `-p rs2p-mesh --test socket`";
-        assert_eq!(failed_target(line), Some("--test socket"));
-        let line = "error: doctest failed, to rerun pass `-p rs2p-bytestag --doc`";
-        assert_eq!(failed_target(line), Some("--doc"));
-        assert_eq!(failed_target("error: 2 targets failed:"), None);
+    fn a_failure_fails_the_run_after_the_other_steps_have_run() {
+        let skips = Step::new("two", "sh -c").arg("echo 'skipped: needs root' >&2");
+        let report = Report::of(&[Step::new("one", "false"), skips], Path::new("."));
+        assert_eq!(report.notes, BTreeSet::from(["skipped: needs root".to_owned()]));
+        assert!(report.finish().unwrap_err().to_string().contains("step `one` failed"));
+    }
+
+    #[test]
+    fn every_kind_of_target_is_selected() {
+        let targets = other_targets(&Workspace::load().unwrap());
+        for target in ["--lib", "--bins", "--test scenarios", "--example sync"] {
+            assert!(targets.contains(target), "{target}: {targets}");
+        }
     }
 }
