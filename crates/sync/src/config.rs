@@ -30,7 +30,7 @@ pub struct SyncConfig {
     pub max_value: usize,
     /// Bytes of all keys and values together, as MessagePack. Default 256 MiB.
     ///
-    /// A node with a store also counts about 100 bytes per key for its own writes, or 200 with signatures, beyond a
+    /// A node with a store also counts 128 bytes per key for its own writes, or 224 with signatures, beyond a
     /// 32nd of the limit. The limit then bounds its file within a quarter.
     ///
     /// Once the node has caught up, the peers at one address may add up to half of this, and of

@@ -94,9 +94,10 @@ pub(crate) struct Repetition {
 /// Bytes around a key and a value in a message: names of the sender and the owner, times, and a signature.
 pub(crate) const AROUND_VALUE: usize = 512;
 
-/// Bytes that a record takes on disk besides its key and value: its owner and times, and a signature.
-const AROUND_RECORD: usize = 104;
-const AROUND_SIGNED_RECORD: usize = 200;
+/// Bytes that a record takes on disk besides its key and value: its owner and times, a signature, and its share of
+/// partly filled pages.
+const AROUND_RECORD: usize = 128;
+const AROUND_SIGNED_RECORD: usize = 224;
 /// So many of those bytes never count towards the limit.
 const MIN_ALLOWANCE: usize = 64 << 10;
 
