@@ -86,7 +86,8 @@ fn namespaces_can_be_cut_apart() {
     if told.contains("--netns needs") {
         // Not root, or a system without: what it says is all that can be tested.
         assert_eq!(output.status.code(), Some(2), "{told}");
-        return;
+        let note = b"skipped the partition of real processes: network namespaces need root\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
     }
     let outcomes = ended(&output);
     let parts = |phase: usize| outcomes[1].phases[phase].figures["components"];

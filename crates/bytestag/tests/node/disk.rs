@@ -40,6 +40,12 @@ fn value(number: u8) -> Vec<u8> {
     vec![number; 100_000]
 }
 
+/// The test harness would hide what `eprintln!` prints.
+fn skip() {
+    let note = b"skipped the full disks of Kademlia nodes: only root can mount one\n";
+    std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
+}
+
 async fn start(store: &Path) -> DhtNode {
     DhtNode::builder().store(store).start().await.unwrap()
 }
@@ -47,7 +53,7 @@ async fn start(store: &Path) -> DhtNode {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_put_while_the_disk_was_full_is_in_the_file_once_there_is_room() {
     let Some(disk) = SmallDisk::mount() else {
-        return println!("skipped: this user may not mount a file system");
+        return skip();
     };
     let store = disk.0.path().join("node.store");
     let node = start(&store).await;
@@ -80,7 +86,7 @@ async fn what_was_put_while_the_disk_was_full_is_in_the_file_once_there_is_room(
 #[tokio::test]
 async fn a_node_that_is_closed_while_its_disk_fails_says_that_something_is_lost() {
     let Some(disk) = SmallDisk::mount() else {
-        return println!("skipped: this user may not mount a file system");
+        return skip();
     };
     let node = start(&disk.0.path().join("node.store")).await;
     let _ballast = disk.fill();

@@ -17,7 +17,13 @@ fn connect_answers_with_the_peer_once_the_handshake_is_done() {
 
     let peers = two.ask("peers");
     let expected = json!([
-        { "id": one.id, "addr": one.address, "outgoing": true, "encryption": "plaintext" }
+        {
+            "id": one.id,
+            "addr": one.address,
+            "outgoing": true,
+            "encryption": "plaintext",
+            "versions": { "mesh": 1 },
+        }
     ]);
     assert_eq!(peers, json!({ "reply": "peers", "peers": expected }));
     assert_eq!(one.ask("peers")["peers"][0]["outgoing"], false);

@@ -56,7 +56,6 @@ const NODES: usize = 3;
 const DISK: &str = "size=24m";
 
 impl Fleet {
-    #[expect(clippy::print_stdout, reason = "a part of the test is left out")]
     fn start() -> Self {
         let directory = TempDir::new().unwrap();
         let moves = std::env::var_os("RS2P_SOAK_ADDRESSES").map(|_| 0);
@@ -95,7 +94,11 @@ impl Fleet {
         });
         let services: Vec<_> = services.collect();
         if !services.iter().all(|service| service.has_own_disk) {
-            println!("full disks are left out: only an administrator can mount one");
+            writeln!(
+                std::io::stderr(),
+                "skipped the full disks of the fleet: only root can mount one"
+            )
+            .unwrap();
         }
         let start = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let (keys, counts) = (BTreeMap::new(), BTreeMap::new());

@@ -133,7 +133,9 @@ fn nodes_one_step_of_a_rotation_apart_find_each_other_in_the_local_network() {
             command
         };
         if !inside().arg("true").output().is_ok_and(|done| done.status.success()) {
-            return eprintln!("skipped: no network namespace can be created here");
+            let note =
+                b"skipped --lan during a rotation: this user cannot create a network namespace\n";
+            return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
         }
         let name = std::thread::current().name().unwrap().to_owned();
         let done = inside().arg(std::env::current_exe().unwrap()).args(["--exact", &name]).output();

@@ -27,19 +27,34 @@ fn sigterm_ends_with_status_0_and_peers_hear_of_it() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_end_of_the_terminal_ends_a_node_in_order_unless_it_was_started_with_nohup() {
+    use std::io::{BufRead as _, BufReader};
+    use std::process::Command;
+
+    use nix::sys::signal::{Signal, kill};
+    use tokio::signal::unix::{SignalKind, signal};
+
+    // The tests may run under nohup themselves. Children inherit an ignored signal, but no handler.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    drop(runtime.block_on(async { signal(SignalKind::hangup()).unwrap() }));
     let (mut one, two) = Node::pair();
-    two.signal(nix::sys::signal::Signal::SIGHUP);
+    two.signal(Signal::SIGHUP);
     assert_eq!(one.event("disconnect")["peer"], two.id);
     assert_eq!(two.end().0.code(), Some(0));
     let program = env!("CARGO_BIN_EXE_rs2p");
     let directory = TempDir::new().unwrap();
     let settings = rs2p(&directory, &["mesh", "--json"]);
-    let script =
-        format!("trap '' HUP; {program} mesh --json & kill -HUP $!; sleep 0.5; kill $!; wait $!");
-    let mut command = std::process::Command::new("sh");
     let variables = settings.get_envs().filter_map(|(name, value)| Some((name, value?)));
-    let done = command.args(["-c", &script]).envs(variables).output().unwrap();
-    assert!(String::from_utf8(done.stdout).unwrap().contains("ready"), "{:?}", done.stderr);
+    let mut command = Command::new("sh");
+    command.args(["-c", "trap '' HUP; exec \"$0\" mesh --json", program]).envs(variables);
+    let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
+    assert!(lines.next().unwrap().unwrap().contains("ready"));
+    kill(nix::unistd::Pid::from_raw(node.id().try_into().unwrap()), Signal::SIGHUP).unwrap();
+    for command in ["status", "id", "quit"] {
+        writeln!(node.stdin.as_ref().unwrap(), "{command}").unwrap();
+        assert!(lines.next().unwrap().unwrap().starts_with(&format!("{{\"reply\":\"{command}\"")));
+    }
+    assert!(node.wait().unwrap().success());
 }
 
 #[cfg(unix)]

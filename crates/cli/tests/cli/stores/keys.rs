@@ -79,7 +79,8 @@ fn a_network_keeps_its_latest_data_when_it_gets_a_key() {
             one.run(&["set", key, "old"]);
         }
         two.run(&["set", "other", "old"]);
-        let mut expected = records(&[("kept", "old"), ("changed", "old"), ("deleted", "old"), ("other", "old")]);
+        let mut expected =
+            records(&[("kept", "old"), ("changed", "old"), ("deleted", "old"), ("other", "old")]);
         [&one, &two].iter().for_each(|it| it.await_records("before", &expected));
         two.stop();
         one.run(&["set", "changed", "new"]);

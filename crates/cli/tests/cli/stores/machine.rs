@@ -30,7 +30,8 @@ impl Machine {
     pub(super) fn new(args: &[&str]) -> Self {
         static COUNT: AtomicU8 = AtomicU8::new(1);
         let [.., high, low] = std::process::id().to_be_bytes();
-        let address = format!("127.{}.{low}.{}:4445", high | 1, COUNT.fetch_add(1, Ordering::Relaxed));
+        let address =
+            format!("127.{}.{low}.{}:4445", high | 1, COUNT.fetch_add(1, Ordering::Relaxed));
         let args = args.iter().map(|it| (*it).to_owned()).collect();
         Self { home: TempDir::new().unwrap(), address, args, node: None }
     }

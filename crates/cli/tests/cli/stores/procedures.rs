@@ -27,7 +27,8 @@ impl Network {
         let mut machines = [(); 3].map(|()| Machine::new(&options));
         let addresses = machines.each_ref().map(|machine| machine.address.clone());
         for machine in &mut machines {
-            let others: Vec<_> = addresses.iter().filter(|it| **it != machine.address).cloned().collect();
+            let others: Vec<_> =
+                addresses.iter().filter(|it| **it != machine.address).cloned().collect();
             machine.add(&["--connect", &others.join(",")]);
             machine.fetch(&administrator, KEY);
         }
@@ -39,7 +40,13 @@ impl Network {
         first.start();
         first.args = usual;
         others.iter_mut().for_each(Machine::start);
-        let network = Self { kind, options, machines: machines.into(), administrator, records: Records::new() };
+        let network = Self {
+            kind,
+            options,
+            machines: machines.into(),
+            administrator,
+            records: Records::new(),
+        };
         network.await_health();
         network
     }
@@ -168,7 +175,9 @@ fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
 }
 
 fn tar(machine: &Machine, args: &[&str]) {
-    assert!(Command::new("tar").args(args).current_dir(machine.path("")).status().unwrap().success());
+    assert!(
+        Command::new("tar").args(args).current_dir(machine.path("")).status().unwrap().success()
+    );
 }
 
 /// Paragraphs of the repository's manual and code, by their file and number.
@@ -181,7 +190,8 @@ fn paragraphs(count: usize) -> Records {
             paths.extend(entries.map(|entry| path.join(entry.unwrap().file_name())));
         } else if let Ok(text) = fs::read_to_string(root.join(&path)) {
             let paragraphs = text.split("\n\n").enumerate().take(count - records.len());
-            records.extend(paragraphs.map(|(at, it)| (format!("{}#{at}", path.display()), it.into())));
+            records
+                .extend(paragraphs.map(|(at, it)| (format!("{}#{at}", path.display()), it.into())));
         }
     }
     records

@@ -42,7 +42,8 @@ impl Sample {
         let key = self.path("throwaway.key");
         let options = self.expected["options"].as_array().unwrap().iter();
         let options = options.map(|it| it.as_str().unwrap()).chain(more.iter().copied());
-        let options: Vec<_> = options.map(|it| if it == "throwaway.key" { &key } else { it }).collect();
+        let options: Vec<_> =
+            options.map(|it| if it == "throwaway.key" { &key } else { it }).collect();
         Node::start_as(self.expected["command"].as_str().unwrap(), &options)
     }
 
@@ -72,7 +73,8 @@ fn samples() -> PathBuf {
 fn every_store_opens_twice(release: &str, count: usize) {
     let files = fs::read_dir(samples().join(release)).unwrap();
     let files = files.map(|file| file.unwrap().file_name().into_string().unwrap());
-    let names: Vec<_> = files.filter_map(|it| Some(it.strip_suffix(".store.gz")?.to_owned())).collect();
+    let names: Vec<_> =
+        files.filter_map(|it| Some(it.strip_suffix(".store.gz")?.to_owned())).collect();
     assert_eq!(names.len(), count);
     for name in names {
         let sample = Sample::unpack(&format!("{release}/{name}"));
@@ -86,7 +88,11 @@ fn every_store_opens_twice(release: &str, count: usize) {
             }
             node.kill();
         }
-        assert_eq!(fs::read_dir(&sample.directory).unwrap().count(), 2, "{name}: nothing is left over");
+        assert_eq!(
+            fs::read_dir(&sample.directory).unwrap().count(),
+            2,
+            "{name}: nothing is left over"
+        );
     }
 }
 
@@ -106,8 +112,13 @@ fn migrated_records_reach_new_nodes_and_yield_to_new_writes() {
         for key in [&[][..], &["--key", "throwaway.key"]] {
             let sample = Sample::unpack(name);
             // As after a rolling upgrade, it dials a member that is not there.
-            let mut migrated = sample.open(&[key, &["--connect", &Machine::new(&[]).address]].concat());
-            assert_eq!(migrated.id == sample.expected["id"], key.is_empty(), "a key needs a proven id");
+            let mut migrated =
+                sample.open(&[key, &["--connect", &Machine::new(&[]).address]].concat());
+            assert_eq!(
+                migrated.id == sample.expected["id"],
+                key.is_empty(),
+                "a key needs a proven id"
+            );
             let mut new = sample.node(&[key, &["--connect", &migrated.address]].concat());
             sample.assert_data(&mut new);
             for key in ["text", "gone/1"] {

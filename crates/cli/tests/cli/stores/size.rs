@@ -7,7 +7,6 @@ use serde_json::json;
 use super::machine::Machine;
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the figures of docs/limits.md")]
 fn a_full_dictionary_has_a_file_within_a_quarter_of_its_limit_for_values_of_any_size() {
     const LIMIT: usize = 16 << 20;
     for size in [200, 1_000, 4_100, 66_000] {
@@ -16,16 +15,22 @@ fn a_full_dictionary_has_a_file_within_a_quarter_of_its_limit_for_values_of_any_
         machine.start();
         // A multiplication scatters the keys.
         let key = |number: usize| format!("{:08x}", (number as u32).wrapping_mul(2_654_435_761));
-        let line = |number| json!({ "key": key(number), "value": "x".repeat(size) }).to_string() + "\n";
-        fs::write(machine.path("records"), (0..=LIMIT / size).map(line).collect::<String>()).unwrap();
+        let line =
+            |number| json!({ "key": key(number), "value": "x".repeat(size) }).to_string() + "\n";
+        fs::write(machine.path("records"), (0..=LIMIT / size).map(line).collect::<String>())
+            .unwrap();
         let error = String::from_utf8(machine.try_run(&["import", "records"]).stderr).unwrap();
         assert!(error.contains("max_bytes") || error.contains("max-bytes"), "{error}");
 
         let keys = machine.status()["sync"]["keys"].as_u64().unwrap() as usize;
         assert!(keys * (size + 250) > LIMIT * 9 / 10, "only {keys} values of {size} bytes fit");
-        let length = |machine: &Machine| fs::metadata(machine.path("rs2p/sync/sync")).unwrap().len();
+        let length =
+            |machine: &Machine| fs::metadata(machine.path("rs2p/sync/sync")).unwrap().len();
         machine.until("a compaction", |machine| length(machine) as usize <= LIMIT + LIMIT / 4);
         machine.until("the status", |it| it.status()["sync"]["store_bytes"] == length(it));
-        println!("values of {size} bytes: {:.2} of the limit", length(&machine) as f64 / LIMIT as f64);
+        println!(
+            "values of {size} bytes: {:.2} of the limit",
+            length(&machine) as f64 / LIMIT as f64
+        );
     }
 }
