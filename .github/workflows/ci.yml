@@ -13,7 +13,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup update stable && rustup default stable
-      - run: cargo install --locked cargo-deny
       # For the tests with real peers: py2p's pins are for this version.
       - uses: actions/setup-python@v5
         with:
@@ -21,8 +20,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: cargo xtask test
-      - run: cargo xtask ci
+      - run: .ci/run
+      - run: cargo xtask ci advisories
 
   fuzz:
     runs-on: ubuntu-latest

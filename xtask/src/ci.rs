@@ -1,52 +1,182 @@
 //! `cargo xtask ci`: what a release needs beyond `cargo xtask test`.
 
+mod features;
+mod packages;
+mod platforms;
+
+use std::env;
 use std::error::Error;
 
-use crate::step::{Step, run_all};
-use crate::workspace::{Package, Workspace};
+use clap::ValueEnum;
 
-/// Check what users of single crates depend on: API documentation, each feature alone, licences.
+use crate::step::{Step, now};
+use crate::tools;
+use crate::workspace::Workspace;
+
+/// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages.
 ///
-/// Stops at the first step that fails, and prints the command that repeats it. Any warning is a
-/// failure. `cargo xtask test` has the tests.
+/// Runs all steps even if one fails, and ends with a summary. Any warning is a failure. A step
+/// whose tool is missing is skipped, but fails if the variable CI is `true`. `.ci/tools` installs
+/// the tools.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  cargo xtask ci")]
-pub(crate) struct Args {}
+#[command(after_help = "Examples:\n  \
+    cargo xtask ci\n  \
+    cargo xtask ci format lints    # only these steps")]
+pub(crate) struct Args {
+    /// The steps to run [default: all but `advisories`].
+    #[arg(value_name = "STEP")]
+    checks: Vec<Check>,
+}
 
-pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    let docs = Step::new("docs", "cargo doc --workspace --no-deps --all-features")
-        .env("RUSTDOCFLAGS", "-D warnings");
-    let alone = workspace.layers().chain(workspace.facade()).flat_map(alone);
-    let steps: Vec<_> = [docs].into_iter().chain(alone).collect();
-    run_all(&steps, &workspace.root)?;
-    licences(workspace)?;
-    println!("\nAll checks passed.");
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Check {
+    /// rustfmt.
+    Format,
+    /// Clippy on all targets and features, including benchmarks and rs2p-nat.
+    Lints,
+    /// The API documentation.
+    Docs,
+    /// Each crate and each feature builds alone.
+    Features,
+    /// The fuzz targets compile.
+    Fuzz,
+    /// rs2p-web compiles for browsers.
+    Browser,
+    /// The program and the libraries compile for Windows.
+    Windows,
+    /// The program and the libraries compile for macOS.
+    Macos,
+    /// The README's program and `rs2p` build and run from packages and from a git URL.
+    Packages,
+    /// Licences and sources of dependencies.
+    Deny,
+    /// Security advisories of dependencies; downloads the RustSec database.
+    Advisories,
+}
+
+/// How a check ended, unless it failed.
+enum Outcome {
+    Passed,
+    /// Names the missing tool, and how to install it.
+    Skipped(String),
+}
+
+type Verdict = Result<Outcome, Box<dyn Error>>;
+
+pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
+    let all = Check::value_variants().iter().filter(|check| **check != Check::Advisories);
+    let checks = if args.checks.is_empty() { all.copied().collect() } else { args.checks.clone() };
+    let mut verdicts = Vec::new();
+    let mut lines = Vec::new();
+    for check in checks {
+        println!("\n[{}]", check.name());
+        let start = now();
+        let verdict = check.run(workspace);
+        let result = match &verdict {
+            Ok(Outcome::Passed) => format!("passed in {} s", start.elapsed().as_secs()),
+            Ok(Outcome::Skipped(reason)) => format!("SKIPPED: {reason}"),
+            Err(error) => format!("FAILED: {error}").replace('\n', "\n              "),
+        };
+        lines.push(format!("  {:12}{result}", check.name()));
+        verdicts.push((check, verdict));
+    }
+    println!("\nSummary:\n{}", lines.join("\n"));
+    if args.checks.is_empty() {
+        println!("  advisories  not run: `cargo xtask ci advisories` downloads their database");
+    }
+    let in_ci = env::var_os("CI").is_some_and(|value| value == "true");
+    println!("\n{}", conclusion(&verdicts, in_ci)?);
     Ok(())
 }
 
-/// A crate as its users build it: by itself, bare, and with each feature by itself. In the whole
-/// workspace, features that others enable would hide what is missing.
-fn alone(package: &Package) -> Vec<Step> {
-    let step = |how: &str, flags: &str| {
-        let line = format!("cargo clippy -p {}{flags} -- -D warnings", package.name);
-        Step::new(format!("{} {how}", package.name), &line)
+/// The last line of the summary, which is an error if the run has failed.
+fn conclusion(verdicts: &[(Check, Verdict)], in_ci: bool) -> Result<String, String> {
+    let names = |is: fn(&Verdict) -> bool| {
+        let chosen = verdicts.iter().filter(|(_, verdict)| is(verdict));
+        chosen.map(|(check, _)| check.name()).collect::<Vec<_>>().join(" ")
     };
-    let mut steps = vec![step("alone", ""), step("bare", " --no-default-features")];
-    for feature in package.features.keys().filter(|feature| *feature != "default") {
-        let flags = format!(" --no-default-features --features {feature}");
-        steps.push(step(&format!("with {feature} alone"), &flags));
+    let failed = names(Result::is_err);
+    let skipped = names(|verdict| matches!(verdict, Ok(Outcome::Skipped(_))));
+    if !failed.is_empty() {
+        Err(format!("steps have failed. Repeat them with:\n  cargo xtask ci {failed}"))
+    } else if skipped.is_empty() {
+        Ok("All steps that ran have passed.".to_owned())
+    } else if in_ci {
+        Err(format!("steps cannot be skipped in CI: {skipped}"))
+    } else {
+        Ok(format!("No step has failed, but these were skipped: {skipped}"))
     }
-    steps
 }
 
-fn licences(workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    if !Step::new("probe", "cargo deny --version").succeeds(&workspace.root) {
-        println!(
-            "\n==> licences and advisories: skipped, cargo-deny is not installed \
-             (cargo install --locked cargo-deny)"
-        );
-        return Ok(());
+impl Check {
+    fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
-    let line = "cargo deny --all-features check licenses advisories";
-    Ok(Step::new("licences and advisories", line).run(&workspace.root)?)
+
+    fn run(self, workspace: &Workspace) -> Verdict {
+        let step = |line: &str| Step::new(self.name(), line);
+        let steps = match self {
+            Self::Format => vec![
+                step("cargo fmt --all --check"),
+                step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
+            ],
+            Self::Lints => {
+                vec![step(&format!("cargo clippy {EVERYTHING} --all-targets -- -D warnings"))]
+            }
+            // With an example, cargo enables the features of dev-dependencies, and so reuses the
+            // dependencies that the lints have checked.
+            Self::Docs => vec![
+                step(&format!("cargo doc {EVERYTHING} --no-deps --lib --example frames"))
+                    .env("RUSTDOCFLAGS", "-D warnings"),
+            ],
+            // A check links nothing, so the name of a library spares the build of libFuzzer.
+            Self::Fuzz => vec![
+                step("cargo check --manifest-path fuzz/Cargo.toml --target-dir target")
+                    .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
+            ],
+            Self::Features => return features::check(workspace),
+            Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
+            Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),
+            Self::Macos => return platforms::check(workspace, "aarch64-apple-darwin", NATIVE),
+            Self::Packages => return packages::check(workspace),
+            Self::Deny => return deny(workspace, "licenses bans sources"),
+            Self::Advisories => return deny(workspace, "advisories"),
+        };
+        steps.iter().try_for_each(|step| step.run(&workspace.root))?;
+        Ok(Outcome::Passed)
+    }
+}
+
+fn deny(workspace: &Workspace, checks: &str) -> Verdict {
+    let Some(deny) = tools::find(&workspace.root, "cargo-deny") else {
+        return Ok(Outcome::Skipped("cargo-deny is missing; `.ci/tools` installs it".to_owned()));
+    };
+    let line = format!("{deny} --workspace --all-features check {checks}");
+    Step::new("deny", &line).run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}
+
+const EVERYTHING: &str = "--locked --keep-going --workspace --all-features";
+
+/// The program depends on all protocols and transports but those of `rs2p-nat`.
+const NATIVE: &str = "-p rs2p-cli -p rs2p-simnet";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_skipped_step_is_named_and_fails_in_ci() {
+        let skipped = Ok(Outcome::Skipped(String::new()));
+        let verdicts = [(Check::Lints, Ok(Outcome::Passed)), (Check::Deny, skipped)];
+        assert!(conclusion(&verdicts, false).unwrap().ends_with("skipped: deny"));
+        assert!(conclusion(&verdicts, true).unwrap_err().ends_with("in CI: deny"));
+        assert!(conclusion(&verdicts[..1], true).is_ok());
+    }
+
+    #[test]
+    fn a_failed_step_fails_the_run_although_later_ones_pass() {
+        let verdicts = [(Check::Docs, Err("warning".into())), (Check::Fuzz, Ok(Outcome::Passed))];
+        assert!(conclusion(&verdicts, false).unwrap_err().ends_with("cargo xtask ci docs"));
+    }
 }

@@ -16,6 +16,7 @@ mod simnet;
 mod step;
 mod test;
 mod tidy;
+mod tools;
 mod web;
 mod workspace;
 

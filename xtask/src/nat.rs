@@ -16,8 +16,6 @@ pub(crate) struct Args {}
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let step = |name: &str, line: &str| Step::new(format!("nat: {name}"), line);
     let steps = [
-        step("lints", "cargo clippy -p rs2p-nat --all-targets -- -D warnings"),
-        step("lints", "cargo clippy -p rs2p-cli --features nat -- -D warnings"),
         step("program", "cargo build -p rs2p-cli --features nat --target-dir target"),
         step("relay", "cargo build -p rs2p-nat --example relay --target-dir target"),
         step("tests", "cargo test --profile dev -p rs2p-nat -- --include-ignored")

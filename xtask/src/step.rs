@@ -2,10 +2,11 @@
 
 use std::error::Error;
 use std::fmt;
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Instant;
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// Runs steps in order, and prints how far it is.
 ///
@@ -69,14 +70,45 @@ impl Step {
     fn report(&self, run: impl FnOnce() -> io::Result<ExitStatus>) -> Result<(), StepError> {
         println!("==> {}: {}", self.name, self.line());
         let start = now();
-        let failed =
-            |cause: String| StepError { name: self.name.clone(), line: self.line(), cause };
-        let status = run().map_err(|error| failed(error.to_string()))?;
+        let status = run().map_err(|error| self.failed(error))?;
         if !status.success() {
-            return Err(failed(status.to_string()));
+            return Err(self.failed(status));
         }
         println!("    {}: passed in {:.1} s", self.name, start.elapsed().as_secs_f64());
         Ok(())
+    }
+
+    /// Runs a short command with `input`, and returns its standard output. Input and output must fit
+    /// into the buffer of a pipe.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run), or it does not end within [`TIMEOUT`].
+    pub(crate) fn output(&self, root: &Path, input: &str) -> Result<String, StepError> {
+        let run = || {
+            let mut command = self.command(root);
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+            let mut child = command.spawn()?;
+            child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes())).transpose()?;
+            let start = now();
+            while child.try_wait()?.is_none() {
+                if start.elapsed() > TIMEOUT {
+                    child.kill()?;
+                    return Err(io::Error::from(io::ErrorKind::TimedOut));
+                }
+                thread::sleep(Duration::from_millis(10));
+            }
+            child.wait_with_output()
+        };
+        let output = run().map_err(|error| self.failed(error))?;
+        if !output.status.success() {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            return Err(self.failed(format!("{}: {}", output.status, errors.trim())));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn failed(&self, cause: impl fmt::Display) -> StepError {
+        StepError { name: self.name.clone(), line: self.line(), cause: cause.to_string() }
     }
 
     /// Whether it runs at all and ends with status 0; its output is swallowed.
@@ -128,13 +160,16 @@ impl fmt::Display for StepError {
 impl Error for StepError {}
 
 #[expect(clippy::disallowed_methods, reason = "the time of a step, for a person to read")]
-fn now() -> Instant {
+pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
 fn quoted(word: &str) -> String {
     if word.contains(char::is_whitespace) { format!("'{word}'") } else { word.to_owned() }
 }
+
+/// The longest time that [`Step::output`] waits.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[cfg(test)]
 mod tests {
@@ -156,6 +191,14 @@ mod tests {
         let error = step.run_reading(Path::new("."), |line| lines.push(line.to_owned()));
         assert!(error.unwrap_err().to_string().contains("exit status: 3"));
         assert_eq!(lines, ["one", "two"]);
+    }
+
+    #[test]
+    fn a_short_command_returns_its_output_or_its_errors() {
+        assert_eq!(Step::new("copy", "cat").output(Path::new("."), "one\n").unwrap(), "one\n");
+        let step = Step::new("errors", "sh -c").arg("echo two >&2; exit 3");
+        let error = step.output(Path::new("."), "").unwrap_err().to_string();
+        assert!(error.contains("exit status: 3: two"), "{error}");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use crate::step::{Step, run_all};
+use crate::tools::{self, BROWSER};
 use crate::workspace::Workspace;
 
 /// Build the module for browsers into target/web.
@@ -20,21 +21,26 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let root = &workspace.root;
+    // The tool must have the version of the library.
     let version =
-        &locked_version(workspace, "wasm-bindgen").ok_or("no wasm-bindgen in Cargo.lock")?;
+        &workspace.locked_version("wasm-bindgen").ok_or("no wasm-bindgen in Cargo.lock")?;
     let bindgen = format!("{TOOLS}/bin/wasm-bindgen");
     let is_installed = || {
         let output = std::process::Command::new(root.join(&bindgen)).arg("--version").output();
         output.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains(version))
     };
-    let mut steps = vec![Step::new("web: target", &format!("rustup target add {TARGET}"))];
+    let mut steps = Vec::new();
+    let rustc = tools::rustc_for(root, BROWSER).unwrap_or_else(|| {
+        steps.push(Step::new("web: target", &format!("rustup target add {BROWSER}")));
+        "rustc".to_owned()
+    });
     if !is_installed() {
         let line = format!("cargo install wasm-bindgen-cli --version {version} --root {TOOLS}");
         steps.push(Step::new("web: wasm-bindgen", &line));
     }
-    let build = format!("cargo build --release --target {TARGET} -p rs2p-web --target-dir target");
-    steps.push(Step::new("web: build", &build));
-    let module = format!("target/{TARGET}/release/rs2p_web.wasm");
+    let build = format!("cargo build --release --target {BROWSER} -p rs2p-web --target-dir target");
+    steps.push(Step::new("web: build", &build).env("RUSTC", rustc));
+    let module = format!("target/{BROWSER}/release/rs2p_web.wasm");
     let line = format!("{bindgen} --target web --out-dir target/web {module}");
     steps.push(Step::new("web: module", &line));
     if args.test {
@@ -45,14 +51,5 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     println!("\nBuilt target/web/rs2p_web.js and rs2p_web_bg.wasm.");
     Ok(())
 }
-
-/// The version of a dependency. The tool has to be of the same one.
-fn locked_version(workspace: &Workspace, name: &str) -> Option<String> {
-    let lock = workspace.text("Cargo.lock")?;
-    let (_, rest) = lock.split_once(&format!("name = \"{name}\"\nversion = \""))?;
-    Some(rest.split_once('"')?.0.to_owned())
-}
-
-const TARGET: &str = "wasm32-unknown-unknown";
 
 const TOOLS: &str = "target/tools";

@@ -12,6 +12,8 @@ use serde_json::Value;
 pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
     pub(crate) packages: Vec<Package>,
+    /// The names of the members with `publish = false`.
+    unpublished: Vec<String>,
 }
 
 /// A member of the workspace.
@@ -62,7 +64,14 @@ impl Workspace {
         }
         let metadata: Value = serde_json::from_slice(&output.stdout)?;
         let packages = list(&metadata, "packages").map(|p| Package::read(p, &root)).collect();
-        Ok(Self { root, packages })
+        let unpublished = list(&metadata, "packages").filter(|it| !it["publish"].is_null());
+        let unpublished = unpublished.map(|it| text(it, "name").to_owned()).collect();
+        Ok(Self { root, packages, unpublished })
+    }
+
+    /// The members that can be packaged.
+    pub(crate) fn published(&self) -> impl Iterator<Item = &Package> {
+        self.packages.iter().filter(|package| !self.unpublished.contains(&package.name))
     }
 
     /// The members that make up the library, lowest directory name first: everything in `crates/`.
@@ -80,7 +89,7 @@ impl Workspace {
         self.packages.iter().find(|package| package.manifest == "Cargo.toml")
     }
 
-    /// What tests and lints select: all packages and features but those of `rs2p-nat`, which takes longer to
+    /// What tests select: all packages and features but those of `rs2p-nat`, which takes longer to
     /// build than everything else. `cargo xtask nat` has them. It is always the same, so that each dependency is
     /// built once.
     pub(crate) fn selection(&self) -> String {
@@ -111,6 +120,13 @@ impl Workspace {
         files.sort_unstable();
         files.dedup();
         files
+    }
+
+    /// The version of a dependency in `Cargo.lock`.
+    pub(crate) fn locked_version(&self, name: &str) -> Option<String> {
+        let lock = self.text("Cargo.lock")?;
+        let (_, rest) = lock.split_once(&format!("name = \"{name}\"\nversion = \""))?;
+        Some(rest.split_once('"')?.0.to_owned())
     }
 
     /// The text of a file, or `None` where it is not text.

@@ -1,0 +1,22 @@
+//! The code compiles without warnings for platforms on which no test runs.
+
+use super::{Outcome, Verdict};
+use crate::step::Step;
+use crate::tools;
+use crate::workspace::Workspace;
+
+pub(super) fn check(workspace: &Workspace, target: &str, packages: &str) -> Verdict {
+    let Some(rustc) = tools::rustc_for(&workspace.root, target) else {
+        return Ok(Outcome::Skipped(format!("the target is missing: rustup target add {target}")));
+    };
+    let line = format!("cargo check --locked --keep-going --target {target} {packages}");
+    let mut step = Step::new(target, &line).env("RUSTC", rustc).env("RUSTFLAGS", "-D warnings");
+    // The build scripts of ring and liblzma need a C compiler for the target. A check links nothing,
+    // and cargo skips a build script if the configuration describes its library.
+    let ring = workspace.locked_version("ring").ok_or("no ring in Cargo.lock")?;
+    for library in [&format!("ring_core_{}_", ring.replace('.', "_")), "lzma"] {
+        step = step.arg("--config").arg(format!("target.{target}.{library}.rustc-link-lib = []"));
+    }
+    step.run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}

@@ -1,0 +1,27 @@
+//! Finds tools on the path, or where `.ci/tools` installs them.
+
+use std::path::Path;
+
+use crate::step::Step;
+
+/// The target of browsers.
+pub(crate) const BROWSER: &str = "wasm32-unknown-unknown";
+
+/// The command that runs `program` in `root`.
+pub(crate) fn find(root: &Path, program: &str) -> Option<String> {
+    candidates(program).find(|it| Step::new("probe", it).arg("--version").succeeds(root))
+}
+
+/// A compiler that has the standard library of `target`, as a value for the variable `RUSTC`.
+pub(crate) fn rustc_for(root: &Path, target: &str) -> Option<String> {
+    candidates("rustc").find(|rustc| {
+        let probe = Step::new("probe", &format!("{rustc} --print target-libdir --target {target}"));
+        probe.output(root, "").is_ok_and(|directory| Path::new(directory.trim()).is_dir())
+    })
+}
+
+fn candidates(program: &str) -> impl Iterator<Item = String> {
+    ["", "target/tools/bin/", "target/tools/conda/bin/"]
+        .into_iter()
+        .map(move |directory| format!("{directory}{program}"))
+}
