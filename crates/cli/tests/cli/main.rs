@@ -12,6 +12,8 @@ mod fleet;
 mod inspect;
 mod kad;
 mod key_files;
+#[cfg(target_os = "linux")]
+mod manual;
 mod network;
 mod node;
 mod options;

@@ -141,7 +141,8 @@ impl Node {
         rs2p(&self.directory, args)
     }
 
-    fn run_in<K: AsRef<OsStr>>(
+    /// Starts a node in this directory and waits until it is ready.
+    pub(crate) fn run_in<K: AsRef<OsStr>>(
         directory: Rc<TempDir>,
         args: &[&str],
         env: impl IntoIterator<Item = (K, &'static str)>,
