@@ -1,5 +1,6 @@
-//! Links of Markdown pages lead somewhere, and every page of the book is in its summary.
+//! Links of Markdown pages lead to a file and a heading, and every page of the book is in its summary.
 
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use super::Finding;
@@ -14,12 +15,20 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     for page in files.iter().filter(|file| file.ends_with(".md")) {
         let text = workspace.text(page).unwrap_or_default();
         for (line, link) in links(&text) {
-            let Some(target) = resolve(page, link) else { continue };
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { Some(page.clone()) } else { resolve(page, path) };
+            let Some(target) = target else { continue };
             if page == SUMMARY {
                 chapters.push(target.clone());
             }
             if !workspace.root.join(&target).exists() {
                 let what = format!("the link leads nowhere: there is no {target}");
+                findings.push(Finding::new(page, line, what));
+            } else if !anchor.is_empty()
+                && target.ends_with(".md")
+                && !anchors(&workspace.text(&target).unwrap_or_default()).contains(anchor)
+            {
+                let what = format!("the link leads nowhere: {target} has no heading #{anchor}");
                 findings.push(Finding::new(page, line, what));
             }
         }
@@ -32,26 +41,42 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     findings
 }
 
-/// The files that `[text](target)` names outside of code blocks, with their lines.
+/// The targets of `[text](target)` within the repository, with their lines.
 fn links(page: &str) -> Vec<(usize, &str)> {
     let mut links = Vec::new();
-    let mut in_code = false;
-    for (index, line) in page.lines().enumerate() {
-        if line.trim_start().starts_with("```") {
-            in_code = !in_code;
-        }
-        if in_code {
-            continue;
-        }
+    for (number, line) in prose(page) {
         for (at, _) in line.match_indices("](") {
             let Some((target, _)) = line[at + 2..].split_once(')') else { continue };
-            let path = target.split('#').next().unwrap_or_default();
-            if !path.is_empty() && !path.contains(':') {
-                links.push((index + 1, path));
+            if !target.is_empty() && !target.contains(':') {
+                links.push((number, target));
             }
         }
     }
     links
+}
+
+/// The anchors that GitHub and mdBook give the headings. Repeated ones get a number.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    for (_, line) in prose(page).filter(|(_, line)| line.starts_with('#')) {
+        let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        let name = title.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "");
+        let (mut anchor, mut repeats) = (name.clone(), 0);
+        while !anchors.insert(anchor) {
+            repeats += 1;
+            anchor = format!("{name}-{repeats}");
+        }
+    }
+    anchors
+}
+
+/// The lines outside of code blocks, with their numbers.
+fn prose(page: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut in_code = false;
+    (1..).zip(page.lines()).filter(move |(_, line)| {
+        in_code ^= line.trim_start().starts_with("```");
+        !in_code
+    })
 }
 
 /// A link's target relative to the root; `None` when it leads out of the repository.
@@ -82,7 +107,14 @@ let x = y[0](z);
             ```
 ![j](k.png)
 ";
-        assert_eq!(links(page), [(1, "b.md"), (6, "k.png")]);
+        assert_eq!(links(page), [(1, "b.md#c"), (1, "#i"), (6, "k.png")]);
+    }
+
+    #[test]
+    fn anchors_follow_from_headings_but_not_from_comments_in_code() {
+        let page = "# Export, import\n## `max_keys` (0x25)\n```sh\n# no\n```\n## Export, import\n";
+        let found = Vec::from_iter(anchors(page));
+        assert_eq!(found, ["export-import", "export-import-1", "max_keys-0x25"]);
     }
 
     #[test]
