@@ -33,7 +33,7 @@ impl Identity {
     ///
     /// # Errors
     /// The system gives no random numbers.
-    #[cfg(feature = "noise")]
+    #[cfg(any(feature = "noise", feature = "plain"))]
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut secret = [0; Self::SECRET];
         getrandom::fill(&mut secret)?;

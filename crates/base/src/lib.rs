@@ -72,7 +72,7 @@ mod links;
 mod local_node;
 mod machine;
 mod max_map;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub mod net;
 mod network_id;
 #[cfg(feature = "noise")]

@@ -1,6 +1,7 @@
 //! What a node does beside its machine: it resolves the names of seeds, saves which nodes it knows,
 //! and notices when the machine that it runs on gets another address or wakes up.
 
+#[cfg(feature = "net")]
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Weak};
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, Machine as _};
+#[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -17,20 +19,19 @@ use crate::event::DhtEvent;
 use crate::machine::Dht;
 
 /// Starts the task, which ends with the node and does not keep it alive.
-pub(crate) fn start(
-    node: &Arc<Node<Dht>>,
-    writer: Option<Writer>,
-    known: KnownNodes,
-) -> Result<(), Stopped> {
+pub(crate) fn start(node: &Arc<Node<Dht>>, save: Save) -> Result<(), Stopped> {
     let wanted = |event: &DhtEvent| match event {
         DhtEvent::Resolve { names } => Some(Task::Resolve(names.clone())),
         DhtEvent::Joined { result: Ok(_), .. } => Some(Task::Save),
         _ => None,
     };
     let tasks = node.subscribe(StreamConfig::default(), wanted, |_| 0)?;
-    tokio::spawn(run(Arc::downgrade(node), writer, known, tasks));
+    tokio::spawn(run(Arc::downgrade(node), save, tasks));
     Ok(())
 }
+
+/// Saves which nodes are known.
+pub(crate) type Save = Box<dyn FnMut(&Node<Dht>) + Send>;
 
 enum Task {
     Resolve(Vec<Endpoint>),
@@ -38,12 +39,7 @@ enum Task {
     Save,
 }
 
-async fn run(
-    node: Weak<Node<Dht>>,
-    writer: Option<Writer>,
-    mut known: KnownNodes,
-    mut tasks: EventStream<Task>,
-) {
+async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>) {
     let mut lookups = JoinSet::new();
     let mut next_save = Instant::now() + SAVE_EVERY;
     let (mut routes, mut next_look) = (Routes::now(), Instant::now() + LOOK_EVERY);
@@ -80,9 +76,7 @@ async fn run(
             () = sleep_until(next_save) => {
                 next_save = Instant::now() + SAVE_EVERY;
                 let Some(node) = node.upgrade() else { return };
-                if let Some(writer) = &writer {
-                    known.save(&node, writer);
-                }
+                save(&node);
             }
         }
     }
@@ -128,9 +122,11 @@ pub(crate) async fn resolve(names: impl IntoIterator<Item = Endpoint>) -> Vec<So
 }
 
 /// The addresses of nodes to come back by, as the node's file has them.
+#[cfg(feature = "net")]
 #[derive(Debug, Default)]
 pub(crate) struct KnownNodes(BTreeSet<SocketAddr>);
 
+#[cfg(feature = "net")]
 impl KnownNodes {
     pub(crate) fn load(store: &Store) -> Result<Self, StoreError> {
         let bytes = store.meta(KNOWN)?.unwrap_or_default();
@@ -172,6 +168,7 @@ impl KnownNodes {
 
 /// Addresses of known nodes, beside the entries of a node's file: 16 bytes of an IPv6 address and 2
 /// of a port each.
+#[cfg(feature = "net")]
 const KNOWN: &str = "known";
 
 /// How long after a join the nodes that it has found are saved.
@@ -182,7 +179,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// How often to look whether this machine has another address.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-#[cfg(test)]
+#[cfg(all(test, feature = "net"))]
 mod tests {
     use std::fs;
 

@@ -1,23 +1,33 @@
 //! Options of a node, and its start.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+#[cfg(feature = "net")]
+use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
-use rs2p_base::{Endpoint, EndpointError, Time};
+use rs2p_base::{Endpoint, EndpointError};
 use rs2p_kad::Key;
+#[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use thiserror::Error;
 
 use crate::address::IpVersions;
-use crate::background::{self, KnownNodes};
+#[cfg(feature = "net")]
+use crate::background::KnownNodes;
+use crate::background::{self, Save};
 use crate::config::DhtConfig;
+#[cfg(feature = "net")]
 use crate::contents::Contents as _;
+#[cfg(feature = "net")]
 use crate::disk::DiskContents;
 use crate::error::ContentsError;
 use crate::machine::Dht;
-use crate::node::{Boxed, DhtNode, blocking};
+#[cfg(feature = "net")]
+use crate::node::blocking;
+use crate::node::{Boxed, DhtNode};
 #[cfg(feature = "upnp")]
 use crate::port_mapping::{PortMapping, PortMappingConfig};
 use crate::shares::Shares;
@@ -29,6 +39,7 @@ pub struct DhtNodeBuilder {
     /// What is wrong with a seed.
     seed_error: Option<EndpointError>,
     id: Option<Key>,
+    #[cfg(feature = "net")]
     store: Option<PathBuf>,
     /// Whether the user has chosen a capacity.
     has_capacity: bool,
@@ -101,6 +112,7 @@ impl DhtNodeBuilder {
 
     /// Keeps values, the node's id, its contacts and what it shares in a file, which is made if it
     /// is not there. Opening it checks all of it, which takes time in proportion to its size.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
@@ -131,9 +143,7 @@ impl DhtNodeBuilder {
 
     fn bind(self) -> Boxed<'static, Result<DhtNode, DhtStartError>> {
         Box::pin(async move {
-            #[cfg(feature = "upnp")]
-            let port_mapping = self.port_mapping;
-            let Self { listen, seed_error, id, store, has_capacity, mut config, .. } = self;
+            let Self { listen, seed_error, id, mut config, .. } = self;
             if let Some(error) = seed_error {
                 return Err(error.into());
             }
@@ -143,11 +153,14 @@ impl DhtNodeBuilder {
             let (seed, drawn) = random.split_at(8);
             let seed = u64::from_be_bytes(seed.try_into().unwrap_or_default());
             let drawn = Key::try_from(drawn).unwrap_or(Key::new([0; 20]));
-            let saved = match store {
+            #[cfg(feature = "net")]
+            let saved = match self.store {
                 Some(path) => Some(Saved::open(path).await?),
                 None => None,
             };
-            let id = id.or(saved.as_ref().and_then(|saved| saved.id)).unwrap_or(drawn);
+            #[cfg(feature = "net")]
+            let id = id.or(saved.as_ref().and_then(|saved| saved.id));
+            let id = id.unwrap_or(drawn);
             let mut builder = NodeBuilder::new(Tcp);
             let address = builder.listen_for_datagrams(listen).await?;
             let addresses = builder.datagram_addresses();
@@ -155,40 +168,28 @@ impl DhtNodeBuilder {
                 v4: addresses.iter().any(SocketAddr::is_ipv4),
                 v6: addresses.iter().any(SocketAddr::is_ipv6),
             };
-            let mut dht = Dht::new(id, config, seed);
-            let mut shares = Shares::default();
-            let (mut writer, mut known) = (None, KnownNodes::default());
-            if let Some(saved) = saved {
-                let file = saved.contents.writer().clone();
-                if saved.id != Some(id) {
-                    save_id(&file, id).await;
-                }
-                // A node without a clock yet has published nothing: whatever is due is due at once.
-                let contents =
-                    if has_capacity { saved.contents } else { saved.contents.reserving() };
-                dht = blocking(move || {
-                    let stored = contents.records()?.into_iter().map(|(_, record)| record);
-                    let stored = stored.filter(|record| !record.original).map(|record| record.size);
-                    if let Some(room) = contents.room(stored.sum()).filter(|_| !has_capacity) {
-                        dht.config.capacity = room;
-                    }
-                    dht.with_contents(Time::default(), Box::new(contents))
-                })
-                .await?;
-                dht.remember(saved.known.addresses());
-                (shares, known, writer) = (saved.shares, saved.known, Some(file));
-            }
+            let dht = Dht::new(id, config, seed);
+            let (shares, save): (Shares, Save) = (Shares::default(), Box::new(|_| {}));
+            #[cfg(feature = "net")]
+            let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
+            #[cfg(feature = "net")]
+            let (dht, shares, save) = match saved {
+                Some(saved) => saved.restore(dht, id, self.has_capacity).await?,
+                None => (dht, shares, save),
+            };
             let node = Arc::new(builder.start(dht));
-            background::start(&node, writer.clone(), known)?;
+            background::start(&node, save)?;
             let node = DhtNode {
                 node,
                 id,
                 address,
+                #[cfg(feature = "net")]
                 writer,
                 shares: Arc::new(Mutex::new(shares)),
                 sources: Arc::default(),
                 #[cfg(feature = "upnp")]
-                port_mapping: port_mapping
+                port_mapping: self
+                    .port_mapping
                     .map(|config| Arc::new(PortMapping::open(address, config))),
             };
             node.resume_sharing()?;
@@ -215,6 +216,7 @@ fn listen_for(seeds: &[Endpoint]) -> Endpoint {
 }
 
 /// What a file holds of an earlier run, beside values.
+#[cfg(feature = "net")]
 struct Saved {
     contents: DiskContents,
     id: Option<Key>,
@@ -222,6 +224,7 @@ struct Saved {
     shares: Shares,
 }
 
+#[cfg(feature = "net")]
 impl Saved {
     async fn open(path: PathBuf) -> Result<Self, DhtStartError> {
         blocking(move || {
@@ -232,9 +235,37 @@ impl Saved {
         })
         .await
     }
+
+    /// Gives the machine its values and the nodes that it knew.
+    async fn restore(
+        self,
+        mut dht: Dht,
+        id: Key,
+        has_capacity: bool,
+    ) -> Result<(Dht, Shares, Save), ContentsError> {
+        let Self { contents, mut known, shares, .. } = self;
+        let writer = contents.writer().clone();
+        if self.id != Some(id) {
+            save_id(&writer, id).await;
+        }
+        let contents = if has_capacity { contents } else { contents.reserving() };
+        dht = blocking(move || {
+            let stored = contents.records()?.into_iter().map(|(_, record)| record);
+            let stored = stored.filter(|record| !record.original).map(|record| record.size);
+            if let Some(room) = contents.room(stored.sum()).filter(|_| !has_capacity) {
+                dht.config.capacity = room;
+            }
+            // A node without a clock yet has published nothing: whatever is due is due at once.
+            dht.with_contents(Time::default(), Box::new(contents))
+        })
+        .await?;
+        dht.remember(known.addresses());
+        Ok((dht, shares, Box::new(move |node| known.save(node, &writer))))
+    }
 }
 
 /// Distinguishes the file of a later release from that of another kind of node.
+#[cfg(feature = "net")]
 fn name_newer_format(error: StoreError) -> StoreError {
     let format = |kind: &str| kind.strip_prefix("bytestag ")?.split(':').next()?.parse().ok();
     match error {
@@ -252,6 +283,7 @@ fn name_newer_format(error: StoreError) -> StoreError {
 
 /// A node that is killed next must not come back as another one. A disk that fails is no reason not
 /// to start: the writer goes on trying.
+#[cfg(feature = "net")]
 async fn save_id(writer: &Writer, id: Key) {
     let mut changes = Changes::new();
     changes.set_meta(ID, id.as_bytes().to_vec());
@@ -261,6 +293,7 @@ async fn save_id(writer: &Writer, id: Key) {
 }
 
 /// The node's id, beside the entries of its file.
+#[cfg(feature = "net")]
 const ID: &str = "id";
 
 /// A node cannot be started.
@@ -277,6 +310,7 @@ pub enum DhtStartError {
     #[error("no random numbers: {0}")]
     Random(#[from] getrandom::Error),
     /// The file cannot be used.
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
     /// What the file holds cannot be read.

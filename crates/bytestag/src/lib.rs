@@ -4,8 +4,8 @@
 //! a description, and parts of a quarter of a megabyte. For data that many fetch and nobody
 //! changes. It sits in one network with Bytestag 0.3 (2012).
 //!
-#![cfg_attr(feature = "net", doc = "```no_run")]
-#![cfg_attr(not(feature = "net"), doc = "```ignore")]
+#![cfg_attr(feature = "plain", doc = "```no_run")]
+#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
 //! use std::ops::ControlFlow;
 //!
 //! use rs2p_bytestag::DhtNode;
@@ -53,10 +53,10 @@
 //! refused or dropped, and counted ([`Counts`]), for those of others.
 
 mod address;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod background;
 mod bootstrap;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod builder;
 mod calls;
 mod config;
@@ -68,7 +68,7 @@ mod disk;
 mod downloads;
 mod error;
 mod event;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod fetch;
 mod frame;
 mod get;
@@ -81,7 +81,7 @@ mod machine;
 mod maintenance;
 mod members;
 mod newcomers;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod node;
 mod own_address;
 mod packet;
@@ -100,9 +100,9 @@ mod same_id;
 mod schedule;
 mod search;
 mod share;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod shares;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod sharing;
 mod status;
 mod streams;
@@ -113,7 +113,7 @@ mod values;
 mod versions;
 
 pub use address::IpVersions;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use builder::{DhtNodeBuilder, DhtStartError};
 pub use config::{DhtConfig, MAX_VALUE};
 pub use contents::{Contents, Library, MemoryContents};
@@ -122,10 +122,10 @@ pub use datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
 pub use disk::DiskContents;
 pub use error::{ContentsError, GetError, PutError, ReachError};
 pub use event::{Copies, DhtEvent, Found, Got};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use fetch::{FetchError, FetchProgress, Fetched};
 pub use machine::Dht;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use node::{DhtError, DhtNode};
 pub use packet::{Contact, Entry, MAX_INLINE, NETWORK};
 #[cfg(feature = "upnp")]
@@ -139,9 +139,9 @@ pub use share::{
     PartsIn, ReadError, RecordError, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress,
     ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument, TorrentError, safe_path, safe_paths,
 };
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use shares::ShareSummary;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use sharing::{ShareError, SharePreview, Shared};
 pub use status::{Counts, DhtStatus};
 pub use value::ValueId;
@@ -149,7 +149,7 @@ pub use values::Record;
 pub use versions::PROTOCOL_VERSION;
 
 // What stands in signatures of this crate, so that its users need no other one.
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
 pub use rs2p_base::{Endpoint, EndpointError, RequestId, Time};
 pub use rs2p_kad::Key;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -11,12 +12,16 @@ use bytes::Bytes;
 use rs2p_base::net::{EventStream, Node, Stopped};
 use rs2p_base::{Endpoint, EndpointError, RequestId, Time};
 use rs2p_kad::Key;
+#[cfg(feature = "net")]
 use rs2p_store::{Refused, StoreError, Writer};
 use thiserror::Error;
+#[cfg(feature = "net")]
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::background::{self, KnownNodes};
+use crate::background;
+#[cfg(feature = "net")]
+use crate::background::KnownNodes;
 use crate::builder::DhtNodeBuilder;
 use crate::error::{GetError, PutError, ReachError};
 use crate::event::{Copies, DhtEvent, Found, Got};
@@ -52,6 +57,7 @@ pub struct DhtNode {
     pub(crate) node: Arc<Node<Dht>>,
     pub(crate) id: Key,
     pub(crate) address: SocketAddr,
+    #[cfg(feature = "net")]
     pub(crate) writer: Option<Writer>,
     pub(crate) shares: Arc<Mutex<Shares>>,
     pub(crate) sources: Arc<Sources>,
@@ -219,16 +225,14 @@ impl DhtNode {
         let (DhtEvent::Published { result, .. }, Some(id)) = (begun?.await?, id) else {
             return Err(Stopped.into());
         };
-        let saved = match &self.writer {
-            Some(writer) => writer.flush().await,
-            None => Ok(()),
-        };
-        match (result, saved) {
-            // A value that other nodes have can wait for the disk.
-            (Ok(copies), _) => Ok((id, copies)),
-            (Err(PutError::Nowhere { .. }), Err(problem)) => Err(DhtError::Unsaved(problem)),
-            (Err(error), _) => Err(error.into()),
+        // A value that other nodes have can wait for the disk.
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer
+            && let (Err(PutError::Nowhere { .. }), Err(problem)) = (&result, writer.flush().await)
+        {
+            return Err(DhtError::Unsaved(problem));
         }
+        Ok((id, result?))
     }
 
     /// Stops publishing a value, and keeps it no longer. Whether it was there.
@@ -272,6 +276,7 @@ impl DhtNode {
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. What this node publishes and shares is kept meanwhile, and written as soon as
     /// possible; values of other nodes are refused.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         match &self.writer {
@@ -281,6 +286,7 @@ impl DhtNode {
     }
 
     /// The size of the node's file in bytes; `None` for a node without one.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.writer.as_ref()?.file_size()
@@ -292,6 +298,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has no file, something exists at `path`, or the copy cannot be written.
+    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
         let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
         KnownNodes::default().save(&self.node, writer);
@@ -338,15 +345,17 @@ impl DhtNode {
         if let Some(mapping) = &self.port_mapping {
             mapping.close().await;
         }
+        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             KnownNodes::default().save(&self.node, writer);
         }
         let _ = self.node.call(|dht, _| dht.leave());
         self.node.shutdown().await;
-        match &self.writer {
-            Some(writer) => writer.close().await.map_err(DhtError::Unsaved),
-            None => Ok(()),
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer {
+            writer.close().await.map_err(DhtError::Unsaved)?;
         }
+        Ok(())
     }
 
     async fn request(
@@ -401,9 +410,11 @@ pub enum DhtError {
     #[error(transparent)]
     Put(#[from] PutError),
     /// Changes are in memory alone, and lost if the node ends before its file can be written again.
+    #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Unsaved(Arc<StoreError>),
     /// Nothing more can be kept for the node's file.
+    #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Refused(#[from] Refused),
     /// The node has stopped.
@@ -413,6 +424,7 @@ pub enum DhtError {
     #[error("the node has no store to copy: it keeps its values in memory")]
     NoStore,
     /// A backup cannot be written. The node's own file is unchanged.
+    #[cfg(feature = "net")]
     #[error("no backup was made: {0}")]
     Backup(Arc<StoreError>),
 }

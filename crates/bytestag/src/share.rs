@@ -3,7 +3,7 @@
 mod bencode;
 mod canonical;
 mod catalog;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod collection;
 mod collection_names;
 mod file_name;
@@ -11,7 +11,7 @@ mod info;
 mod magnet;
 mod part_source;
 mod parts;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod real_path;
 mod record;
 mod scan;
@@ -23,19 +23,19 @@ mod walk;
 
 pub use bencode::{Bencode, BencodeError};
 pub use catalog::{Catalog, CatalogChanges};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub(crate) use collection::Collection;
 pub use collection_names::safe_paths;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub(crate) use collection_names::with_number;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub(crate) use file_name::INCOMPLETE;
 pub use file_name::safe_path;
 pub use info::{CollectionInfo, FileInfo, InfoError, PartsIn};
 pub use magnet::{Magnet, MagnetError, Topic};
 pub use part_source::{PartSource, ReadError};
 pub use parts::{HashedFile, PART_SIZE, PartHasher};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub(crate) use real_path::real_path;
 pub use record::RecordError;
 pub use scan::{

@@ -4,14 +4,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+#[cfg(feature = "net")]
+use crate::share::real_path;
 use bytes::Bytes;
 use rs2p_kad::Key;
-use rs2p_store::{Changes, Store, StoreError};
+#[cfg(feature = "net")]
+pub(crate) use rs2p_store::Changes;
+#[cfg(feature = "net")]
+use rs2p_store::{Store, StoreError};
 
 use crate::contents::Library;
 use crate::error::ContentsError;
 use crate::share::{
-    Catalog, Collection, InfoError, Magnet, Scan, ScanConfig, ScanRoot, SharedFile, real_path,
+    Catalog, Collection, InfoError, Magnet, Scan, ScanConfig, ScanRoot, SharedFile,
 };
 use crate::value::ValueId;
 
@@ -48,6 +53,7 @@ pub(crate) struct Shares {
 
 impl Shares {
     /// What was shared before a restart.
+    #[cfg(feature = "net")]
     pub(crate) fn load(store: &Store) -> Result<Self, StoreError> {
         let mut shares = Self::default();
         let mut files = BTreeMap::new();
@@ -93,6 +99,7 @@ impl Shares {
     }
 
     /// Gives the files of a root their real paths.
+    #[cfg(feature = "net")]
     fn move_files(&mut self, files: &mut BTreeMap<PathBuf, SharedFile>, from: &Path, to: &Path) {
         let below: Vec<_> = files.extract_if(.., |path, _| path.starts_with(from)).collect();
         for (path, file) in below {
@@ -139,7 +146,7 @@ impl Shares {
     pub(crate) fn replace(&mut self, root: &ScanRoot, mut scan: Scan) -> Changes {
         let path = &root.path;
         if !scan.is_complete && scan.files.is_empty() {
-            return Changes::new();
+            return Changes::default();
         }
         self.roots.remove(path);
         let overlaps = |it: &ScanRoot| it.path.starts_with(path) || path.starts_with(&it.path);
@@ -257,6 +264,20 @@ pub(crate) fn magnet_of(file: &SharedFile) -> Magnet {
     match file.path().file_name() {
         Some(name) => magnet.with_name(&name.to_string_lossy()),
         None => magnet,
+    }
+}
+
+/// Discards the changes of a node that is built without a store.
+#[cfg(not(feature = "net"))]
+#[derive(Debug, Default)]
+pub(crate) struct Changes {}
+
+#[cfg(not(feature = "net"))]
+impl Changes {
+    fn put(&mut self, _name: Vec<u8>, _value: impl AsRef<[u8]>) {}
+
+    fn remove(&mut self, _name: Vec<u8>) -> &mut Self {
+        self
     }
 }
 

@@ -3,10 +3,12 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
+#[cfg(feature = "net")]
 use std::time::Duration;
 
 use rs2p_base::net::Stopped;
-use rs2p_store::{Changes, Refused, Writer};
+#[cfg(feature = "net")]
+use rs2p_store::{Refused, Writer};
 use thiserror::Error;
 use tracing::info;
 
@@ -16,7 +18,7 @@ use crate::share::{
     InfoError, Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
     real_path,
 };
-use crate::shares::{ShareSummary, Shares, magnet_of};
+use crate::shares::{Changes, ShareSummary, Shares, magnet_of};
 
 /// Is told how far a scan has come, and can stop it.
 type Progress = dyn FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send;
@@ -267,8 +269,13 @@ impl DhtNode {
     ) -> Result<T, ShareError> {
         let node = self.clone();
         let outcome = blocking(move || {
+            #[cfg_attr(
+                not(feature = "net"),
+                expect(unused_variables, reason = "there is no store")
+            )]
             let (changes, outcome) = change(&node);
             node.serve_shares()?;
+            #[cfg(feature = "net")]
             if let Some(writer) = &node.writer {
                 write_blocking(writer, &changes)?;
             }
@@ -277,6 +284,7 @@ impl DhtNode {
         let outcome = outcome.await?;
         let files = self.lock_shares().catalog().files().count();
         info!(files, "shared files are up to date");
+        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             // While the disk fails, it is written later.
             let _ = writer.flush().await;
@@ -309,6 +317,7 @@ fn with_magnet(file: &Arc<SharedFile>) -> (Arc<SharedFile>, Magnet) {
 }
 
 /// Hands over changes as soon as there is room for them, unless the disk fails.
+#[cfg(feature = "net")]
 fn write_blocking(writer: &Writer, changes: &Changes) -> Result<(), Refused> {
     let problems = writer.problems();
     loop {

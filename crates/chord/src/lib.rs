@@ -5,8 +5,8 @@
 //! failure of some nodes. Use it for more data than one node can hold. For small data that every
 //! node reads often, use `rs2p-sync`.
 //!
-#![cfg_attr(feature = "net", doc = "```")]
-#![cfg_attr(not(feature = "net"), doc = "```ignore")]
+#![cfg_attr(feature = "plain", doc = "```")]
+#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
 //! use rs2p_chord::ChordSocket;
 //!
 //! # #[tokio::main]
@@ -96,7 +96,7 @@ mod context;
 mod error;
 mod event;
 mod legacy;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod net;
 mod node;
 mod replica;
@@ -110,7 +110,7 @@ pub use error::{
     KeyTooLong, NotReachable, ReadError, Refusal, TooManyOperations, Unavailable, WriteError,
 };
 pub use event::{Acknowledgement, ChordEvent, Path};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
     Items, Keys, Page, Values,
@@ -126,7 +126,7 @@ pub use rs2p_mesh::{
     Context, Endpoint, EndpointError, Limits, MeshConfig, MeshEvent, MeshInit, MeshNode,
     MeshStatus, NodeEvent, NodeId, Received, RequestId, SendError, Time, Value,
 };
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use rs2p_mesh::{
     EventStream, MeshError, MeshSocket, NetConfig, RecvError, StartError, Stopped, StreamConfig,
     Transport,

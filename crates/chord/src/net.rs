@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod builder;
+#[cfg(feature = "net")]
 mod disk;
 mod socket;
 mod transfer;

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::net::{
-    ListenError, NetConfig, NodeBuilder, Noise, Stopped, StreamConfig, Tcp, Transport, WeakNode,
+    ListenError, NetConfig, NodeBuilder, Stopped, StreamConfig, Tcp, Transport, WeakNode,
 };
-use rs2p_base::{Endpoint, Identity, NetworkId, NetworkKey, NodeId, RevocationList};
+use rs2p_base::{Endpoint, Identity, NetworkId, NodeId};
+#[cfg(feature = "net")]
+use rs2p_base::{NetworkKey, RevocationList, net::Noise};
 use rs2p_wire::Limits;
 use thiserror::Error;
 
@@ -22,6 +24,7 @@ use crate::lan;
 use crate::node::MeshNode;
 use crate::protocol::Protocol;
 use crate::protocols::Protocols;
+#[cfg(feature = "net")]
 use crate::revocations::Revocations;
 use crate::socket::{Hosting, MeshSocket};
 
@@ -32,7 +35,9 @@ pub struct MeshBuilder {
     subnet: String,
     transport: Arc<dyn Transport>,
     others: Vec<(Arc<dyn Transport>, Endpoint)>,
+    #[cfg(feature = "net")]
     key: Option<NetworkKey>,
+    #[cfg(feature = "net")]
     revoked: Vec<RevocationList>,
     identity: Option<Identity>,
     id: Option<NodeId>,
@@ -54,7 +59,9 @@ impl MeshBuilder {
             subnet: "mesh".to_owned(),
             transport: Arc::new(Tcp),
             others: Vec::new(),
+            #[cfg(feature = "net")]
             key: None,
+            #[cfg(feature = "net")]
             revoked: Vec::new(),
             identity: None,
             id: None,
@@ -109,6 +116,7 @@ impl MeshBuilder {
 
     /// Encrypts all links, and connects only to nodes that have the same key. Default: no
     /// encryption, because legacy peers do not support keys.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
@@ -119,6 +127,7 @@ impl MeshBuilder {
     /// [adopted](Revocations::encode). They apply in addition to those of the [key](Self::key),
     /// from before the first link. Without a key, ids are not authenticated, and the lists have no
     /// effect.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn revocations(mut self, lists: impl IntoIterator<Item = RevocationList>) -> Self {
         self.revoked.extend(lists);
@@ -166,12 +175,13 @@ impl MeshBuilder {
     /// node needs another id: one was given, or the network demands proof.
     #[doc(hidden)]
     pub fn keep_id(&mut self, kept: NodeId) -> bool {
-        let needs_proof = self.key.is_some() || self.signs();
+        let needs_proof = self.has_key() || self.signs();
         !needs_proof && self.identity.is_none() && *self.id.get_or_insert(kept) == kept
     }
 
     /// Starts the node with the revocations of its store. A store that the node `adopts` can come from a network
     /// with another administrator, whose lists end here.
+    #[cfg(feature = "net")]
     #[doc(hidden)]
     pub fn keep_revocations(&mut self, kept: &[u8], adopts: bool) -> Result<(), StartError> {
         let lists = Revocations::decode(kept).ok_or(StartError::Revocations)?;
@@ -182,6 +192,7 @@ impl MeshBuilder {
     }
 
     /// The [key](Self::key) of the network, if one was given.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn network_key(&self) -> Option<&NetworkKey> {
         self.key.as_ref()
@@ -190,7 +201,7 @@ impl MeshBuilder {
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[must_use]
     pub fn signs(&self) -> bool {
-        self.signed.unwrap_or(self.key.is_some())
+        self.signed.unwrap_or(self.has_key())
     }
 
     /// Sets whether the node discovers peers on the local network by multicast DNS. The node has to
@@ -283,10 +294,11 @@ impl MeshBuilder {
             }
             let identity = self.settle_identity(None)?;
             let id = self.id.unwrap_or_else(|| identity.id());
-            let is_signed = self.signed.unwrap_or(self.key.is_some());
-            if id != identity.id() && (is_signed || self.key.is_some()) {
+            let is_signed = self.signs();
+            if id != identity.id() && (is_signed || self.has_key()) {
                 return Err(StartError::Id);
             }
+            #[cfg(feature = "net")]
             if let Some(key) = &self.key
                 && (key.admin().is_some() || !self.revoked.is_empty())
             {
@@ -295,10 +307,11 @@ impl MeshBuilder {
                 self.protocols = self.protocols.and(revocations);
             }
             let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
-                match &self.key {
-                    Some(key) => Arc::new(Noise::new(transport, key.clone(), identity.clone())),
-                    None => transport,
+                #[cfg(feature = "net")]
+                if let Some(key) = &self.key {
+                    return Arc::new(Noise::new(transport, key.clone(), identity.clone()));
                 }
+                transport
             };
             let transport = encrypt(self.transport);
             let others: Vec<(Arc<dyn Transport>, Endpoint)> =
@@ -344,144 +357,13 @@ impl MeshBuilder {
             Ok(socket)
         })
     }
-}
 
-/// Generates documented methods for another crate's builder, which forward to the
-/// [`MeshBuilder`](crate::MeshBuilder) in one of its fields.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! mesh_options {
-    ($this:ident.$mesh:ident) => {
-        /// Replaces all options of the mesh node, except for its [subnet](Self::subnet).
-        #[must_use]
-        pub fn mesh(mut $this, mesh: $crate::MeshBuilder) -> Self {
-            $this.$mesh = mesh;
-            $this
+    const fn has_key(&self) -> bool {
+        cfg_select! {
+            feature = "net" => self.key.is_some(),
+            _ => false,
         }
-
-        /// Sets the listening endpoint. The node listens on all addresses that it resolves to. With
-        /// `None`, the node only dials. Default: a free port on 127.0.0.1.
-        #[must_use]
-        pub fn listen(
-            mut $this,
-            endpoint: impl ::core::convert::Into<::core::option::Option<$crate::Endpoint>>,
-        ) -> Self {
-            $this.$mesh = $this.$mesh.listen(endpoint);
-            $this
-        }
-
-        /// Sets the address that the node advertises to peers. Default: the listening address or,
-        /// if the node listens on all interfaces, the address of the default route.
-        #[must_use]
-        pub fn advertise(
-            mut $this,
-            address: impl ::core::convert::Into<$crate::Endpoint>,
-        ) -> Self {
-            $this.$mesh = $this.$mesh.advertise(address);
-            $this
-        }
-
-        /// Sets the transport. Default: TCP.
-        #[must_use]
-        pub fn transport(mut $this, transport: impl $crate::Transport) -> Self {
-            $this.$mesh = $this.$mesh.transport(transport);
-            $this
-        }
-
-        /// Also accepts peers over another transport, in the same network: browsers over `WebSocket`, for
-        /// example. [`MeshSocket::addresses`](rs2p_mesh::MeshSocket::addresses) returns the address. Can be
-        /// given several times.
-        #[must_use]
-        pub fn listen_over(
-            mut $this,
-            transport: impl $crate::Transport,
-            endpoint: impl ::core::convert::Into<$crate::Endpoint>,
-        ) -> Self {
-            $this.$mesh = $this.$mesh.listen_over(transport, endpoint);
-            $this
-        }
-
-        /// Encrypts all links, and connects only to nodes that have the same key. Default: no
-        /// encryption, because legacy peers do not support keys.
-        #[must_use]
-        pub fn key(mut $this, key: $crate::NetworkKey) -> Self {
-            $this.$mesh = $this.$mesh.key(key);
-            $this
-        }
-
-        /// Sets the node's secret key, from which its id is derived. Default: the one in the node's
-        /// file, or else a new one.
-        #[must_use]
-        pub fn identity(mut $this, identity: $crate::Identity) -> Self {
-            $this.$mesh = $this.$mesh.identity(identity);
-            $this
-        }
-
-        /// Overrides the id of the [identity](Self::identity), in a network without a
-        /// [key](Self::key). The file does not store it: set it at each start.
-        #[must_use]
-        pub fn id(mut $this, id: $crate::NodeId) -> Self {
-            $this.$mesh = $this.$mesh.id(id);
-            $this
-        }
-
-        /// Sets whether the node signs its broadcasts, and accepts only signed ones: see
-        /// [`MeshBuilder::signed`](rs2p_mesh::MeshBuilder::signed). Default: `true` if the network
-        /// has a [key](Self::key).
-        #[must_use]
-        pub fn signed(mut $this, signed: bool) -> Self {
-            $this.$mesh = $this.$mesh.signed(signed);
-            $this
-        }
-
-        /// Adds seeds: addresses that the node dials in the background to join the network, and
-        /// keeps retrying.
-        #[must_use]
-        pub fn seeds(
-            mut $this,
-            seeds: impl ::core::iter::IntoIterator<Item = $crate::Endpoint>,
-        ) -> Self {
-            $this.$mesh = $this.$mesh.seeds(seeds);
-            $this
-        }
-
-        /// Sets the limits for frames from peers.
-        #[must_use]
-        pub fn limits(mut $this, limits: $crate::Limits) -> Self {
-            $this.$mesh = $this.$mesh.limits(limits);
-            $this
-        }
-
-        /// Seeds the node's random number generator. Default: a seed from the operating system.
-        #[must_use]
-        pub fn rng_seed(mut $this, seed: u64) -> Self {
-            $this.$mesh = $this.$mesh.rng_seed(seed);
-            $this
-        }
-
-        /// Replaces all options of the mesh, including limits and seeds that were set before.
-        #[must_use]
-        pub fn mesh_config(mut $this, config: $crate::MeshConfig) -> Self {
-            $this.$mesh = $this.$mesh.mesh_config(config);
-            $this
-        }
-
-        /// Replaces all options of the driver. [`limits`](Self::limits) overrides
-        /// `NetConfig::limits`.
-        #[must_use]
-        pub fn net_config(mut $this, config: $crate::NetConfig) -> Self {
-            $this.$mesh = $this.$mesh.net_config(config);
-            $this
-        }
-
-        /// Sets the capacity of the queue for [`MeshSocket::recv`](rs2p_mesh::MeshSocket::recv).
-        /// Default: 1,024 messages, 64 MiB.
-        #[must_use]
-        pub fn inbox(mut $this, inbox: $crate::StreamConfig) -> Self {
-            $this.$mesh = $this.$mesh.inbox(inbox);
-            $this
-        }
-    };
+    }
 }
 
 /// Keeps announcing the address that leads outside, as long as the node runs: a machine may move to

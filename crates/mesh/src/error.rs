@@ -1,10 +1,10 @@
 //! What can go wrong for a caller.
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 use rs2p_base::EndpointError;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 use rs2p_base::VersionMismatch;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 use rs2p_base::net::Stopped;
 use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull};
 use rs2p_wire::{EncodeError, MessageError};
@@ -104,7 +104,7 @@ pub enum DeliverError {
 }
 
 /// Why an operation on a [`MeshSocket`](crate::MeshSocket) failed.
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum MeshError {
@@ -129,7 +129,7 @@ pub enum MeshError {
     Stopped(#[from] Stopped),
 }
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 impl MeshError {
     /// Whether a connection failed because the node there belongs to another network.
     #[must_use]

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 use rs2p_base::RequestId;
 use rs2p_base::Time;
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 use crate::event::MeshEvent;
 use crate::event::Received;
 use crate::machine::Mesh;
@@ -52,7 +52,7 @@ impl Mesh {
     }
 
     /// Registers a handler that runs elsewhere: what it takes is reported as [`MeshEvent::Taken`].
-    #[cfg(feature = "net")]
+    #[cfg(feature = "plain")]
     pub(crate) fn forward_messages(
         &mut self,
         handler: RequestId,

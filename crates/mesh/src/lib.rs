@@ -4,8 +4,8 @@
 //! connect to one of them. Use it for chats, notifications and cache invalidation, or as the base
 //! of your own protocol.
 //!
-#![cfg_attr(feature = "net", doc = "```")]
-#![cfg_attr(not(feature = "net"), doc = "```ignore")]
+#![cfg_attr(feature = "plain", doc = "```")]
+#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
 //! use rs2p_mesh::MeshSocket;
 //!
 //! # #[tokio::main]
@@ -43,11 +43,13 @@
 
 mod address_book;
 mod backpressure;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod batch;
 mod broadcasts;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod builder;
+#[cfg(feature = "plain")]
+mod builder_options;
 mod config;
 mod context;
 mod custom_messages;
@@ -58,10 +60,10 @@ mod event;
 mod exchange;
 mod exclusion;
 mod gate;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod handle;
 mod handlers;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod inbox;
 mod init;
 mod isolation;
@@ -85,7 +87,7 @@ mod second_link;
 mod seen;
 mod settle;
 mod signatures;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod socket;
 mod status;
 mod topics;
@@ -93,17 +95,17 @@ mod topics;
 mod typed;
 mod versions;
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use builder::{MeshBuilder, StartError};
 pub use config::MeshConfig;
 pub use context::Context;
 pub use custom_messages::PeerKind;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SendError};
 pub use event::{MeshEvent, PeerInfo, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use handle::Handle;
 pub use init::MeshInit;
 pub use known_peers::{KnownPeer, KnownPeersError};
@@ -113,7 +115,7 @@ pub use protocol::Protocol;
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
 pub use scope::Scope;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use socket::MeshSocket;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
@@ -122,7 +124,7 @@ pub use typed::{ConvertError, from_packet, to_packet};
 pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use rs2p_base::net::{
     Connection, EventStream, NetConfig, Node, RecvError, Stopped, StreamConfig, TrafficCount,
     Transport,

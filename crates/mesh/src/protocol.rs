@@ -48,7 +48,7 @@ pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 ///     }
 /// }
 ///
-/// # #[cfg(feature = "net")]
+/// # #[cfg(feature = "plain")]
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let one = MeshSocket::builder().host(Greetings::default()).await?;
@@ -59,7 +59,7 @@ pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 /// one.wait_for(|greetings| (greetings.received == 1).then_some(())).await?;
 /// # Ok(())
 /// # }
-/// # #[cfg(not(feature = "net"))]
+/// # #[cfg(not(feature = "plain"))]
 /// # fn main() {}
 /// ```
 ///

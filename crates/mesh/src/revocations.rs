@@ -111,7 +111,7 @@ impl Revocations {
     }
 }
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 impl crate::MeshSocket {
     /// The lists of revoked nodes, [encoded](Revocations::encode) for a store; `None` if the node does not run
     /// [`Revocations`].

@@ -16,7 +16,7 @@ use crate::protocol::Protocol;
 /// of their own.
 ///
 /// ```
-/// # #[cfg(feature = "net")]
+/// # #[cfg(feature = "plain")]
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// use rs2p_mesh::{MeshSocket, Topics};
@@ -32,7 +32,7 @@ use crate::protocol::Protocol;
 /// assert_eq!(news.recv().await?.packets[0].as_str(), Some("rs2p has topics"));
 /// # Ok(())
 /// # }
-/// # #[cfg(not(feature = "net"))]
+/// # #[cfg(not(feature = "plain"))]
 /// # fn main() {}
 /// ```
 #[derive(Clone, Debug, Default)]

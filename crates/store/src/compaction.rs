@@ -43,7 +43,7 @@ impl Schedule {
         self.is_pending && (is_idle || is_cheap || self.busy_until.is_none_or(|until| now >= until))
     }
 
-    #[cfg(feature = "follow")]
+    #[cfg(feature = "writer")]
     pub(crate) const fn is_pending(&self) -> bool {
         self.is_pending
     }

@@ -25,7 +25,7 @@
 //!
 //! | type | purpose |
 //! | --- | --- |
-//! | `Writer` | a thread that writes changes in batches, and retries if the disk fails |
+//! | `Writer` | a thread that writes changes in batches, and retries if the disk fails; the feature `writer` has it alone |
 //! | `Persistent` | implemented by the handle to a node whose changes are to be stored |
 //! | `NodeFile` | reads the file of a node when it starts, and migrates one of an earlier kind |
 //! | `Purpose` | the kind of node and the network key for which a file is opened |
@@ -65,7 +65,7 @@ mod persistent;
 #[cfg(feature = "follow")]
 mod purpose;
 mod store;
-#[cfg(feature = "follow")]
+#[cfg(feature = "writer")]
 mod writer;
 
 pub use changes::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, TooLarge};
@@ -79,5 +79,5 @@ pub use persistent::{Alarm, Persistent, Unsaved};
 #[cfg(feature = "follow")]
 pub use purpose::Purpose;
 pub use store::Store;
-#[cfg(feature = "follow")]
+#[cfg(feature = "writer")]
 pub use writer::{Writer, WriterConfig};

@@ -94,7 +94,7 @@ impl Store {
     }
 
     /// Whether there is a file.
-    #[cfg(feature = "follow")]
+    #[cfg(feature = "writer")]
     pub(crate) fn is_open(&self) -> bool {
         self.shared().is_some()
     }
@@ -224,13 +224,13 @@ impl Store {
     }
 
     /// Whether a compaction has been put off, for other writes or for a reader.
-    #[cfg(feature = "follow")]
+    #[cfg(feature = "writer")]
     pub(crate) fn is_compaction_pending(&self) -> bool {
         self.writing().compactions.is_pending()
     }
 
     /// For a pause between writes: checks the file, and makes up for a compaction that was put off.
-    #[cfg(feature = "follow")]
+    #[cfg(feature = "writer")]
     pub(crate) fn maintain(&self) -> Result<(), StoreError> {
         let mut writing = self.writing();
         self.check_file()?;
@@ -268,7 +268,7 @@ impl Store {
     }
 
     /// Whether there is a file, with all that was durable.
-    #[cfg(feature = "follow")]
+    #[cfg(feature = "writer")]
     pub(crate) fn is_complete(&self) -> bool {
         self.is_open() && !self.is_incomplete.load(Ordering::Acquire)
     }

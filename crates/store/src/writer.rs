@@ -226,6 +226,7 @@ impl Writer {
     }
 
     /// Whether something that was durable may be missing in the file: see [`Store::take_incomplete`].
+    #[cfg(feature = "follow")]
     pub(crate) fn take_incomplete(&self) -> bool {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }

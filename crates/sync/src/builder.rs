@@ -1,15 +1,21 @@
 //! How a node of a replicated dictionary starts.
 
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
+#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_mesh::{Context, KnownPeer, MeshBuilder, MeshSocket, StartError};
+#[cfg(feature = "net")]
+use rs2p_mesh::{Context, KnownPeer};
+use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
+#[cfg(feature = "net")]
 use rs2p_store::{FollowError, NodeFile, StoreError};
 use thiserror::Error;
 
 use crate::config::SyncConfig;
+#[cfg(feature = "net")]
 use crate::disk;
 use crate::replica::Replica;
 use crate::replica::persist::RestoreError;
@@ -20,7 +26,9 @@ pub struct SyncBuilder {
     mesh: MeshBuilder,
     subnet: String,
     sync: SyncConfig,
+    #[cfg(feature = "net")]
     store: Option<PathBuf>,
+    #[cfg(feature = "net")]
     adopts_store: bool,
 }
 
@@ -30,7 +38,9 @@ impl SyncBuilder {
             mesh: MeshSocket::builder(),
             subnet: "sync".to_owned(),
             sync: SyncConfig::default(),
+            #[cfg(feature = "net")]
             store: None,
+            #[cfg(feature = "net")]
             adopts_store: false,
         }
     }
@@ -69,6 +79,7 @@ impl SyncBuilder {
     /// Keeps the dictionary in a file, which is made if it is not there. The node comes back with
     /// what it held, under the id it had, so that its leases are still its own. A write is
     /// acknowledged once it is on the disk. A file of an earlier format is migrated.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
@@ -77,6 +88,7 @@ impl SyncBuilder {
 
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
     /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
         self.adopts_store = adopts;
@@ -96,41 +108,42 @@ impl SyncBuilder {
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
         Box::pin(async move {
-            let Self { mut mesh, subnet, sync, store, adopts_store } = self;
-            let subnet = format!("{subnet}{}", u8::from(sync.leasing));
-            let mut sync = Replica::new(sync);
-            let mut file = match store {
-                Some(path) => Some(
-                    NodeFile::open_for(path, disk::purpose(&subnet, &mesh, adopts_store)).await?,
-                ),
-                None => None,
-            };
-            if let Some(file) = &mut file {
-                mesh.keep_revocations(&file.revocations, adopts_store)?;
-                sync.keep_changes();
-                sync.restore(file.memory.as_deref(), std::mem::take(&mut file.records))?;
-                file.id.take_if(|id| !mesh.keep_id(*id));
+            let subnet = format!("{}{}", self.subnet, u8::from(self.sync.leasing));
+            let sync = Replica::new(self.sync);
+            #[cfg(feature = "net")]
+            if let Some(path) = self.store {
+                let purpose = disk::purpose(&subnet, &self.mesh, self.adopts_store);
+                let file = NodeFile::open_for(path, purpose).await?;
+                return resume(self.mesh.subnet(subnet), sync, file, self.adopts_store).await;
             }
-            let kept = file.as_ref().and_then(|file| file.identity.clone());
-            let identity = mesh.settle_identity(kept)?;
-            let mesh = mesh.subnet(subnet);
-            let sync = mesh.host(sync).await?;
-            let follower = match file {
-                Some(file) => {
-                    let known = file.known_peers.as_deref().map(KnownPeer::decode);
-                    let known = known.and_then(Result::ok).unwrap_or_default();
-                    let remember = |_: &mut Replica, cx: &mut Context<'_, Replica>| {
-                        let now = cx.now();
-                        cx.mesh().remember(now, known);
-                    };
-                    sync.with(remember).map_err(StartError::from)?;
-                    Some(file.follow(disk::Running(sync.clone()), identity).await?)
-                }
-                None => None,
-            };
-            Ok(SyncSocket { sync, follower, forces: false })
+            Ok(SyncSocket::new(self.mesh.subnet(subnet).host(sync).await?))
         })
     }
+}
+
+/// Starts a node with what its file contains.
+#[cfg(feature = "net")]
+async fn resume(
+    mut mesh: MeshBuilder,
+    mut sync: Replica,
+    mut file: NodeFile,
+    adopts_store: bool,
+) -> Result<SyncSocket, SyncStartError> {
+    mesh.keep_revocations(&file.revocations, adopts_store)?;
+    sync.keep_changes();
+    sync.restore(file.memory.as_deref(), std::mem::take(&mut file.records))?;
+    file.id.take_if(|id| !mesh.keep_id(*id));
+    let identity = mesh.settle_identity(file.identity.clone())?;
+    let sync = mesh.host(sync).await?;
+    let known = file.known_peers.as_deref().map(KnownPeer::decode);
+    let known = known.and_then(Result::ok).unwrap_or_default();
+    let remember = |_: &mut Replica, cx: &mut Context<'_, Replica>| {
+        let now = cx.now();
+        cx.mesh().remember(now, known);
+    };
+    sync.with(remember).map_err(StartError::from)?;
+    let follower = Some(file.follow(disk::Running(sync.clone()), identity).await?);
+    Ok(SyncSocket { follower, ..SyncSocket::new(sync) })
 }
 
 /// Why a node does not start.
@@ -141,9 +154,11 @@ pub enum SyncStartError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// Its file cannot be used, or was damaged and has been set aside.
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Its file cannot be migrated, or its id cannot be written.
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Id(Arc<StoreError>),
     /// The file is whole, but holds what this version does not understand.
@@ -151,6 +166,7 @@ pub enum SyncStartError {
     Restore(#[from] RestoreError),
 }
 
+#[cfg(feature = "net")]
 impl From<FollowError> for SyncStartError {
     fn from(error: FollowError) -> Self {
         match error {

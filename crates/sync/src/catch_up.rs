@@ -32,7 +32,7 @@ struct Pending {
     last: Time,
     is_legacy: bool,
     /// Whether this node has dialled it.
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only `SyncSocket` waits"))]
+    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only `SyncSocket` waits"))]
     is_outgoing: bool,
 }
 
@@ -53,7 +53,7 @@ impl CatchUp {
 
     /// Whether this node has just joined, and does not know yet what others hold: it has not caught up with any of
     /// its peers, and has dialled one itself.
-    #[cfg(feature = "net")]
+    #[cfg(feature = "plain")]
     pub(crate) fn is_joining(&self, store: &Store) -> bool {
         let pending = &self.pending;
         let has_dialled = pending.values().any(|pending| pending.is_outgoing);

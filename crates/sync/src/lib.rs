@@ -4,8 +4,8 @@
 //! share: settings, membership, status. If the data does not fit into the memory of every node, use
 //! `rs2p-chord`.
 //!
-#![cfg_attr(feature = "net", doc = "```")]
-#![cfg_attr(not(feature = "net"), doc = "```ignore")]
+#![cfg_attr(feature = "plain", doc = "```")]
+#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
 //! use rs2p_sync::SyncSocket;
 //!
 //! # #[tokio::main]
@@ -48,7 +48,7 @@
 //! py2p 0.7 and js2p 0.7 nodes can join the same network. `docs/tutorial/sync.md` is the tutorial,
 //! and `docs/protocol/sync.md` describes the messages.
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod builder;
 mod catch_up;
 mod clock_repair;
@@ -64,7 +64,7 @@ mod journal;
 mod key;
 mod leases;
 mod legacy;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod lock;
 mod merkle;
 mod messages;
@@ -75,36 +75,36 @@ mod record;
 mod remote;
 mod replica;
 mod shares;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod socket;
 mod stamp;
 mod status;
 mod store;
 mod table;
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(all(feature = "plain", feature = "serde"))]
 mod typed;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 mod watch;
 mod write;
 
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use builder::{SyncBuilder, SyncStartError};
 pub use config::SyncConfig;
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use lock::{LockError, LockGuard};
 pub use options::WriteOptions;
 pub use owner::Owner;
 pub use replica::export::{Gap, Imported, Page};
 pub use replica::persist::{Changes, RecordError, RestoreError};
 pub use replica::{Replica, SyncNode};
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use socket::{Saved, SyncError, SyncSocket};
 pub use status::{SyncCounts, SyncStatus};
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(all(feature = "plain", feature = "serde"))]
 pub use typed::TypedError;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use watch::{Change, Watch};
 
 // What stands in signatures of this crate, so that its users need no other one.
@@ -112,7 +112,7 @@ pub use rs2p_mesh::{
     Endpoint, EndpointError, Limits, MeshConfig, MeshEvent, MeshInit, MeshStatus, NodeId, Received,
     RequestId, SendError, Time, Value,
 };
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub use rs2p_mesh::{
     EventStream, MeshError, MeshSocket, NetConfig, RecvError, StartError, Stopped, StreamConfig,
     Transport,

@@ -75,9 +75,7 @@ impl SyncSocket {
             if let Some(Taken { token, is_created }) = taken {
                 // From now on, the lock ends with the guard, also if this future is dropped.
                 let guard = self.guard(&key, token, is_created, lease);
-                if let Some(follower) = &self.follower {
-                    follower.saved(change).await.map_err(SyncError::from)?;
-                }
+                self.saved(change).wait().await?;
                 if self.sync.with(|_, cx| cx.mesh().peer_count())? == 0 {
                     return Ok(guard);
                 }
@@ -111,6 +109,7 @@ impl SyncSocket {
                 let has_lock = match timeout(lease / 3, renewal).await {
                     Ok(Ok(has_lock)) => has_lock,
                     // The disk may work again at the next renewal.
+                    #[cfg(feature = "net")]
                     Ok(Err(SyncError::NotSaved(_))) => true,
                     Ok(Err(_)) => false,
                     // Peers do not read. The lease may still run.

@@ -2,7 +2,7 @@
 //! modules that handle them.
 
 pub(crate) mod export;
-#[cfg(feature = "net")]
+#[cfg(feature = "plain")]
 pub(crate) mod locks;
 pub(crate) mod persist;
 mod read;
@@ -39,7 +39,7 @@ pub struct Replica {
     legacy: Legacy,
     clock_repair: ClockRepair,
     /// Keys whose lease a guard of this node holds.
-    #[cfg(feature = "net")]
+    #[cfg(feature = "plain")]
     locks: std::collections::BTreeSet<bytes::Bytes>,
 }
 
@@ -65,7 +65,7 @@ impl Replica {
             comparisons: Comparisons::new(Xoshiro256PlusPlus::seed_from_u64(0)),
             legacy: Legacy::default(),
             clock_repair: ClockRepair::default(),
-            #[cfg(feature = "net")]
+            #[cfg(feature = "plain")]
             locks: std::collections::BTreeSet::new(),
         }
     }
@@ -77,7 +77,7 @@ impl Replica {
         self.comparisons.catch_up.is_complete
     }
 
-    #[cfg(feature = "net")]
+    #[cfg(feature = "plain")]
     pub(crate) fn is_joining(&self) -> bool {
         self.comparisons.catch_up.is_joining(&self.store)
     }

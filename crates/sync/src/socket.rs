@@ -4,6 +4,7 @@ mod transfer;
 
 use std::fmt;
 use std::net::SocketAddr;
+#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +12,11 @@ use bytes::Bytes;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
 use rs2p_mesh::{Context, Handle, MeshError, MeshSocket, SendError};
+#[cfg(feature = "net")]
 use rs2p_store::{FollowError, Follower, StoreError};
 use rs2p_wire::Value;
 use thiserror::Error;
+#[cfg(feature = "net")]
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -50,6 +53,7 @@ use crate::write::Edit;
 #[derive(Clone)]
 pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,
+    #[cfg(feature = "net")]
     pub(crate) follower: Option<Follower>,
     /// Whether writes override leases of other nodes.
     pub(crate) forces: bool,
@@ -81,7 +85,12 @@ impl SyncSocket {
     /// ```
     #[must_use]
     pub fn new(sync: Handle<Replica>) -> Self {
-        Self { sync, follower: None, forces: false }
+        Self {
+            sync,
+            #[cfg(feature = "net")]
+            follower: None,
+            forces: false,
+        }
     }
 
     /// The node's id: the owner of what it writes.
@@ -315,7 +324,7 @@ impl SyncSocket {
             sync.writer().write_value(cx, key, &value, &options)
         };
         let ((), count) = self.make(set).await?;
-        Ok(Saved { follower: self.follower.clone(), count })
+        Ok(self.saved(count))
     }
 
     /// Sets several keys at once, in one message: see [`Replica::update`].
@@ -451,6 +460,7 @@ impl SyncSocket {
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. Changes are kept meanwhile, and written as soon as possible.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         match &self.follower {
@@ -479,12 +489,14 @@ impl SyncSocket {
     pub async fn close(&self) -> Result<(), SyncError> {
         // A node that has stopped releases nothing.
         let _ = self.sync.with(|sync, cx| sync.release_all(cx));
-        let saved = match &self.follower {
-            Some(follower) => follower.close().await,
-            None => Ok(()),
-        };
+        #[cfg(feature = "net")]
+        if let Some(follower) = &self.follower {
+            let saved = follower.close().await;
+            self.mesh().close().await;
+            return saved.map_err(SyncError::Unsaved);
+        }
         self.mesh().close().await;
-        saved.map_err(SyncError::Unsaved)
+        Ok(())
     }
 
     /// Waits until all changes of this moment are on the disk, those of others too. Without a file
@@ -493,10 +505,11 @@ impl SyncSocket {
     /// # Errors
     /// The disk fails, or the node has stopped.
     pub async fn save(&self) -> Result<(), SyncError> {
-        match &self.follower {
-            Some(follower) => Ok(follower.save().await?),
-            None => Ok(()),
+        #[cfg(feature = "net")]
+        if let Some(follower) = &self.follower {
+            follower.save().await?;
         }
+        Ok(())
     }
 
     /// Makes a write, and waits until it is on the disk.
@@ -505,10 +518,17 @@ impl SyncSocket {
         act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
     ) -> Result<R, SyncError> {
         let (done, count) = self.make(act).await?;
-        if let Some(follower) = &self.follower {
-            follower.saved(count).await?;
-        }
+        self.saved(count).wait().await?;
         Ok(done)
+    }
+
+    /// The first `count` changes, on their way to the disk.
+    pub(crate) fn saved(&self, count: u64) -> Saved {
+        Saved {
+            #[cfg(feature = "net")]
+            follower: self.follower.clone(),
+            count,
+        }
     }
 
     /// Makes a write, and tells how many changes there were by then.
@@ -538,7 +558,9 @@ const JOINING: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 #[must_use = "the write is on the disk once `wait` returns"]
 pub struct Saved {
+    #[cfg(feature = "net")]
     follower: Option<Follower>,
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a store waits"))]
     count: u64,
 }
 
@@ -549,10 +571,11 @@ impl Saved {
     /// # Errors
     /// The disk fails at the moment, or the node has stopped before.
     pub async fn wait(self) -> Result<(), SyncError> {
-        match &self.follower {
-            Some(follower) => Ok(follower.saved(self.count).await?),
-            None => Ok(()),
+        #[cfg(feature = "net")]
+        if let Some(follower) = &self.follower {
+            follower.saved(self.count).await?;
         }
+        Ok(())
     }
 }
 
@@ -572,15 +595,18 @@ pub enum SyncError {
     Write(#[from] WriteError),
     /// The write was made and sent to the others, but the file cannot be written now. The node keeps
     /// the write in memory, and writes it when the disk works again.
+    #[cfg(feature = "net")]
     #[error("the write was made, and will be saved as soon as possible: {0}")]
     NotSaved(Arc<StoreError>),
     /// The node was closed while its file could not be written.
+    #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
     /// A backup needs a store, and the node has none.
     #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
+    #[cfg(feature = "net")]
     #[error("the backup has failed: {0}")]
     Backup(Arc<StoreError>),
     /// The node has stopped.
@@ -588,6 +614,7 @@ pub enum SyncError {
     Stopped(#[from] Stopped),
 }
 
+#[cfg(feature = "net")]
 impl From<FollowError> for SyncError {
     fn from(error: FollowError) -> Self {
         match error {

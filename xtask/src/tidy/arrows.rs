@@ -110,8 +110,8 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         }
         let gate = match name {
             "rs2p-wire" => "codec",
-            "rs2p-store" => "follow",
-            _ => "net",
+            "rs2p-store" => "writer",
+            _ => "plain",
         };
         if !dependency.optional {
             let what = format!("{to} must be `optional = true`, behind the feature `{gate}`");
@@ -173,6 +173,35 @@ mod tests {
         assert_eq!(broken(&sideways).len(), 1);
     }
 
+    /// The crates that a user of one feature builds.
+    fn tree(package: &str, features: &str) -> Vec<String> {
+        let output = std::process::Command::new("cargo")
+            .args(["tree", "--edges=normal,build", "--prefix=none", "--no-default-features"])
+            .args(["--package", package, "--features", features])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let lines = String::from_utf8(output.stdout).unwrap();
+        lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_plain_node_needs_no_store_no_encryption_and_no_c_compiler() {
+        let heavy = |package, features| {
+            let tree = tree(package, features);
+            assert!(tree.iter().any(|name| name == "tokio"), "{package}");
+            let mut heavy = vec!["cc", "redb", "ring", "snow"];
+            heavy.retain(|name| tree.iter().any(|it| it == name));
+            heavy
+        };
+        for package in ["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-bytestag"] {
+            assert_eq!(heavy(package, "plain"), [""; 0], "{package}");
+        }
+        assert_eq!(heavy("rs2p", "plain,sync,chord,bytestag"), [""; 0]);
+        assert_eq!(heavy("rs2p-bytestag", "net"), ["redb"]);
+        assert_eq!(heavy("rs2p-sync", "net"), ["cc", "redb", "ring", "snow"]);
+    }
+
     #[test]
     fn a_crate_without_a_row_is_found() {
         assert!(broken(&package("rs2p-new", &[], &[]))[0].1.contains("add one"));
@@ -184,13 +213,13 @@ mod tests {
         assert!(broken(&always)[0].1.contains("optional"));
         let leaks = package("rs2p-base", &[("tokio", true)], &[("stats", "dep:tokio")]);
         assert!(broken(&leaks)[0].1.contains("feature `stats` brings in tokio"));
-        let features = [("net", "dep:tokio"), ("tls", "net tokio/fs")];
+        let features = [("plain", "dep:tokio"), ("tls", "plain tokio/fs")];
         assert!(broken(&package("rs2p-base", &[("tokio", true)], &features)).is_empty());
         let codec = package("rs2p-wire", &[("tokio-util", true)], &[("codec", "dep:tokio-util")]);
         assert!(broken(&codec).is_empty());
-        let follow = package("rs2p-store", &[("tokio", true)], &[("follow", "dep:tokio")]);
-        assert!(broken(&follow).is_empty());
+        let writer = package("rs2p-store", &[("tokio", true)], &[("writer", "dep:tokio")]);
+        assert!(broken(&writer).is_empty());
         let elsewhere = package("rs2p-store", &[("tokio", true)], &[("net", "dep:tokio")]);
-        assert!(broken(&elsewhere)[0].1.contains("only `follow` may"));
+        assert!(broken(&elsewhere)[0].1.contains("only `writer` may"));
     }
 }

@@ -40,6 +40,7 @@ mod listen;
 mod machine_lock;
 mod memory;
 mod node;
+#[cfg(feature = "noise")]
 mod noise;
 mod observe;
 mod problems;
@@ -63,6 +64,7 @@ pub use events::{EventStream, RecvError, StreamConfig};
 pub use listen::ListenError;
 pub use memory::Memory;
 pub use node::{Completion, Node, NodeBuilder, Stopped, WeakNode};
+#[cfg(feature = "noise")]
 pub use noise::Noise;
 pub use observe::TrafficCount;
 pub use problems::{NetFault, NetProblem};

@@ -1,27 +1,35 @@
 //! Configures and starts a node.
 
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
+#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::net::Stopped;
-use rs2p_mesh::{KnownPeer, MeshBuilder, MeshSocket, StartError};
+use rs2p_mesh::{Handle, KnownPeer, MeshBuilder, MeshSocket, StartError};
+#[cfg(feature = "net")]
 use rs2p_store::{FollowError, NodeFile, StoreError};
 use thiserror::Error;
 
 use crate::config::{ChordConfig, Partition};
+#[cfg(feature = "net")]
 use crate::net::disk;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
-use crate::replica::{GROUPS, RestoreError};
+#[cfg(feature = "net")]
+use crate::replica::GROUPS;
+use crate::replica::RestoreError;
 
 /// Options of a node that is about to be started.
 pub struct ChordBuilder {
     mesh: MeshBuilder,
     subnet: String,
     chord: ChordConfig,
+    #[cfg(feature = "net")]
     store: Option<PathBuf>,
+    #[cfg(feature = "net")]
     adopts_store: bool,
 }
 
@@ -31,7 +39,9 @@ impl ChordBuilder {
             mesh: MeshSocket::builder(),
             subnet: "chord".to_owned(),
             chord: ChordConfig::default(),
+            #[cfg(feature = "net")]
             store: None,
+            #[cfg(feature = "net")]
             adopts_store: false,
         }
     }
@@ -82,6 +92,7 @@ impl ChordBuilder {
 
     /// Keeps the node's id and records in a file, which is created if necessary. The node
     /// acknowledges writes only when they are on its disk. A file of an earlier format is migrated.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
@@ -90,6 +101,7 @@ impl ChordBuilder {
 
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
     /// data then moves to this network. Default `false`: the start fails with [`StoreError::OtherKey`].
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
         self.adopts_store = adopts;
@@ -109,50 +121,65 @@ impl ChordBuilder {
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
         Box::pin(async move {
-            let Self { mut mesh, subnet, chord, store, adopts_store } = self;
-            let mut file = match store {
-                Some(path) => Some(
-                    NodeFile::open_for(path, disk::purpose(&subnet, &mesh).adopts(adopts_store))
-                        .await?,
-                ),
-                None => None,
-            };
-            let known = file.as_ref().and_then(|file| file.known_peers.as_deref());
-            let known = known.and_then(|known| KnownPeer::decode(known).ok()).unwrap_or_default();
             // It joins only once it is dialling the peers of its last run, or it would consider itself alone.
-            let joins = chord.joins;
-            let mut chord = Chord::new(ChordConfig { joins: false, ..chord });
-            if let Some(file) = &mut file {
-                mesh.keep_revocations(&file.revocations, adopts_store)?;
-                if file.id.take_if(|id| !mesh.keep_id(*id)).is_some() {
-                    // They name nodes by ids that no longer exist, and would never have a majority again.
-                    file.records.retain(|(name, _)| name != GROUPS);
-                }
-                chord.restore(std::mem::take(&mut file.records))?;
-                chord.acknowledge_saved();
+            let joins = self.chord.joins;
+            let chord = Chord::new(ChordConfig { joins: false, ..self.chord });
+            #[cfg(feature = "net")]
+            if let Some(path) = self.store {
+                let purpose = disk::purpose(&self.subnet, &self.mesh).adopts(self.adopts_store);
+                let file = NodeFile::open_for(path, purpose).await?;
+                let mesh = self.mesh.subnet(self.subnet);
+                return resume(mesh, chord, joins, file, self.adopts_store).await;
             }
-            let kept = file.as_ref().and_then(|file| file.identity.clone());
-            let identity = mesh.settle_identity(kept)?;
-            let mesh = mesh.subnet(subnet);
-            let chord = mesh.host(chord).await?;
-            chord.mesh().remember(known).map_err(|_| StartError::from(Stopped))?;
-            if joins {
-                // A node that cannot be dialled stays a client.
-                let _ = chord.with(Chord::join).map_err(StartError::from)?;
-            }
-            let follower = match file {
-                Some(file) => {
-                    let running = disk::Running(chord.clone());
-                    Some(file.follow(running, identity).await.map_err(|error| match error {
-                        FollowError::Stopped(_) => ChordStartError::Start(Stopped.into()),
-                        FollowError::Store(error) => ChordStartError::Id(error),
-                    })?)
-                }
-                None => None,
-            };
-            Ok(ChordSocket { chord, follower })
+            Ok(ChordSocket::new(
+                host(self.mesh.subnet(self.subnet), chord, joins, Vec::new()).await?,
+            ))
         })
     }
+}
+
+/// Starts a node with what its file contains.
+#[cfg(feature = "net")]
+async fn resume(
+    mut mesh: MeshBuilder,
+    mut chord: Chord,
+    joins: bool,
+    mut file: NodeFile,
+    adopts_store: bool,
+) -> Result<ChordSocket, ChordStartError> {
+    let known = file.known_peers.as_deref();
+    let known = known.and_then(|known| KnownPeer::decode(known).ok()).unwrap_or_default();
+    mesh.keep_revocations(&file.revocations, adopts_store)?;
+    if file.id.take_if(|id| !mesh.keep_id(*id)).is_some() {
+        // They name nodes by ids that no longer exist, and would never have a majority again.
+        file.records.retain(|(name, _)| name != GROUPS);
+    }
+    chord.restore(std::mem::take(&mut file.records))?;
+    chord.acknowledge_saved();
+    let identity = mesh.settle_identity(file.identity.clone())?;
+    let chord = host(mesh, chord, joins, known).await?;
+    let follower = file.follow(disk::Running(chord.clone()), identity).await;
+    let follower = follower.map_err(|error| match error {
+        FollowError::Stopped(_) => ChordStartError::Start(Stopped.into()),
+        FollowError::Store(error) => ChordStartError::Id(error),
+    })?;
+    Ok(ChordSocket { chord, follower: Some(follower) })
+}
+
+/// Starts a node, dials the known peers, and then joins.
+async fn host(
+    mesh: MeshBuilder,
+    chord: Chord,
+    joins: bool,
+    known: Vec<KnownPeer>,
+) -> Result<Handle<Chord>, StartError> {
+    let chord = mesh.host(chord).await?;
+    chord.mesh().remember(known).map_err(|_| Stopped)?;
+    if joins {
+        // A node that cannot be dialled stays a client.
+        let _ = chord.with(Chord::join)?;
+    }
+    Ok(chord)
 }
 
 /// Why a node does not start.
@@ -163,9 +190,11 @@ pub enum ChordStartError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// Its file cannot be used, or was damaged and has been set aside.
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Its file cannot be migrated, or its id cannot be written.
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Id(Arc<StoreError>),
     /// The file contains an entry that this version cannot decode.

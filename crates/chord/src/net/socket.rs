@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
+#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,11 @@ use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, VersionMismatch};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent};
+#[cfg(feature = "net")]
 use rs2p_store::{FollowError, Follower, StoreError};
 use rs2p_wire::Value;
 use thiserror::Error;
+#[cfg(feature = "net")]
 use tokio::sync::watch;
 
 use crate::error::{NotReachable, ReadError, WriteError};
@@ -47,6 +50,7 @@ use crate::status::{ChordStatus, Membership};
 #[derive(Clone)]
 pub struct ChordSocket {
     pub(crate) chord: Handle<Chord>,
+    #[cfg(feature = "net")]
     pub(crate) follower: Option<Follower>,
 }
 
@@ -55,7 +59,11 @@ impl ChordSocket {
     /// [`MeshSocket::protocol`](rs2p_mesh::MeshSocket::protocol).
     #[must_use]
     pub fn new(chord: Handle<Chord>) -> Self {
-        Self { chord, follower: None }
+        Self {
+            chord,
+            #[cfg(feature = "net")]
+            follower: None,
+        }
     }
 
     /// Options for a node; [`start`](ChordBuilder::start) starts it.
@@ -439,6 +447,7 @@ impl ChordSocket {
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. Changes are kept meanwhile, and written as soon as possible.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         match &self.follower {
@@ -462,12 +471,14 @@ impl ChordSocket {
     /// # Errors
     /// [`ChordError::Unsaved`]: some records are not in the file.
     pub async fn close(&self) -> Result<(), ChordError> {
-        let saved = match &self.follower {
-            Some(follower) => follower.close().await,
-            None => Ok(()),
-        };
+        #[cfg(feature = "net")]
+        if let Some(follower) = &self.follower {
+            let saved = follower.close().await;
+            self.mesh().close().await;
+            return saved.map_err(ChordError::Unsaved);
+        }
         self.mesh().close().await;
-        saved.map_err(ChordError::Unsaved)
+        Ok(())
     }
 
     /// Waits until all records of this moment are on the disk. Without a file there is nothing to
@@ -476,11 +487,14 @@ impl ChordSocket {
     /// # Errors
     /// The disk fails, or the node has stopped.
     pub async fn save(&self) -> Result<(), ChordError> {
-        let Some(follower) = &self.follower else { return Ok(()) };
-        follower.save().await.map_err(|error| match error {
-            FollowError::Stopped(_) => ChordError::Stopped(Stopped),
-            FollowError::Store(error) => ChordError::NotSaved(error),
-        })
+        #[cfg(feature = "net")]
+        if let Some(follower) = &self.follower {
+            follower.save().await.map_err(|error| match error {
+                FollowError::Stopped(_) => ChordError::Stopped(Stopped),
+                FollowError::Store(error) => ChordError::NotSaved(error),
+            })?;
+        }
+        Ok(())
     }
 
     /// Starts an operation, and waits for its end.
@@ -547,15 +561,18 @@ pub enum ChordError {
     NotJoining,
     /// The file cannot be written now. The node keeps its records in memory, and writes them when the
     /// disk works again.
+    #[cfg(feature = "net")]
     #[error("the node's records will be saved as soon as possible: {0}")]
     NotSaved(Arc<StoreError>),
     /// The node was closed while its file could not be written.
+    #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
     /// A backup needs a store, and the node has none.
     #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
+    #[cfg(feature = "net")]
     #[error("the backup has failed: {0}")]
     Backup(Arc<StoreError>),
     /// The node has stopped.

@@ -1,8 +1,10 @@
 //! Export, import and backup of a running node.
 
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 
 use bytes::Bytes;
+#[cfg(feature = "net")]
 use rs2p_store::FollowError;
 use rs2p_wire::Value;
 
@@ -62,6 +64,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
+    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, ChordError> {
         let follower = self.follower.as_ref().ok_or(ChordError::NoStore)?;
         follower.backup(path).await.map_err(|error| match error {
@@ -71,6 +74,7 @@ impl ChordSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.follower.as_ref()?.file_size()

@@ -1,10 +1,12 @@
 //! Export, import and backup of a running node.
 
+#[cfg(feature = "net")]
 use std::path::PathBuf;
 
 use rs2p_base::Time;
 use rs2p_base::net::Stopped;
 use rs2p_mesh::{Context, SendError};
+#[cfg(feature = "net")]
 use rs2p_store::FollowError;
 use rs2p_wire::Value;
 
@@ -80,6 +82,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
+    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SyncError> {
         let follower = self.follower.as_ref().ok_or(SyncError::NoStore)?;
         follower.backup(path).await.map_err(|error| match error {
@@ -89,6 +92,7 @@ impl SyncSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
+    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.follower.as_ref()?.file_size()
