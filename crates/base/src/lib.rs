@@ -61,6 +61,7 @@
 //! does both. [`LinkConfig`] limits what a peer can send and how long it can stay silent.
 
 mod authentication;
+mod deprecated;
 mod endpoint;
 #[cfg(feature = "noise")]
 mod fingerprint;
@@ -87,6 +88,8 @@ mod version;
 mod window;
 
 pub use authentication::Authentication;
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::{Highest, Protocol};
 pub use endpoint::{Endpoint, EndpointError};
 #[cfg(feature = "noise")]
 pub use fingerprint::Fingerprint;

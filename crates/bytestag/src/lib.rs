@@ -64,6 +64,8 @@ mod congestion;
 mod contents;
 mod datagram;
 #[cfg(feature = "net")]
+mod deprecated;
+#[cfg(feature = "net")]
 mod disk;
 mod downloads;
 mod error;

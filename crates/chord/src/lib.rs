@@ -93,6 +93,7 @@
 mod client;
 mod config;
 mod context;
+mod deprecated;
 mod error;
 mod event;
 mod legacy;
@@ -106,6 +107,8 @@ mod space;
 mod status;
 
 pub use config::{ChordConfig, Partition};
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::{Spot, Stretch};
 pub use error::{
     KeyTooLong, NotReachable, ReadError, Refusal, TooManyOperations, Unavailable, WriteError,
 };

@@ -54,6 +54,7 @@ mod config;
 mod context;
 mod custom_messages;
 mod deferred;
+mod deprecated;
 mod duplicates;
 mod error;
 mod event;
@@ -100,6 +101,8 @@ pub use builder::{MeshBuilder, StartError};
 pub use config::MeshConfig;
 pub use context::Context;
 pub use custom_messages::PeerKind;
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::Birth;
 #[cfg(feature = "plain")]
 pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SendError};

@@ -49,6 +49,8 @@ mod body;
 mod changes;
 mod compaction;
 mod database;
+#[cfg(feature = "follow")]
+mod deprecated;
 mod error;
 mod file;
 #[cfg(feature = "follow")]

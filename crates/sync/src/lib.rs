@@ -56,6 +56,7 @@ mod compare;
 mod config;
 mod context;
 mod delta;
+mod deprecated;
 #[cfg(feature = "net")]
 mod disk;
 mod error;
@@ -90,6 +91,8 @@ mod write;
 #[cfg(feature = "plain")]
 pub use builder::{SyncBuilder, SyncStartError};
 pub use config::SyncConfig;
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::Sync;
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
 #[cfg(feature = "plain")]

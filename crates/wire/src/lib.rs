@@ -44,6 +44,7 @@ pub mod base58;
 #[cfg(feature = "codec")]
 mod codec;
 mod compression;
+mod deprecated;
 mod digest;
 mod elements;
 mod error;
@@ -61,6 +62,8 @@ mod writer;
 #[cfg(feature = "codec")]
 pub use codec::{CodecError, FrameCodec};
 pub use compression::Compression;
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::{Encoded, IdForm};
 pub use elements::{Element, Elements};
 pub use error::{EncodeError, FrameError, MessageError};
 pub use flags::{MainFlag, RESERVED, SubFlag};
