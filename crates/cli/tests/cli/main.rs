@@ -18,6 +18,8 @@ mod network;
 mod node;
 mod options;
 mod pages;
+#[cfg(unix)]
+mod released;
 mod revocations;
 mod start_and_end;
 #[cfg(target_os = "linux")]

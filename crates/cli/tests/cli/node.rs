@@ -62,6 +62,8 @@ pub(crate) struct Node {
     heard: Vec<Value>,
     pub(crate) id: String,
     pub(crate) address: String,
+    /// The event `ready`.
+    pub(crate) ready: Value,
     directory: Rc<TempDir>,
 }
 
@@ -182,11 +184,13 @@ impl Node {
             heard: Vec::new(),
             id: String::new(),
             address: String::new(),
+            ready: Value::Null,
             directory,
         };
         let ready = node.event("ready");
         node.id = ready["id"].as_str().unwrap().to_owned();
         node.address = ready["listen"].as_str().unwrap().to_owned();
+        node.ready = ready;
         node
     }
 
