@@ -80,6 +80,7 @@ mod network_id;
 mod network_key;
 mod node_id;
 #[cfg(feature = "noise")]
+#[doc(hidden)]
 pub mod noise;
 mod out_frame;
 mod revocation;
@@ -96,7 +97,9 @@ pub use fingerprint::Fingerprint;
 pub use handshake::{Capability, Handshake, HandshakeError};
 pub use identity::{Identity, Signature};
 pub use ip_prefix::IpPrefix;
-pub use link::{Link, LinkOutput, QueueFull};
+pub use link::QueueFull;
+#[doc(hidden)]
+pub use link::{Link, LinkOutput};
 pub use links::{LinkEvent, Links};
 pub use local_node::{LinkConfig, LocalNode};
 pub use machine::{CloseReason, DialError, Input, Output};
@@ -105,8 +108,11 @@ pub use network_id::{NetworkId, ProtocolId};
 #[cfg(feature = "noise")]
 pub use network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 pub use node_id::{NodeId, NodeIdError};
-pub use out_frame::{COMPRESS_FROM, Fanout, OutFrame};
+#[doc(hidden)]
+pub use out_frame::COMPRESS_FROM;
+pub use out_frame::{Fanout, OutFrame};
 pub use revocation::RevocationList;
 pub use rs2p_machine::{Deadlines, DialId, LinkId, Machine, Origin, RequestId, Time};
+#[doc(hidden)]
 pub use vec_map::VecMap;
 pub use version::{ProtocolVersion, VersionMismatch};

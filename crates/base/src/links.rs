@@ -52,7 +52,7 @@ enum Expected {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum LinkEvent {
-    /// The handshake on a link is complete: [`Link::peer`] returns it.
+    /// The handshake on a link is complete: the method `peer` of the link returns it.
     Established {
         /// The link.
         link: LinkId,
@@ -260,21 +260,21 @@ impl Links {
         }
     }
 
-    /// Sends this node's handshake once more: see [`Link::repeat_handshake`].
+    /// Sends this node's handshake once more.
     pub fn repeat_handshake(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.repeat_handshake(now);
         self.drain(link);
     }
 
-    /// Pings an rs2p peer: see [`Link::ping`].
+    /// Pings an rs2p peer.
     pub fn ping(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.ping(now);
         self.drain(link);
     }
 
-    /// Requests a peer's peers list: see [`Link::request_peers`].
+    /// Requests a peer's peers list.
     pub fn request_peers(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.request_peers(now);

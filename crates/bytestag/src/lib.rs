@@ -119,6 +119,7 @@ pub use address::IpVersions;
 pub use builder::{DhtNodeBuilder, DhtStartError};
 pub use config::{DhtConfig, MAX_VALUE};
 pub use contents::{Contents, Library, MemoryContents};
+#[doc(hidden)]
 pub use datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
 #[cfg(feature = "net")]
 pub use disk::DiskContents;
@@ -135,11 +136,15 @@ pub use port_mapping::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };
+#[doc(hidden)]
 pub use share::{
-    Bencode, BencodeError, Catalog, CatalogChanges, CollectionInfo, FileInfo, HashedFile,
-    InfoError, Known, Magnet, MagnetError, Mark, Modified, PART_SIZE, PartHasher, PartSource,
-    PartsIn, ReadError, RecordError, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress,
-    ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument, TorrentError, safe_path, safe_paths,
+    Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
+    PartSource, ReadError, RecordError, safe_paths,
+};
+pub use share::{
+    CollectionInfo, FileInfo, InfoError, Magnet, MagnetError, PART_SIZE, PartsIn, Scan, ScanConfig,
+    ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument,
+    TorrentError, safe_path,
 };
 #[cfg(feature = "plain")]
 pub use shares::ShareSummary;

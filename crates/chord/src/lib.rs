@@ -54,7 +54,7 @@
 //! | epoch | the number of a lease; replicas reject lower ones |
 //! | home | the [`Position`] of a key whose owner orders all its operations |
 //! | mirror | one of the four other positions of a key: a backup, and what legacy peers read |
-//! | [record](Record) | a value or a deletion, with its [`Version`]: epoch and counter |
+//! | record | a value or a deletion, with its version: epoch and counter |
 //!
 //! # Membership
 //!
@@ -119,9 +119,13 @@ pub use net::{
     Items, Keys, Page, Values,
 };
 pub use node::{Chord, ChordNode};
-pub use replica::{MemoryStorage, RestoreError, Storage, StorageChanges};
+pub use replica::RestoreError;
+#[doc(hidden)]
+pub use replica::{MemoryStorage, Storage, StorageChanges};
 pub use ring::{Ring, Step, View, between};
-pub use space::{Contact, Lease, Position, Range, Record, Signed, Slot, Table, Version, distance};
+pub use space::{Contact, Lease, Position, Range, Signed, Table, distance};
+#[doc(hidden)]
+pub use space::{Record, Slot, Version};
 pub use status::{ChordCounts, ChordStatus, Membership};
 
 // What stands in signatures of this crate, so that its users need no other one.

@@ -111,6 +111,7 @@ pub use gate::{PeerMatch, Verdict};
 #[cfg(feature = "plain")]
 pub use handle::Handle;
 pub use init::MeshInit;
+#[doc(hidden)]
 pub use known_peers::{KnownPeer, KnownPeersError};
 pub use machine::Mesh;
 pub use node::{MeshNode, NodeEvent};

@@ -528,6 +528,7 @@ impl MeshSocket {
 
     /// The underlying driver handle, for operations that this type does not offer.
     #[must_use]
+    #[doc(hidden)]
     pub fn node(&self) -> &Node<Hosting> {
         &self.node
     }

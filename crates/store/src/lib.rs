@@ -21,15 +21,9 @@
 //! Besides its entries, a store has a small table of named values (`set_meta`), for example for the
 //! id of a node. Both change in the same transaction.
 //!
-//! With the feature `follow` (off by default), it persists a running node:
-//!
-//! | type | purpose |
-//! | --- | --- |
-//! | `Writer` | a thread that writes changes in batches, and retries if the disk fails; the feature `writer` has it alone |
-//! | `Persistent` | implemented by the handle to a node whose changes are to be stored |
-//! | `NodeFile` | reads the file of a node when it starts, and migrates one of an earlier kind |
-//! | `Purpose` | the kind of node and the network key for which a file is opened |
-//! | `Follower` | writes the changes of the running node |
+//! With the feature `writer` (off by default), `Writer` is a thread that writes changes in batches, and
+//! retries if the disk fails. The feature `follow` adds what the layers of rs2p need to persist a
+//! running node.
 //!
 //! # Disk use
 //!
@@ -73,12 +67,16 @@ mod writer;
 pub use changes::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, TooLarge};
 pub use error::{Refused, StoreError};
 #[cfg(feature = "follow")]
+#[doc(hidden)]
 pub use follower::{FollowError, Follower};
 #[cfg(feature = "follow")]
+#[doc(hidden)]
 pub use node_file::NodeFile;
 #[cfg(feature = "follow")]
+#[doc(hidden)]
 pub use persistent::{Alarm, Persistent, Unsaved};
 #[cfg(feature = "follow")]
+#[doc(hidden)]
 pub use purpose::Purpose;
 pub use store::Store;
 #[cfg(feature = "writer")]

@@ -100,7 +100,9 @@ pub use lock::{LockError, LockGuard};
 pub use options::WriteOptions;
 pub use owner::Owner;
 pub use replica::export::{Gap, Imported, Page};
-pub use replica::persist::{Changes, RecordError, RestoreError};
+pub use replica::persist::RestoreError;
+#[doc(hidden)]
+pub use replica::persist::{Changes, RecordError};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "plain")]
 pub use socket::{Saved, SyncError, SyncSocket};

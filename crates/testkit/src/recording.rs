@@ -10,6 +10,7 @@ use crate::peer::address;
 
 /// The messages that one end of a link has sent: see `tests/vectors/releases.txt`.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Recording {
     /// In order, beginning with the handshake.
     pub messages: Vec<Message>,

@@ -19,7 +19,7 @@ use crate::noise::{self, Dialling, MESSAGE, Session};
 /// Encrypts the streams of another transport. Only nodes with the same [`NetworkKey`] can connect, and each
 /// proves its [`Identity`].
 ///
-/// [`noise`](crate::noise) describes the protocol. Recorded traffic remains secret if the key becomes known
+/// Recorded traffic remains secret if the key becomes known
 /// later. A node only answers a first message that was encrypted with the key.
 #[derive(Clone)]
 pub struct Noise {

@@ -18,7 +18,7 @@ use rs2p_kad::Key;
 /// - A path with more than 128 components or 2,000 bytes is reduced to its last component.
 /// - If nothing remains of the file name, `key` in hexadecimal replaces it.
 ///
-/// For the files of a collection, use [`safe_paths`](crate::safe_paths).
+/// For the files of a collection, use `safe_paths`.
 #[must_use]
 pub fn safe_path(names: &[String], key: &Key) -> PathBuf {
     safe_names(names, key).into_iter().map(|(_, safe)| safe).collect()

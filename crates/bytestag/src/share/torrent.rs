@@ -34,7 +34,7 @@ impl TorrentDocument {
     ///
     /// # Errors
     ///
-    /// Fails if the input is not bencode (see [`Bencode`] for the limits), or lacks this structure.
+    /// Fails if the input is not bencode within fixed limits, or lacks this structure.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TorrentError> {
         let document = Bencode::from_bytes(bytes)?;
         let Bencode::Dictionary(members) = &document else {

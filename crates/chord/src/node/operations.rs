@@ -199,7 +199,7 @@ impl Chord {
     }
 }
 
-/// The records of this node, and their [`Storage`](crate::Storage).
+/// The records of this node, and their storage.
 impl Chord {
     /// This node's copy of a key in a table, which may be outdated or a tombstone.
     #[must_use]
