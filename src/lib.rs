@@ -13,6 +13,7 @@
 //! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and shared files |
 //! | `upnp` | `bytestag::PortMapping` | a router forwards the port of a Kademlia node |
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
+//! | `plain` | `base::net` | as `net`, without network keys and stores: it needs no C compiler |
 
 #[cfg(feature = "base")]
 pub use rs2p_base as base;

@@ -12,6 +12,9 @@
 //! | write a state machine from scratch | [`Machine`] |
 //! | run a state machine on sockets | `net::NodeBuilder` (feature `net`, on by default) |
 //!
+//! The feature `plain`, without default features, is smaller than `net`. It leaves out
+//! encrypted links, and needs no C compiler.
+//!
 //! A [`Machine`] does no I/O and reads no clock. It receives inputs and the time, and returns
 //! outputs and its next deadline, so it runs on sockets and in the simulator `rs2p-simnet`:
 //!

@@ -30,6 +30,9 @@
 //! table and the lookups are those of [`rs2p_kad`]. With the feature `upnp`, a router forwards the
 //! node's port.
 //!
+//! The feature `plain`, without default features, is smaller than `net`. It leaves out
+//! the store.
+//!
 //! # The rules
 //!
 //! - **Bytes are their name.** A value has the SHA-1 of its bytes as its index, and is checked

@@ -29,6 +29,9 @@
 //! | [`Ring`] | ring maintenance alone, for other protocols |
 //! | `Bootstrap` | lets nodes of any network find each other through a DHT |
 //!
+//! The feature `plain`, without default features, is smaller than `net`. It leaves out
+//! network keys and the store, and needs no C compiler.
+//!
 //! # Terms
 //!
 //! ```text

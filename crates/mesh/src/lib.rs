@@ -29,6 +29,9 @@
 //! | [`Protocol`] | your own protocol on the mesh, on sockets and in the simulator |
 //! | [`Topics`] | a protocol for messages by topic |
 //!
+//! The feature `plain`, without default features, is smaller than `net`. It leaves out
+//! network keys, and needs no C compiler.
+//!
 //! # Limits
 //!
 //! - By default, links are not encrypted, and any node can send under the id of another node. With

@@ -24,6 +24,9 @@
 //! `SyncSocket` (feature `net`, on by default) is the handle to a running node. [`Replica`] is the
 //! same node as a state machine without I/O, for simulations and other drivers.
 //!
+//! The feature `plain`, without default features, is smaller than `net`. It leaves out
+//! network keys and the store, and needs no C compiler.
+//!
 //! # Guarantees
 //!
 //! - **Leases.** A write leases its key to its node, for one hour by default. Writes of other nodes
