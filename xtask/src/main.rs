@@ -5,6 +5,7 @@
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
+mod api;
 mod bench;
 mod ci;
 mod docs;
@@ -41,6 +42,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
+    Api(api::Args),
     Bench(bench::Args),
     Ci(ci::Args),
     Docs(docs::Args),
@@ -55,6 +57,9 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(status) = api::run_as_rustdoc() {
+        return status;
+    }
     // Wrong usage ends here, with exit status 2.
     let cli = Cli::parse();
     match run(cli.command) {
@@ -69,6 +74,7 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<ExitCode, Box<dyn Error>> {
     let workspace = Workspace::load()?;
     match command {
+        Command::Api(args) => api::run(&args, &workspace)?,
         Command::Bench(args) => bench::run(&args, &workspace)?,
         Command::Ci(args) => ci::run(&args, &workspace)?,
         Command::Docs(args) => docs::run(&args, &workspace)?,
