@@ -7,6 +7,7 @@
 mod page;
 mod section;
 
+use std::io::Write as _;
 use std::process::Command;
 
 use section::Section;
@@ -52,7 +53,7 @@ fn every_operations_page_has_a_test() {
     assert_eq!(names, ["cli.md", "json.md", "service.md"]);
 }
 
-#[expect(clippy::print_stdout, reason = "says what was run, or that nothing was")]
+#[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]
 fn run(test: &str, path: &str) {
     if std::env::var_os(INSIDE).is_some() {
         let text = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
@@ -71,8 +72,10 @@ fn run(test: &str, path: &str) {
     }
     if !isolated().arg("true").output().is_ok_and(|probe| probe.status.success()) {
         let reason = "needs `ip`, and `unshare` with the right to create user namespaces";
-        assert!(std::env::var_os("CI").is_none(), "this test {reason}");
-        println!("skipped: manual::{test} {reason}");
+        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "this test {reason}");
+        // The test harness would capture `eprintln!`.
+        let note = format!("skipped the commands of the manual: the test {reason}\n");
+        std::io::stderr().write_all(note.as_bytes()).unwrap();
         return;
     }
     let inner = isolated()
