@@ -169,7 +169,6 @@ mod tests {
         assert_eq!(node.get("carol").await.unwrap(), Some("555 0103".into()));
     }
 
-    // ANCHOR: test
     use rs2p::chord::{Chord, ChordConfig, ChordNode};
     use rs2p::mesh::{MeshInit, NodeEvent};
     use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
@@ -215,5 +214,4 @@ mod tests {
         }
         assert_eq!(found, 100);
     }
-    // ANCHOR_END: test
 }

@@ -116,7 +116,6 @@ mod tests {
         assert_eq!(node.get_or("colour", "none").unwrap().as_str(), Some("green"));
     }
 
-    // ANCHOR: test
     use rs2p::mesh::{Context, MeshInit};
     use rs2p::sync::{Replica, SyncConfig, SyncNode};
     use rs2p_simnet::{Network, NodeIndex, Sim};
@@ -153,5 +152,4 @@ mod tests {
         assert!(sim.heal(cut) > 0, "the partition blocked messages");
         assert!(sim.wait_for(Duration::from_secs(600), equal));
     }
-    // ANCHOR_END: test
 }

@@ -4,7 +4,6 @@
 //! Then type `add buy milk` in one terminal, and `done buy milk` in the other.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
-// ANCHOR: todo
 use std::error::Error;
 
 use rs2p::base::Endpoint;
@@ -59,7 +58,6 @@ async fn print_changes(list: SyncSocket) -> Result<(), Stopped> {
     }
     Ok(())
 }
-// ANCHOR_END: todo
 
 #[cfg(test)]
 mod tests {
