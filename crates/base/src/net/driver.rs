@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +21,7 @@ use tracing::{Instrument as _, debug, debug_span, info, warn};
 
 use super::clock::Clock;
 use super::config::NetConfig;
-use super::events::{Offered, Subscriber};
+use super::hosted::{AnyHosted, Emitted, Hosted};
 use super::link_slots::{LinkSlots, Refused, Slot};
 use super::machine_lock::{MachineGuard, MachineLock};
 use super::observe::{self, Traffic};
@@ -35,12 +35,11 @@ use super::write_link::Outbound;
 use crate::endpoint::Endpoint;
 use crate::machine::{CloseReason, DialError, Input, Output};
 use crate::out_frame::OutFrame;
-use rs2p_machine::{DialId, LinkId, Machine, Origin, RequestId, Time};
+use rs2p_machine::{DialId, LinkId, Machine, Origin, Time};
 use rs2p_wire::RawFrame;
 
-/// What a node's tasks and handles share.
-pub(super) struct Driver<M: Machine> {
-    state: MachineLock<State<M>>,
+/// What a node's tasks and handles share. Only [`TypedDriver`] names the type of the machine.
+pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) clock: Clock,
     pub(super) config: NetConfig,
     pub(super) traffic: Traffic,
@@ -65,17 +64,16 @@ pub(super) struct Driver<M: Machine> {
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
     warned: Mutex<Option<Time>>,
+    state: MachineLock<State<H>>,
 }
 
-pub(super) struct State<M: Machine> {
-    pub(super) machine: M,
+struct State<H: ?Sized = dyn AnyHosted> {
     links: BTreeMap<LinkId, OpenLink>,
     next_link: u64,
     dials: BTreeMap<DialId, AbortHandle>,
-    subscribers: Vec<Box<dyn Subscriber<M::Event>>>,
-    waiting: BTreeMap<RequestId, oneshot::Sender<M::Event>>,
     /// What the timer task sleeps for.
     timer_at: Option<Time>,
+    hosted: H,
 }
 
 struct OpenLink {
@@ -84,7 +82,14 @@ struct OpenLink {
     is_dialled: bool,
 }
 
-impl<M> Driver<M>
+/// A driver, and the type of its machine.
+pub(super) struct TypedDriver<M: Machine> {
+    typed: Arc<Driver<Hosted<M>>>,
+    /// The same driver.
+    pub(super) any: Arc<Driver>,
+}
+
+impl<M> TypedDriver<M>
 where
     M: Machine<Payload = OutFrame> + Send + 'static,
     M::Event: Clone + Send + 'static,
@@ -95,14 +100,12 @@ where
         datagrams: Vec<Arc<Udp>>,
         config: NetConfig,
     ) -> Self {
-        Self {
+        let typed = Arc::new(Driver {
             state: MachineLock::new(State {
-                machine,
+                hosted: Hosted::new(machine),
                 links: BTreeMap::new(),
                 next_link: 0,
                 dials: BTreeMap::new(),
-                subscribers: Vec::new(),
-                waiting: BTreeMap::new(),
                 timer_at: None,
             }),
             clock: Clock::new(),
@@ -124,11 +127,27 @@ where
             runtime: Handle::current(),
             congested: AtomicBool::new(false),
             warned: Mutex::new(None),
-        }
+        });
+        Self { any: typed.clone(), typed }
     }
 
+    /// Runs `act` on the machine, then carries out its outputs.
+    pub(super) fn with<R>(&self, act: impl FnOnce(&mut Hosted<M>, Time) -> R) -> Option<R> {
+        let mut state = self.typed.lock()?;
+        let now = self.typed.clock.now();
+        let result = act(&mut state.hosted, now);
+        self.any.drain(&mut *state, now);
+        Some(result)
+    }
+
+    pub(super) fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Option<R> {
+        self.typed.lock().map(|state| look(&state.hosted.machine))
+    }
+}
+
+impl<H: AnyHosted + ?Sized> Driver<H> {
     /// The machine, unless the node has stopped.
-    fn lock(&self) -> Option<Locked<'_, M>> {
+    fn lock(&self) -> Option<Locked<'_, H>> {
         let is_unwinding = std::thread::panicking();
         // A panic in the machine poisons the lock and stops the node.
         let state = self.state.lock()?;
@@ -143,37 +162,30 @@ where
     ///
     /// The flags that a task may loop on change under the lock alone, so they keep the values that
     /// they get here.
-    fn end(&self, state: &mut State<M>) {
+    fn end(&self, state: &mut State<H>) {
         self.stopped.store(true, Ordering::Relaxed);
         self.congested.store(false, Ordering::Relaxed);
         self.stop.cancel();
         state.links.values().for_each(|link| link.queue.close());
         state.dials.values().for_each(AbortHandle::abort);
-        state.subscribers.iter().for_each(|subscriber| subscriber.close());
-        state.waiting.clear();
+        state.hosted.close();
         self.tasks.close();
         self.flushed.notify_waiters();
         self.room.notify_waiters();
     }
+}
 
-    /// Runs `act` on the machine, then does and tells what the machine wants done and told.
-    pub(super) fn with<R>(
-        self: &Arc<Self>,
-        act: impl FnOnce(&mut State<M>, Time) -> R,
-    ) -> Option<R> {
-        let mut state = self.lock()?;
+impl Driver {
+    /// Runs `act` under the lock, then carries out the outputs of the machine.
+    fn with(self: &Arc<Self>, act: impl FnOnce(&mut State, Time)) {
+        let Some(mut state) = self.lock() else { return };
         let now = self.clock.now();
-        let result = act(&mut state, now);
+        act(&mut state, now);
         self.drain(&mut state, now);
-        Some(result)
-    }
-
-    pub(super) fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Option<R> {
-        self.lock().map(|state| look(&state.machine))
     }
 
     pub(super) fn input(self: &Arc<Self>, input: Input) {
-        self.with(|state, now| state.machine.handle_input(now, input));
+        self.with(|state, now| state.hosted.handle_input(now, input));
     }
 
     /// Hands over what arrived on a link, and returns how much is left: at most as much work is done at
@@ -190,7 +202,7 @@ where
         let mut work = 0;
         while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
             let Some(input) = inputs.next() else { return 0 };
-            state.machine.handle_input(now, input);
+            state.hosted.handle_input(now, input);
             work += 1 + self.drain(&mut state, now);
         }
         if state.links.contains_key(&link) { inputs.len() } else { 0 }
@@ -200,17 +212,14 @@ where
     pub(super) fn drop_duplicates(&self, frames: &mut Vec<RawFrame>) -> usize {
         let before = frames.len();
         if let Some(state) = self.lock() {
-            let is_known = |id| state.machine.is_duplicate(&id);
-            frames.retain(|frame| {
-                !is_known(frame.claimed_id()) && !frame.claimed_snappy_id().is_some_and(is_known)
-            });
+            state.hosted.drop_duplicates(frames);
         }
         before - frames.len()
     }
 
     /// Whether the peer on a link has completed its handshake.
     pub(super) fn is_established(&self, link: LinkId) -> bool {
-        self.lock().is_some_and(|state| state.machine.is_established(link))
+        self.lock().is_some_and(|state| state.hosted.is_established(link))
     }
 
     /// Hands over datagrams of one sender.
@@ -219,16 +228,16 @@ where
             let mut rest = datagrams;
             while !rest.is_empty() {
                 let data = rest.split_to(length.clamp(1, rest.len()));
-                state.machine.handle_input(now, Input::Datagram { from, data });
+                state.hosted.handle_input(now, Input::Datagram { from, data });
             }
         });
     }
 
     /// Carries out what the machine wants, and returns the number of its outputs.
-    fn drain(self: &Arc<Self>, state: &mut State<M>, now: Time) -> usize {
+    fn drain(self: &Arc<Self>, state: &mut State, now: Time) -> usize {
         let mut batch = Batch::default();
         let mut outputs = 0;
-        while let Some(output) = state.machine.poll_output() {
+        while let Some(output) = state.hosted.poll_output() {
             outputs += 1;
             match output {
                 Output::Datagram { to, data } => {
@@ -252,11 +261,13 @@ where
                         task.abort();
                     }
                 }
-                Output::Event(event) => self.tell(state, event),
+                Output::Event(Emitted { is_congested }) => {
+                    self.congested.store(is_congested, Ordering::Relaxed);
+                }
             }
         }
         self.send_datagrams(&mut batch);
-        let deadline = state.machine.poll_timeout();
+        let deadline = state.hosted.poll_timeout();
         if deadline.is_some_and(|at| state.timer_at.is_none_or(|timer_at| at < timer_at)) {
             self.timer.notify_one();
         }
@@ -286,8 +297,7 @@ where
 
     /// Runs a task, which a node that shuts down waits for.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        // All tasks have one type, so that the runtime's part of them is compiled once, and not for
-        // each task of each machine.
+        // All tasks have one type, so that the runtime's part of them is compiled once.
         let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
         self.tasks.spawn_on(task, &self.runtime)
     }
@@ -302,26 +312,6 @@ where
             };
             self.spawn(end.in_current_span());
         }
-    }
-
-    fn tell(&self, state: &mut State<M>, event: M::Event) {
-        if let Some(waiting) = M::completes(&event).and_then(|id| state.waiting.remove(&id)) {
-            // Nobody waits any more: the stream of events tells all the same.
-            let _ = waiting.send(event.clone());
-        }
-        let mut congested = false;
-        let mut is_there = |offered| match offered {
-            Offered::Gone => false,
-            Offered::Taken { congested: full } => {
-                congested |= full;
-                true
-            }
-        };
-        // The last one gets the event itself, and often it is the only one.
-        let last = state.subscribers.pop();
-        state.subscribers.retain(|subscriber| is_there(subscriber.offer(&event)));
-        state.subscribers.extend(last.filter(|last| is_there(last.offer_owned(event))));
-        self.congested.store(congested, Ordering::Relaxed);
     }
 
     /// Waits until paced streams have room, their readers have timed out, or the node has stopped.
@@ -342,9 +332,9 @@ where
     fn update_congestion(&self, give_up: bool) -> bool {
         let Some(state) = self.lock() else { return false };
         if give_up {
-            state.subscribers.iter().for_each(|subscriber| subscriber.give_up());
+            state.hosted.give_up();
         }
-        let congested = state.subscribers.iter().any(|subscriber| subscriber.is_congested());
+        let congested = state.hosted.is_congested();
         self.congested.store(congested, Ordering::Relaxed);
         congested
     }
@@ -354,7 +344,7 @@ where
     }
 
     /// Ends a link for the machine. What waits in its queue is still written.
-    fn close(self: &Arc<Self>, state: &mut State<M>, now: Time, link: LinkId, reason: CloseReason) {
+    fn close(self: &Arc<Self>, state: &mut State, now: Time, link: LinkId, reason: CloseReason) {
         let Some(open) = state.links.remove(&link) else { return };
         let OpenLink { queue, remote, is_dialled } = open;
         queue.close();
@@ -365,7 +355,7 @@ where
         }
         debug!(link = link.0, %remote, %reason, "link closed");
         observe::link_closed(&reason);
-        state.machine.handle_input(now, Input::Closed { link, reason });
+        state.hosted.handle_input(now, Input::Closed { link, reason });
         // Who waits for room waits for this link no more.
         self.flushed.notify_waiters();
     }
@@ -375,7 +365,7 @@ where
         self.with(|state, now| self.close(state, now, link, reason));
     }
 
-    fn dial(self: &Arc<Self>, state: &mut State<M>, dial: DialId, to: Endpoint) {
+    fn dial(self: &Arc<Self>, state: &mut State, dial: DialId, to: Endpoint) {
         let span = debug_span!("dial", %to);
         let (driver, stop) = (self.clone(), self.stop.clone());
         let attempt = async move {
@@ -414,7 +404,7 @@ where
         let error = DialError::new(to, &error);
         self.with(|state, now| {
             if state.dials.remove(&dial).is_some() {
-                state.machine.handle_input(now, Input::DialFailed { dial, error });
+                state.hosted.handle_input(now, Input::DialFailed { dial, error });
             }
         });
     }
@@ -452,7 +442,7 @@ where
         self.spawn(read.run().instrument(span.clone()));
         self.spawn(write.run().instrument(span));
         let now = self.clock.now();
-        state.machine.handle_input(now, Input::Opened { link, origin, remote });
+        state.hosted.handle_input(now, Input::Opened { link, origin, remote });
         self.drain(&mut state, now);
     }
 
@@ -507,12 +497,12 @@ where
         let mut state = self.lock()?;
         let now = self.clock.now();
         state.timer_at = Some(Time::from_millis(0));
-        if state.machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            state.machine.handle_timeout(now);
-            debug_assert!(state.machine.poll_timeout().is_none_or(|next| next > now));
+        if state.hosted.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            state.hosted.handle_timeout(now);
+            debug_assert!(state.hosted.poll_timeout().is_none_or(|next| next > now));
             self.drain(&mut state, now);
         }
-        state.timer_at = state.machine.poll_timeout();
+        state.timer_at = state.hosted.poll_timeout();
         Some(state.timer_at)
     }
 
@@ -531,64 +521,32 @@ where
 
 /// The machine, locked. A panic meanwhile stops the node, so that nobody waits for a machine that
 /// is in pieces.
-struct Locked<'a, M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
-    driver: &'a Driver<M>,
-    state: MachineGuard<'a, State<M>>,
+struct Locked<'a, H: AnyHosted + ?Sized> {
+    driver: &'a Driver<H>,
+    state: MachineGuard<'a, State<H>>,
     /// Whether the thread was panicking before, for a reason of its own.
     is_unwinding: bool,
 }
 
-impl<M> Deref for Locked<'_, M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
-    type Target = State<M>;
+impl<H: AnyHosted + ?Sized> Deref for Locked<'_, H> {
+    type Target = State<H>;
 
-    fn deref(&self) -> &State<M> {
+    fn deref(&self) -> &State<H> {
         &self.state
     }
 }
 
-impl<M> DerefMut for Locked<'_, M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
-    fn deref_mut(&mut self) -> &mut State<M> {
+impl<H: AnyHosted + ?Sized> DerefMut for Locked<'_, H> {
+    fn deref_mut(&mut self) -> &mut State<H> {
         &mut self.state
     }
 }
 
-impl<M> Drop for Locked<'_, M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+impl<H: AnyHosted + ?Sized> Drop for Locked<'_, H> {
     fn drop(&mut self) {
         if std::thread::panicking() && !self.is_unwinding {
             self.driver.end(&mut self.state);
         }
-    }
-}
-
-impl<M: Machine> State<M> {
-    pub(super) fn subscribe(&mut self, subscriber: Box<dyn Subscriber<M::Event>>) {
-        self.subscribers.push(subscriber);
-    }
-
-    pub(super) fn wait_for(&mut self, request: RequestId) -> oneshot::Receiver<M::Event> {
-        let (sender, receiver) = oneshot::channel();
-        self.waiting.insert(request, sender);
-        receiver
-    }
-
-    pub(super) fn forget(&mut self, request: RequestId) {
-        self.waiting.remove(&request);
     }
 }
 

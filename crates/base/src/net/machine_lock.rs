@@ -11,18 +11,20 @@ thread_local! {
     static THREAD: Cell<u8> = const { Cell::new(0) };
 }
 
-pub(super) struct MachineLock<T> {
-    value: Mutex<T>,
+pub(super) struct MachineLock<T: ?Sized> {
     /// The thread that holds the lock, or 0. A thread only ever compares it with itself, so it needs
     /// no ordering.
     holder: AtomicUsize,
+    value: Mutex<T>,
 }
 
 impl<T> MachineLock<T> {
     pub(super) fn new(value: T) -> Self {
         Self { value: Mutex::new(value), holder: AtomicUsize::new(0) }
     }
+}
 
+impl<T: ?Sized> MachineLock<T> {
     /// Waits for other threads. `None` if a thread panicked while it held the lock.
     ///
     /// # Panics
@@ -44,18 +46,18 @@ impl<T> MachineLock<T> {
     }
 }
 
-pub(super) struct MachineGuard<'a, T> {
+pub(super) struct MachineGuard<'a, T: ?Sized> {
     holder: &'a AtomicUsize,
     value: MutexGuard<'a, T>,
 }
 
-impl<T> Drop for MachineGuard<'_, T> {
+impl<T: ?Sized> Drop for MachineGuard<'_, T> {
     fn drop(&mut self) {
         self.holder.store(0, Ordering::Relaxed);
     }
 }
 
-impl<T> Deref for MachineGuard<'_, T> {
+impl<T: ?Sized> Deref for MachineGuard<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -63,7 +65,7 @@ impl<T> Deref for MachineGuard<'_, T> {
     }
 }
 
-impl<T> DerefMut for MachineGuard<'_, T> {
+impl<T: ?Sized> DerefMut for MachineGuard<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.value
     }

@@ -35,6 +35,7 @@ mod config;
 mod decompression;
 mod driver;
 mod events;
+mod hosted;
 mod link_slots;
 mod listen;
 mod machine_lock;

@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::{Instrument as _, info, info_span};
 
 use super::config::NetConfig;
-use super::driver::Driver;
+use super::driver::{Driver, TypedDriver};
 use super::events::{self, EventStream, RecvError, StreamConfig};
 use super::listen::{self, ListenError};
 use super::observe::TrafficCount;
@@ -121,32 +121,39 @@ impl NodeBuilder {
         M: Machine<Payload = OutFrame> + Send + 'static,
         M::Event: Clone + Send + 'static,
     {
-        let datagrams = self.datagrams;
-        let listeners: Vec<_> = self.listeners.into_iter().chain(self.others).collect();
+        let Self { transport, config, mut listeners, others, datagrams } = self;
+        listeners.extend(others);
         let sockets = datagrams.iter().map(|(socket, _)| socket.clone()).collect();
-        let encryption = self.transport.encryption();
-        let driver = Driver::new(machine, self.transport, sockets, self.config);
-        let driver = Arc::new(driver);
-        let span = info_span!("node");
-        for (_, address) in &listeners {
-            info!(%address, encryption, "accepting peers");
-        }
-        for (_, address) in &datagrams {
-            info!(%address, "receiving datagrams");
-        }
-        for (listener, _) in listeners {
-            let accept = receive::accept(driver.clone(), listener);
-            driver.spawn(accept.instrument(span.clone()));
-        }
-        for (socket, _) in datagrams {
-            let receive = receive::receive(driver.clone(), socket);
-            driver.spawn(receive.instrument(span.clone()));
-        }
-        driver.spawn(driver.clone().run_timer().instrument(span));
-        // Whatever the machine wanted from its first moment.
+        let driver = TypedDriver::new(machine, transport, sockets, config);
+        spawn_tasks(&driver.any, listeners, datagrams);
+        // The machine can have outputs from the start.
         driver.with(|_, _| {});
         Node { handle: Arc::new(Handle { driver }) }
     }
+}
+
+fn spawn_tasks(
+    driver: &Arc<Driver>,
+    listeners: Vec<(Box<dyn Listener>, SocketAddr)>,
+    datagrams: Vec<(Arc<Udp>, SocketAddr)>,
+) {
+    let encryption = driver.transport.encryption();
+    let span = info_span!("node");
+    for (_, address) in &listeners {
+        info!(%address, encryption, "accepting peers");
+    }
+    for (_, address) in &datagrams {
+        info!(%address, "receiving datagrams");
+    }
+    for (listener, _) in listeners {
+        let accept = receive::accept(driver.clone(), listener);
+        driver.spawn(accept.instrument(span.clone()));
+    }
+    for (socket, _) in datagrams {
+        let receive = receive::receive(driver.clone(), socket);
+        driver.spawn(receive.instrument(span.clone()));
+    }
+    driver.spawn(driver.clone().run_timer().instrument(span));
 }
 
 async fn bind(
@@ -183,7 +190,7 @@ where
     M: Machine<Payload = OutFrame> + Send + 'static,
     M::Event: Clone + Send + 'static,
 {
-    driver: Arc<Driver<M>>,
+    driver: TypedDriver<M>,
 }
 
 impl<M> Drop for Handle<M>
@@ -192,7 +199,7 @@ where
     M::Event: Clone + Send + 'static,
 {
     fn drop(&mut self) {
-        self.driver.shut_down();
+        self.driver.any.shut_down();
     }
 }
 
@@ -231,7 +238,9 @@ where
     M::Event: Clone + Send + 'static,
 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Node").field("links", &self.handle.driver.links()).finish_non_exhaustive()
+        f.debug_struct("Node")
+            .field("links", &self.handle.driver.any.links())
+            .finish_non_exhaustive()
     }
 }
 
@@ -256,7 +265,7 @@ where
     /// # Panics
     /// `act` uses this node through a handle. This also stops the node.
     pub fn call<R>(&self, act: impl FnOnce(&mut M, Time) -> R) -> Result<R, Stopped> {
-        self.handle.driver.with(|state, now| act(&mut state.machine, now)).ok_or(Stopped)
+        self.handle.driver.with(|hosted, now| act(&mut hosted.machine, now)).ok_or(Stopped)
     }
 
     /// Looks at the machine. Faster than [`call`](Self::call): it reads no clock and polls no output.
@@ -275,9 +284,9 @@ where
         &self,
         start: impl FnOnce(&mut M, Time) -> Result<RequestId, E>,
     ) -> Result<Result<Completion<M>, E>, Stopped> {
-        let begun = self.handle.driver.with(|state, now| {
-            let request = start(&mut state.machine, now)?;
-            Ok((request, state.wait_for(request)))
+        let begun = self.handle.driver.with(|hosted, now| {
+            let request = start(&mut hosted.machine, now)?;
+            Ok((request, hosted.wait_for(request)))
         });
         let node = self.clone();
         Ok(begun.ok_or(Stopped)?.map(|(request, event)| Completion { node, request, event }))
@@ -287,7 +296,7 @@ where
     /// accepted: see [`Connection`]. The [transport](Transport::accept) of the node completes it first, so a
     /// node with a key encrypts it. All limits for peers apply. The stream ends with the link.
     pub fn accept(&self, from: SocketAddr, connection: Connection) {
-        let driver = &self.handle.driver;
+        let driver = &self.handle.driver.any;
         let transport = driver.transport.clone();
         let opening = Box::pin(async move { transport.accept(connection).await });
         receive::open(driver, Incoming { remote: from, opening });
@@ -326,9 +335,9 @@ where
         map: impl Fn(Cow<'_, M::Event>) -> Option<T> + Send + 'static,
         weigh: impl Fn(&T) -> usize + Send + 'static,
     ) -> Result<EventStream<T>, Stopped> {
-        let driver = &self.handle.driver;
+        let driver = &self.handle.driver.any;
         let (subscriber, stream) = events::stream(config, driver.room.clone(), map, weigh);
-        driver.with(|state, _| state.subscribe(subscriber)).ok_or(Stopped)?;
+        self.handle.driver.with(|hosted, _| hosted.subscribe(subscriber)).ok_or(Stopped)?;
         Ok(stream)
     }
 
@@ -346,7 +355,7 @@ where
             return Ok(result);
         }
         loop {
-            let flushed = self.handle.driver.flushed.notified();
+            let flushed = self.handle.driver.any.flushed.notified();
             tokio::pin!(flushed);
             flushed.as_mut().enable();
             if let Some(result) = self.call(&mut attempt)? {
@@ -381,38 +390,38 @@ where
     /// What has passed over the node's links so far.
     #[must_use]
     pub fn traffic(&self) -> TrafficCount {
-        self.handle.driver.traffic.count()
+        self.handle.driver.any.traffic.count()
     }
 
     /// What keeps the node from its network at the moment, as far as this machine is at fault; most
     /// of the time nothing. The node goes on trying, and logs when a problem starts and ends.
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Vec<NetProblem>> {
-        self.handle.driver.problems.subscribe()
+        self.handle.driver.any.problems.subscribe()
     }
 
     /// The runtime that runs the node's tasks.
     #[must_use]
     pub fn runtime(&self) -> &tokio::runtime::Handle {
-        &self.handle.driver.runtime
+        &self.handle.driver.any.runtime
     }
 
     /// Whether the node has stopped.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
-        self.handle.driver.is_stopped()
+        self.handle.driver.any.is_stopped()
     }
 
     /// Waits until the node has stopped, whoever stopped it.
     pub async fn stopped(&self) {
-        self.handle.driver.stop.cancelled().await;
+        self.handle.driver.any.stop.cancelled().await;
     }
 
     /// Stops the node: no more links are taken or dialled, what was accepted for sending leaves,
     /// bounded by [`NetConfig::flush_timeout`] and [`NetConfig::linger_timeout`], and streams of events end once
     /// read. Dropping the future leaves the rest to the background.
     pub async fn shutdown(&self) {
-        let driver = &self.handle.driver;
+        let driver = &self.handle.driver.any;
         driver.shut_down();
         driver.tasks.wait().await;
     }
@@ -448,7 +457,7 @@ where
 {
     fn drop(&mut self) {
         let request = self.request;
-        self.node.handle.driver.with(|state, _| state.forget(request));
+        self.node.handle.driver.with(|hosted, _| hosted.forget(request));
     }
 }
 

@@ -25,8 +25,7 @@ use super::transport;
 use crate::authentication::Authentication;
 use crate::machine::{CloseReason, Input};
 use crate::node_id::NodeId;
-use crate::out_frame::OutFrame;
-use rs2p_machine::{LinkId, Machine, Time};
+use rs2p_machine::{LinkId, Time};
 
 type Reader = Box<dyn AsyncRead + Send + Unpin>;
 
@@ -43,9 +42,9 @@ const LARGE: usize = 1 << 20;
 const HEARD_EVERY: Duration = Duration::from_secs(1);
 
 /// Reads from one link.
-pub(super) struct Inbound<M: Machine> {
+pub(super) struct Inbound {
     link: LinkId,
-    driver: Arc<Driver<M>>,
+    driver: Arc<Driver>,
     queue: Arc<SendQueue>,
     reader: Reader,
     /// Held for as long as the socket is open, if the peer opened it.
@@ -64,14 +63,10 @@ pub(super) struct Inbound<M: Machine> {
     authentication: Authentication,
 }
 
-impl<M> Inbound<M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+impl Inbound {
     pub(super) fn new(
         link: LinkId,
-        driver: Arc<Driver<M>>,
+        driver: Arc<Driver>,
         queue: Arc<SendQueue>,
         reader: Reader,
         peer: Option<NodeId>,

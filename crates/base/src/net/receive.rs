@@ -13,15 +13,10 @@ use super::observe;
 use super::problems::NetFault;
 use super::transport::{Incoming, Listener};
 use super::udp::{Received, Udp};
-use crate::out_frame::OutFrame;
-use rs2p_machine::{Machine, Origin};
+use rs2p_machine::Origin;
 
 /// Accepts peers.
-pub(super) async fn accept<M>(driver: Arc<Driver<M>>, mut listener: Box<dyn Listener>)
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+pub(super) async fn accept(driver: Arc<Driver>, mut listener: Box<dyn Listener>) {
     let mut failures = Failures::default();
     loop {
         let accepted = tokio::select! {
@@ -45,11 +40,7 @@ where
 }
 
 /// Makes a peer's stream a link, once it is open.
-pub(super) fn open<M>(driver: &Arc<Driver<M>>, incoming: Incoming)
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
     let slot = match driver.admit(incoming.remote.ip()) {
         Ok(slot) => slot,
         Err(refused) => {
@@ -84,11 +75,7 @@ where
 }
 
 /// Receives datagrams.
-pub(super) async fn receive<M>(driver: Arc<Driver<M>>, socket: Arc<Udp>)
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+pub(super) async fn receive(driver: Arc<Driver>, socket: Arc<Udp>) {
     let mut buffer = vec![0; 1 << 16];
     let mut failures = Failures::default();
     loop {
@@ -125,11 +112,7 @@ impl Failures {
     }
 
     /// Waits, unless the failure is that of a single peer.
-    async fn note<M>(&mut self, driver: &Arc<Driver<M>>, error: &io::Error)
-    where
-        M: Machine<Payload = OutFrame> + Send + 'static,
-        M::Event: Clone + Send + 'static,
-    {
+    async fn note(&mut self, driver: &Arc<Driver>, error: &io::Error) {
         debug!(%error, "a socket reports an error");
         let Some(fault) = NetFault::of_socket(error) else { return };
         driver.failed(fault, error);
@@ -138,11 +121,7 @@ impl Failures {
         driver.stop.run_until_cancelled(wait).await;
     }
 
-    fn end<M>(&mut self, driver: &Driver<M>)
-    where
-        M: Machine<Payload = OutFrame> + Send + 'static,
-        M::Event: Clone + Send + 'static,
-    {
+    fn end(&mut self, driver: &Driver) {
         if self.any() {
             self.backoff = Duration::ZERO;
             driver.problems.works(&[NetFault::NoDescriptors, NetFault::Socket]);

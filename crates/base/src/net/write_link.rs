@@ -15,7 +15,7 @@ use super::driver::Driver;
 use super::send_queue::{Queued, SendQueue};
 use crate::machine::{CloseReason, Input};
 use crate::out_frame::OutFrame;
-use rs2p_machine::{LinkId, Machine};
+use rs2p_machine::LinkId;
 
 type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 
@@ -25,22 +25,18 @@ const CHUNK: usize = 64 << 10;
 const PART: usize = 256 << 10;
 
 /// Writes to one link.
-pub(super) struct Outbound<M: Machine> {
+pub(super) struct Outbound {
     link: LinkId,
-    driver: Arc<Driver<M>>,
+    driver: Arc<Driver>,
     queue: Arc<SendQueue>,
     writer: Writer,
     compression: CompressionTime,
 }
 
-impl<M> Outbound<M>
-where
-    M: Machine<Payload = OutFrame> + Send + 'static,
-    M::Event: Clone + Send + 'static,
-{
+impl Outbound {
     pub(super) fn new(
         link: LinkId,
-        driver: Arc<Driver<M>>,
+        driver: Arc<Driver>,
         queue: Arc<SendQueue>,
         writer: Writer,
     ) -> Self {

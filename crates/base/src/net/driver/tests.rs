@@ -28,12 +28,12 @@ impl Machine for Echo {
 
 #[tokio::test]
 async fn a_stopped_node_waits_for_no_reader() {
-    let driver =
-        Driver::new(Echo(false), Arc::new(Memory::new()), Vec::new(), NetConfig::default());
-    let driver = Arc::new(driver);
+    let typed =
+        TypedDriver::new(Echo(false), Arc::new(Memory::new()), Vec::new(), NetConfig::default());
+    let driver = &typed.any;
     let paced = StreamConfig { events: 1, backpressure: true, ..StreamConfig::default() };
     let (subscriber, _unread) = stream(paced, driver.room.clone(), |_| Some(()), |()| 0);
-    driver.with(|state, _| state.subscribe(subscriber));
+    typed.with(|hosted, _| hosted.subscribe(subscriber));
     driver.input(Input::Heard { link: LinkId(0) });
     assert!(driver.is_congested());
     driver.shut_down();
@@ -43,8 +43,7 @@ async fn a_stopped_node_waits_for_no_reader() {
 #[tokio::test]
 async fn a_flood_of_inputs_is_handled_in_parts() {
     let network = Arc::new(Memory::new());
-    let driver = Driver::new(Echo(false), network, Vec::new(), NetConfig::default());
-    let driver = Arc::new(driver);
+    let driver = TypedDriver::new(Echo(false), network, Vec::new(), NetConfig::default()).any;
     let (ours, _theirs) = tokio::io::duplex(64);
     let (reader, writer) = tokio::io::split(ours);
     let remote = SocketAddr::from(([127, 0, 0, 1], 1));
