@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_wire::Value;
 use serde_json::{Map, Value as Json, json};
@@ -22,41 +23,38 @@ type Done<T> = Result<T, CommandError>;
 pub(crate) type Replicas = Option<usize>;
 
 /// A dictionary of some layer.
+#[async_trait]
 pub(crate) trait Dictionary: Sync {
-    fn get(&self, key: &[u8]) -> impl Future<Output = Done<Option<Value>>> + Send;
+    async fn get(&self, key: &[u8]) -> Done<Option<Value>>;
 
-    fn set(&self, key: &[u8], value: Value) -> impl Future<Output = Done<Replicas>> + Send;
+    async fn set(&self, key: &[u8], value: Value) -> Done<Replicas>;
 
     /// Sets many keys. An error says which of them are set.
-    fn update(&self, items: Vec<(Vec<u8>, Value)>) -> impl Future<Output = Done<Replicas>> + Send;
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Done<Replicas>;
 
-    fn delete(&self, key: &[u8]) -> impl Future<Output = Done<Replicas>> + Send;
+    async fn delete(&self, key: &[u8]) -> Done<Replicas>;
 
-    fn pop(&self, key: &[u8]) -> impl Future<Output = Done<Option<(Value, Replicas)>>> + Send;
+    async fn pop(&self, key: &[u8]) -> Done<Option<(Value, Replicas)>>;
 
     /// Deletes some key.
-    fn popitem(&self) -> impl Future<Output = Done<Option<(Item, Replicas)>>> + Send;
+    async fn popitem(&self) -> Done<Option<(Item, Replicas)>>;
 
     /// Merges a map into the one that is the key's value, and gives what comes of it.
-    fn merge(
-        &self,
-        key: &[u8],
-        delta: Vec<(Value, Value)>,
-    ) -> impl Future<Output = Done<(Value, Replicas)>> + Send;
+    async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Done<(Value, Replicas)>;
 
     /// All keys, in order.
-    fn keys(&self) -> impl Future<Output = Done<Vec<Bytes>>> + Send;
+    async fn keys(&self) -> Done<Vec<Bytes>>;
 
     /// The number of keys.
-    fn count(&self) -> impl Future<Output = Done<usize>> + Send {
-        async { Ok(self.keys().await?.len()) }
+    async fn count(&self) -> Done<usize> {
+        Ok(self.keys().await?.len())
     }
 
     /// All keys and values, in the order of the keys.
-    fn items(&self) -> impl Future<Output = Done<Vec<Item>>> + Send;
+    async fn items(&self) -> Done<Vec<Item>>;
 
     /// Why the node may lack records of its network, and what to do about it.
-    fn gap(&self) -> impl Future<Output = Done<Option<String>>> + Send;
+    async fn gap(&self) -> Done<Option<String>>;
 
     /// What to say of a write, such as `set`.
     fn remark(&self, done: &str) -> String {
@@ -104,7 +102,7 @@ pub(crate) const fn on_key(
 }
 
 /// Runs a command of [`COMMANDS`], or [`SET`]; nothing if it is another one.
-pub(crate) async fn run(dictionary: &impl Dictionary, call: Call<'_>) -> Option<Answer> {
+pub(crate) async fn run(dictionary: &dyn Dictionary, call: Call<'_>) -> Option<Answer> {
     Some(match call.name {
         "popitem" => popitem(dictionary).await,
         "ls" => list(dictionary, call.words.first().map_or("", String::as_str)).await,
@@ -117,7 +115,7 @@ pub(crate) async fn run(dictionary: &impl Dictionary, call: Call<'_>) -> Option<
     })
 }
 
-async fn one_key(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
+async fn one_key(dictionary: &dyn Dictionary, call: Call<'_>) -> Answer {
     let key = parse_key(&call.words[0])?;
     let output = on(call.name, &key);
     Ok(match call.name {
@@ -158,7 +156,7 @@ pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output 
     output.field("replicas", count).line([remark(format!("{done} on {count} replica{plural}"))])
 }
 
-async fn popitem(dictionary: &impl Dictionary) -> Answer {
+async fn popitem(dictionary: &dyn Dictionary) -> Answer {
     let found = dictionary.popitem().await?;
     let ((key, value), replicas) = found.ok_or_else(|| {
         CommandError::new(ErrorKind::NotFound, "there is no key that this node can delete")
@@ -166,19 +164,19 @@ async fn popitem(dictionary: &impl Dictionary) -> Answer {
     Ok(with_replicas(with_item(on("popitem", &key), &key, &value), replicas))
 }
 
-async fn list(dictionary: &impl Dictionary, prefix: &str) -> Answer {
+async fn list(dictionary: &dyn Dictionary, prefix: &str) -> Answer {
     let (prefix, mut keys) = (parse_key(prefix)?, dictionary.keys().await?);
     keys.retain(|key| key.starts_with(&prefix));
     Ok(key_list("ls", &keys))
 }
 
-async fn count(dictionary: &impl Dictionary) -> Answer {
+async fn count(dictionary: &dyn Dictionary) -> Answer {
     let count = dictionary.count().await?;
     Ok(Output::reply("len").field("len", count).line([plain_line(count.to_string())]))
 }
 
 /// All values. The reply counts as a failure if some may be missing.
-async fn whole(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
+async fn whole(dictionary: &dyn Dictionary, call: Call<'_>) -> Answer {
     let before = gap(dictionary, call).await?;
     let output = items(dictionary, call.name).await?;
     let gap = if before.is_some() { before } else { gap(dictionary, call).await? };
@@ -188,13 +186,13 @@ async fn whole(dictionary: &impl Dictionary, call: Call<'_>) -> Answer {
 }
 
 /// Why the node may lack records of its network.
-pub(crate) async fn gap(dictionary: &impl Dictionary, call: Call<'_>) -> Done<Option<String>> {
+pub(crate) async fn gap(dictionary: &dyn Dictionary, call: Call<'_>) -> Done<Option<String>> {
     if call.is_cut_off { Ok(Some(CUT_OFF.to_owned())) } else { dictionary.gap().await }
 }
 
 pub(crate) const CUT_OFF: &str = "this node has not reached its network yet";
 
-async fn items(dictionary: &impl Dictionary, name: &str) -> Answer {
+async fn items(dictionary: &dyn Dictionary, name: &str) -> Answer {
     let items = dictionary.items().await?;
     Ok(match name {
         "values" => {
@@ -217,7 +215,7 @@ async fn items(dictionary: &impl Dictionary, name: &str) -> Answer {
     })
 }
 
-async fn update(dictionary: &impl Dictionary, words: &[String]) -> Answer {
+async fn update(dictionary: &dyn Dictionary, words: &[String]) -> Answer {
     let (pairs, rest) = words.as_chunks();
     if let [key] = rest {
         let text = format!("`{key}` has no value: update KEY VALUE KEY VALUE ...");

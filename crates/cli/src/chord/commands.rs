@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_chord::{ChordError, Membership, Unavailable, WriteError};
 use rs2p_wire::Value;
@@ -91,6 +92,7 @@ impl ChordNode {
     }
 }
 
+#[async_trait]
 impl Dictionary for ChordNode {
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {
         self.socket.get(key).await.map_err(refused)

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{Bootstrap, Chord, ChordEvent, ChordSocket, ChordStartError, Partition};
 use rs2p_mesh::{AnyEvent, Handle};
@@ -89,12 +90,24 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     own.chain(crate::transfer::COMMANDS).chain(mesh::COMMANDS).collect()
 }
 
+#[async_trait]
 impl Layer for ChordNode {
-    const NAME: &str = "chord";
-    const ENTRY: &str = "connect";
-    const REPORTS_CHANGES: bool = false;
-    const NOTE: &str = "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
-                        leading json: any JSON value.";
+    fn name(&self) -> &'static str {
+        "chord"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn reports_changes(&self) -> bool {
+        false
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
+         leading json: any JSON value."
+    }
 
     fn commands(&self) -> Vec<&'static CommandSpec> {
         commands()

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use async_trait::async_trait;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use rs2p_base::Time;
 
@@ -11,6 +12,7 @@ use super::commands::refused;
 use crate::session::CommandError;
 use crate::transfer::{DROP_EXPIRY, Flags, Outcome, Page, Record, Transfer};
 
+#[async_trait]
 impl Transfer for ChordNode {
     async fn page(&self, after: Option<&[u8]>) -> Result<Page, CommandError> {
         let page = self.socket.page(after).await.map_err(refused)?;

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio_util::codec::{FramedRead, LinesCodec};
 
 use crate::home::Home;
-use crate::session::{self, Host, Input, Inputs, Layer, Typed};
+use crate::session::{self, Host, Input, Inputs, Typed};
 
 /// Takes commands until it is dropped.
 pub(crate) struct Control {
@@ -23,7 +23,7 @@ pub(crate) struct Control {
 }
 
 /// Listens for other processes. A node that cannot runs all the same, and says why.
-pub(crate) fn serve<L: Layer>(home: &Home, host: Arc<Host<L>>) -> Option<Control> {
+pub(crate) fn serve(home: &Home, host: Arc<Host>) -> Option<Control> {
     let path = home.socket.clone()?;
     match listen(&path) {
         Ok(listener) => {
@@ -59,7 +59,7 @@ fn listen(path: &Path) -> io::Result<Listener> {
     options()?.create_tokio()
 }
 
-async fn accept<L: Layer>(listener: Listener, host: Arc<Host<L>>) {
+async fn accept(listener: Listener, host: Arc<Host>) {
     let places = Arc::new(Semaphore::new(MAX_CLIENTS));
     loop {
         // Never closed.

@@ -12,6 +12,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_bytestag::{
@@ -32,10 +33,10 @@ pub(crate) fn run(options: &KadOptions) -> Result<(), Failure> {
         node: &options.node,
         connect: &options.join,
         bootstrap: &[],
-        network: KadNode::NAME,
+        network: NAME,
         key: None,
         adopts: false,
-        kind: KadNode::NAME,
+        kind: NAME,
         store: options.store.file.as_deref(),
     };
     session::run(&settings, |store| KadNode::start(options, store))
@@ -112,11 +113,20 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     commands::COMMANDS.iter().collect()
 }
 
+#[async_trait]
 impl Layer for KadNode {
-    const NAME: &str = "kad";
-    const ENTRY: &str = "join";
-    const NOTE: &str = "A KEY is 20 bytes in hexadecimal, base32 or base64. put, get, share and \
-                        fetch go on while you type.";
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn entry(&self) -> &'static str {
+        "join"
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is 20 bytes in hexadecimal, base32 or base64. put, get, share and \
+         fetch go on while you type."
+    }
 
     fn commands(&self) -> Vec<&'static CommandSpec> {
         commands()
@@ -284,6 +294,9 @@ fn failure(error: DhtStartError) -> Failure {
 fn parse_key(word: &str) -> Result<Key, CommandError> {
     word.parse().map_err(|error| format!("`{word}` is {error}").into())
 }
+
+/// The name of the command, of the network, and of the kind of stored data.
+const NAME: &str = "kad";
 
 #[cfg(test)]
 mod tests {

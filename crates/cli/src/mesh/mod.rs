@@ -11,6 +11,7 @@ mod store_errors;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_store::{Follower, StoreError};
 use tokio::sync::watch;
@@ -69,10 +70,19 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     COMMANDS.iter().collect()
 }
 
+#[async_trait]
 impl Layer for PlainMesh {
-    const NAME: &str = "mesh";
-    const ENTRY: &str = "connect";
-    const NOTE: &str = "TEXT is one or more words, or with a leading json: any JSON value.";
+    fn name(&self) -> &'static str {
+        "mesh"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "TEXT is one or more words, or with a leading json: any JSON value."
+    }
 
     fn commands(&self) -> Vec<&'static CommandSpec> {
         commands()

@@ -15,7 +15,7 @@ use super::background::{Background, LAST_WAIT};
 use super::help::{self, Built};
 use super::host::Host;
 use super::input::{Input, Inputs, Typed};
-use super::layer::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, Layer};
+use super::layer::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind};
 use super::output::{Output, Style};
 use super::printer::{Format, Printer};
 use super::progress::Progress;
@@ -24,8 +24,8 @@ use crate::{key, words};
 
 /// Runs commands one after the other: the next line is looked at when the one before has been
 /// answered, so replies come in the order of commands, one each.
-pub(super) struct Client<L> {
-    host: Arc<Host<L>>,
+pub(super) struct Client {
+    host: Arc<Host>,
     printer: Printer,
     kind: Kind,
     background: Background,
@@ -69,8 +69,8 @@ pub(super) enum End {
 /// A command ends the client, or gives this.
 type Flow<T = ()> = ControlFlow<End, T>;
 
-impl<L: Layer> Client<L> {
-    pub(super) fn new(host: Arc<Host<L>>, printer: Printer, kind: Kind) -> Self {
+impl Client {
+    pub(super) fn new(host: Arc<Host>, printer: Printer, kind: Kind) -> Self {
         Self {
             host,
             printer,
@@ -231,7 +231,7 @@ impl<L: Layer> Client<L> {
             (WAIT, []) if spec.is_some() => self.wait().await?,
             (RECORDS, []) if matches!(self.kind, Kind::Process) => {
                 self.printer = self.printer.with_format(Format::Records);
-                Ok(Output::reply(RECORDS).field("layer", L::NAME))
+                Ok(Output::reply(RECORDS).field("layer", self.host.layer.name()))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
                 let of = Completes::of_name(of);
@@ -326,7 +326,7 @@ impl<L: Layer> Client<L> {
 
     /// Sends the changes of keys that begin so to this client; without a beginning, all events.
     fn watch(&mut self, prefix: Option<&String>) -> Result<Output, CommandError> {
-        if prefix.is_some() && !L::REPORTS_CHANGES {
+        if prefix.is_some() && !self.host.layer.reports_changes() {
             let text = "a DHT does not report changes of keys: poll with `get`, or use `rs2p sync`";
             return Err(CommandError::new(ErrorKind::Usage, text));
         }
@@ -458,7 +458,7 @@ impl<L: Layer> Client<L> {
 }
 
 /// Completes when there is a reason to end, whatever is typed.
-async fn ended<L: Layer>(kind: &mut Kind, host: &Host<L>, printer: &Printer) -> End {
+async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
     let signal = async {
         match kind {
             Kind::Pipe(signals) | Kind::Terminal(signals) => signals.next().await,
@@ -474,15 +474,15 @@ async fn ended<L: Layer>(kind: &mut Kind, host: &Host<L>, printer: &Printer) -> 
     }
 }
 
-async fn answer<L: Layer>(
-    host: &Host<L>,
+async fn answer(
+    host: &Host,
     name: &str,
     words: &[String],
     progress: &Progress,
 ) -> Result<Output, CommandError> {
     let commands = host.layer.commands();
     if name == "help" {
-        return help::help(&commands, L::NOTE, words);
+        return help::help(&commands, host.layer.note(), words);
     }
     let Some(spec) = commands.iter().find(|spec| spec.name == name) else {
         return Err(help::unknown(name, &commands));

@@ -9,7 +9,7 @@ use super::Settings;
 use tokio::time::Instant;
 
 use super::host::{Entry, Host};
-use super::layer::{Call, CommandError, ErrorKind, Layer};
+use super::layer::{Call, CommandError, ErrorKind};
 use super::output::{Output, Span, Style};
 use super::printer::Printer;
 use super::progress::Progress;
@@ -18,13 +18,16 @@ use crate::failure::Failure;
 /// Connects to the nodes given at the start; one will do. While none is reached it tries again, with
 /// growing waits. It returns only if the node has to end: with `--fail-fast`, or if every node
 /// belongs to another network.
-pub(super) async fn enter<L: Layer>(
-    host: &Host<L>,
+pub(super) async fn enter(
+    host: &Host,
     printer: &Printer,
     settings: &Settings<'_>,
 ) -> Result<std::convert::Infallible, Failure> {
-    let mut targets: Vec<(&'static str, Vec<String>)> =
-        settings.connect.iter().map(|target| (L::ENTRY, vec![target.to_string()])).collect();
+    let mut targets: Vec<(&'static str, Vec<String>)> = settings
+        .connect
+        .iter()
+        .map(|target| (host.layer.entry(), vec![target.to_string()]))
+        .collect();
     if !settings.bootstrap.is_empty() {
         targets.push((BOOTSTRAP, settings.bootstrap.iter().map(ToString::to_string).collect()));
     }
@@ -72,8 +75,8 @@ pub(super) async fn enter<L: Layer>(
 }
 
 /// Tries all at the same time: the failures, and whether one was reached.
-async fn attempt<L: Layer>(
-    host: &Host<L>,
+async fn attempt(
+    host: &Host,
     printer: &Printer,
     settings: &Settings<'_>,
     targets: &[(&'static str, Vec<String>)],
@@ -118,7 +121,7 @@ async fn attempt<L: Layer>(
     (failures, is_reached)
 }
 
-impl<L: Layer> Host<L> {
+impl Host {
     /// What a script has to know at the end: none of the nodes that it named was ever reached.
     pub(super) fn never_entered(&self) -> Option<Failure> {
         let is_alone = self.entry() == Entry::Retrying && self.layer.peer_count() == 0;
@@ -150,7 +153,7 @@ fn failure(failures: Vec<(String, CommandError)>) -> Failure {
 }
 
 /// What to type in a second terminal, or on another machine.
-pub(super) fn invitation<L: Layer>(host: &Host<L>) -> Vec<Span> {
+pub(super) fn invitation(host: &Host) -> Vec<Span> {
     let command = host.layer.invitation();
     vec![(Style::Faint, "connect another node with  ".to_owned()), (Style::Bold, command)]
 }

@@ -13,8 +13,8 @@ use super::output::{Output, Style};
 use super::printer::Printer;
 
 /// A running node.
-pub(crate) struct Host<L> {
-    pub(crate) layer: L,
+pub(crate) struct Host {
+    pub(crate) layer: Box<dyn Layer>,
     /// The name by which other processes find it.
     pub(crate) name: String,
     events: broadcast::Sender<Arc<Output>>,
@@ -37,8 +37,8 @@ pub(super) enum Entry {
     Retrying,
 }
 
-impl<L: Layer> Host<L> {
-    pub(super) fn new(layer: L, name: String) -> Self {
+impl Host {
+    pub(super) fn new(layer: Box<dyn Layer>, name: String) -> Self {
         Self {
             layer,
             name,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use rs2p_base::net::{NetProblem, RecvError};
 use rs2p_store::StoreError;
@@ -12,19 +13,24 @@ use super::progress::Progress;
 use crate::failure::Failure;
 
 /// A node of some layer. A layer that owns another passes on the commands it does not know.
+///
+/// A session uses it as a trait object, so that the session is compiled once for all layers.
+#[async_trait]
 pub(crate) trait Layer: Send + Sync + 'static {
     /// The name of the command that runs such a node.
-    const NAME: &str;
+    fn name(&self) -> &'static str;
 
     /// The command that connects to nodes. The option of the same name runs it at the start, as
     /// `--bootstrap` runs the command of that name.
-    const ENTRY: &str;
+    fn entry(&self) -> &'static str;
 
     /// What `help` says of the words in its list.
-    const NOTE: &str;
+    fn note(&self) -> &'static str;
 
     /// Whether events report the changes of all keys, which `watch PREFIX` needs.
-    const REPORTS_CHANGES: bool = true;
+    fn reports_changes(&self) -> bool {
+        true
+    }
 
     /// The table of commands, in the order in which they are listed.
     fn commands(&self) -> Vec<&'static CommandSpec>;
@@ -47,19 +53,16 @@ pub(crate) trait Layer: Send + Sync + 'static {
     fn peer_count(&self) -> usize;
 
     /// Waits until the node can answer for its network: at once for a node that is alone.
-    fn caught_up(&self) -> impl Future<Output = ()> + Send;
+    async fn caught_up(&self);
 
     /// Runs a command of the table; the number of words has been checked.
-    fn run(&self, call: Call<'_>) -> impl Future<Output = Result<Output, CommandError>> + Send;
+    async fn run(&self, call: Call<'_>) -> Result<Output, CommandError>;
 
     /// Runs a command as [`run`](Self::run), but gives what is left to wait for: later commands run
     /// meanwhile, and answers keep their order. Nothing for commands that have no such form.
-    fn run_ahead(
-        &self,
-        call: Call<'_>,
-    ) -> impl Future<Output = Option<Result<Ahead, CommandError>>> + Send {
+    async fn run_ahead(&self, call: Call<'_>) -> Option<Result<Ahead, CommandError>> {
         let _ = call;
-        async { None }
+        None
     }
 
     /// Why data cannot be written to the disk at the moment, if it cannot.
@@ -69,16 +72,16 @@ pub(crate) trait Layer: Send + Sync + 'static {
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>>;
 
     /// The next event; `None` when the node has stopped.
-    fn next_event(&self) -> impl Future<Output = Option<Output>> + Send;
+    async fn next_event(&self) -> Option<Output>;
 
     /// What can complete an argument that begins so. Other words do no harm: they are filtered out.
     fn candidates(&self, of: Completes, begun: &str) -> Vec<String>;
 
     /// Completes when the node has stopped by itself.
-    fn stopped(&self) -> impl Future<Output = ()> + Send;
+    async fn stopped(&self);
 
     /// Stops the node in an orderly way. It fails when something is lost by that.
-    fn close(&self) -> impl Future<Output = Result<(), Failure>> + Send;
+    async fn close(&self) -> Result<(), Failure>;
 }
 
 /// A command that is done but for a wait, such as that for the disk.

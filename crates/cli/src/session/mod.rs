@@ -24,6 +24,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use rs2p_base::{Endpoint, NetworkKey};
 use tokio::time::timeout;
 
@@ -93,6 +95,14 @@ where
     L: Layer,
     F: Future<Output = Result<L, Failure>>,
 {
+    let boxed = |layer| -> Box<dyn Layer> { Box::new(layer) };
+    run_boxed(settings, Box::new(move |store| start(store).map_ok(boxed).boxed_local()))
+}
+
+type StartLayer<'a> =
+    Box<dyn FnOnce(Option<PathBuf>) -> LocalBoxFuture<'a, Result<Box<dyn Layer>, Failure>> + 'a>;
+
+fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failure> {
     let options = settings.node;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -129,8 +139,8 @@ where
 }
 
 /// Answers the commands of another process until it has no more.
-pub(crate) async fn serve_process<L: Layer>(
-    host: Arc<Host<L>>,
+pub(crate) async fn serve_process(
+    host: Arc<Host>,
     mut inputs: Inputs,
     writer: impl tokio::io::AsyncWrite + Send + Unpin + 'static,
 ) {
@@ -143,16 +153,16 @@ pub(crate) async fn serve_process<L: Layer>(
     }
 }
 
-struct Session<'a, L> {
-    host: Arc<Host<L>>,
+struct Session<'a> {
+    host: Arc<Host>,
     printer: Printer,
     settings: &'a Settings<'a>,
 }
 
-impl<L: Layer> Session<'_, L> {
+impl Session<'_> {
     async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Failure> {
         let ready = self.host.layer.ready().field("name", &*self.host.name);
-        self.printer.print(ready.line(entry::invitation(&*self.host))).await;
+        self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {
             let (host, printer) = (self.host.clone(), self.printer.clone());
             tokio::spawn(async move {
@@ -213,7 +223,7 @@ impl<L: Layer> Session<'_, L> {
     /// once.
     async fn end(
         self,
-        mut client: Client<L>,
+        mut client: Client,
         events: tokio::task::JoinHandle<()>,
     ) -> Result<(), Failure> {
         let orderly = async {

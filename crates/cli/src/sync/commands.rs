@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use rs2p_base::Time;
@@ -259,6 +260,7 @@ impl SyncNode {
     }
 }
 
+#[async_trait]
 impl Dictionary for SyncNode {
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, CommandError> {
         Ok(self.socket.get(key)?)

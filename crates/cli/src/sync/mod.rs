@@ -7,6 +7,7 @@ mod transfer;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_mesh::AnyEvent;
 use rs2p_store::StoreError;
@@ -71,11 +72,20 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
         .collect()
 }
 
+#[async_trait]
 impl Layer for SyncNode {
-    const NAME: &str = "sync";
-    const ENTRY: &str = "connect";
-    const NOTE: &str = "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
-                        leading json: any JSON value. A LEASE is a time such as 90s, 10m, 2h.";
+    fn name(&self) -> &'static str {
+        "sync"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
+         leading json: any JSON value. A LEASE is a time such as 90s, 10m, 2h."
+    }
 
     fn commands(&self) -> Vec<&'static CommandSpec> {
         commands()

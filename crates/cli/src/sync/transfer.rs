@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
+use async_trait::async_trait;
 use rs2p_sync::{Imported, SyncSocket};
 
 use super::SyncNode;
 use crate::session::CommandError;
 use crate::transfer::{FORCE, Flags, Outcome, Page, Record, Transfer};
 
+#[async_trait]
 impl Transfer for SyncNode {
     async fn page(&self, after: Option<&[u8]>) -> Result<Page, CommandError> {
         let page = self.socket.page(after)?;

@@ -6,6 +6,7 @@ mod format;
 
 use std::path::Path;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use serde_json::Value as Json;
 
@@ -16,21 +17,21 @@ use crate::session::{Call, CommandError, CommandSpec, Completes, ErrorKind, Outp
 pub(crate) use format::{Line, Record};
 
 /// A dictionary that can be copied to files, and filled from them.
+#[async_trait]
 pub(crate) trait Transfer: Dictionary {
     /// The records that follow a key, in an order of the layer's choice.
-    fn page(&self, after: Option<&[u8]>)
-    -> impl Future<Output = Result<Page, CommandError>> + Send;
+    async fn page(&self, after: Option<&[u8]>) -> Result<Page, CommandError>;
 
     /// Writes records up to the first that is refused, and waits until they are stored. Returns the
     /// outcomes in the order of the records; those that were not tried have none.
-    fn import(
+    async fn import(
         &self,
         records: &[Record],
         flags: Flags,
-    ) -> impl Future<Output = Result<Vec<Result<Outcome, CommandError>>, CommandError>> + Send;
+    ) -> Result<Vec<Result<Outcome, CommandError>>, CommandError>;
 
     /// Copies the node's store to a new file, and returns its size.
-    fn backup(&self, path: &Path) -> impl Future<Output = Result<u64, CommandError>> + Send;
+    async fn backup(&self, path: &Path) -> Result<u64, CommandError>;
 }
 
 /// A part of an export.
@@ -89,7 +90,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 /// Runs a command of [`COMMANDS`], or of any dictionary; nothing if it is another one.
-pub(crate) async fn run(node: &impl Transfer, call: Call<'_>) -> Option<Answer> {
+pub(crate) async fn run(node: &dyn Transfer, call: Call<'_>) -> Option<Answer> {
     Some(match call.name {
         "backup" => backup(node, Path::new(&call.words[0])).await,
         EXPORT_PAGE => export(node, call).await,
@@ -98,7 +99,7 @@ pub(crate) async fn run(node: &impl Transfer, call: Call<'_>) -> Option<Answer> 
     })
 }
 
-async fn backup(node: &impl Transfer, path: &Path) -> Answer {
+async fn backup(node: &dyn Transfer, path: &Path) -> Answer {
     let path = std::path::absolute(path)?;
     let size = node.backup(&path).await?;
     let text = format!("copied the store to {} ({})", path.display(), dictionary::bytes(size));
@@ -106,7 +107,7 @@ async fn backup(node: &impl Transfer, path: &Path) -> Answer {
     Ok(output.line([remark(text)]))
 }
 
-async fn export(node: &impl Transfer, call: Call<'_>) -> Answer {
+async fn export(node: &dyn Transfer, call: Call<'_>) -> Answer {
     let (flags, words) = split_flags(call.words);
     let after = words.first().map(|word| parse_key(word)).transpose()?;
     let Page { records, next, total } = node.page(after.as_deref()).await?;
@@ -123,7 +124,7 @@ async fn export(node: &impl Transfer, call: Call<'_>) -> Answer {
     Ok(output.field("next", next.map(|key| key::to_hex(&key))).line([remark(text)]))
 }
 
-async fn import(node: &impl Transfer, call: Call<'_>) -> Answer {
+async fn import(node: &dyn Transfer, call: Call<'_>) -> Answer {
     let (flags, lines) = split_flags(call.words);
     let record = |line: &str| match Line::parse(line) {
         Ok(Line::Record(record)) => Ok(record),
