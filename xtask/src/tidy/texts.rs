@@ -1,4 +1,4 @@
-//! All text files: no paths of one person's machine; vectors are JSON.
+//! All text files: no paths of one person's machine, no citations of an absent document; vectors are JSON.
 
 use serde_json::Value;
 
@@ -13,6 +13,10 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
         if let Some(home) = HOMES.iter().find(|home| has_path(line, home)) {
             let what =
                 format!("an absolute path below /{home}: make it relative to the repository");
+            findings.push(Finding::new(file, index + 1, what));
+        }
+        if file.ends_with(".rs") && cites_specification(line) {
+            let what = "there is no such document: state the fact, or name a page of docs/protocol";
             findings.push(Finding::new(file, index + 1, what));
         }
     }
@@ -33,6 +37,13 @@ fn has_path(line: &str, home: &str) -> bool {
     })
 }
 
+/// Whether a comment contains the word `spec` as prose, not as a name in code.
+fn cites_specification(line: &str) -> bool {
+    let comment = line.split_once("//").map_or("", |(_, comment)| comment);
+    let mut prose = comment.split('`').step_by(2).flat_map(str::split_whitespace);
+    prose.any(|word| word.trim_matches(['(', ')', ',', '.', ':', ';']).eq_ignore_ascii_case("spec"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -45,6 +56,14 @@ mod tests {
             let fine = format!("docs/{home}/x https://example.com/{home}/x ${{ROOT}}/{home}/x");
             assert!(check("a.md", &fine).is_empty(), "{fine}");
         }
+    }
+
+    #[test]
+    fn a_citation_of_the_specification_is_found_in_comments_only() {
+        let found = |code: &str, comment: &str| check("a.rs", &format!("{code} //{comment}")).len();
+        assert_eq!(found("", "! As py2p does (spec, D4)."), 1);
+        assert_eq!(found("f();", " See spec section 3"), 1);
+        assert_eq!(found("let spec = 1;", " A special `spec` of the specification"), 0);
     }
 
     #[test]
