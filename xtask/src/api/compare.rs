@@ -96,3 +96,37 @@ fn subject(line: &str) -> (&str, &str) {
 fn is_in_path(c: char) -> bool {
     c.is_alphanumeric() || c == '_' || c == ':'
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listing(lines: &[&str]) -> Listing {
+        lines.iter().map(|line| (*line).to_owned()).collect()
+    }
+
+    #[test]
+    fn an_item_may_move_to_another_crate_if_all_its_paths_remain() {
+        let released = listing(&[
+            "struct rs2p_b::Time",
+            "fn rs2p_b::Time::add(rs2p_b::Time)",
+            "use rs2p_c::Time = rs2p_b::Time",
+        ]);
+        let mut current = listing(&[
+            "struct rs2p_a::Time",
+            "fn rs2p_a::Time::add(rs2p_a::Time)",
+            "use rs2p_b::Time = rs2p_a::Time",
+        ]);
+        assert_eq!(breaks(&released, &current), ["removed: use rs2p_c::Time = rs2p_a::Time"]);
+        current.insert("use rs2p_c::Time = rs2p_a::Time".to_owned());
+        assert_eq!(breaks(&released, &current), [""; 0]);
+    }
+
+    #[test]
+    fn a_compatible_change_replaces_a_line_that_was_released() {
+        let mut released = listing(&["fn rs2p::f(&String)"]);
+        accept(&mut released, "# Why.\n- fn rs2p::f(&String)\n+ fn rs2p::f(&str)\n").unwrap();
+        assert_eq!(released, listing(&["fn rs2p::f(&str)"]));
+        assert!(accept(&mut released, "- fn rs2p::g()").is_err());
+    }
+}

@@ -267,3 +267,6 @@ fn unreadable(json: &Value) -> String {
 const AUTO_TRAITS: &[&str] = &["RefUnwindSafe", "Send", "Sync", "Unpin", "UnwindSafe"];
 /// Derive macros implement them, and programs cannot name them.
 const UNSTABLE_TRAITS: &[&str] = &["StructuralPartialEq", "TrivialClone"];
+
+#[cfg(test)]
+mod tests;
