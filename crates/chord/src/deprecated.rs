@@ -1,6 +1,7 @@
 //! Former names, which keep the programs of earlier releases compiling.
 
-use crate::{Membership, Range, Slot};
+use crate::space::{Range, Slot};
+use crate::status::Membership;
 
 /// The former name of [`Slot`].
 #[deprecated(note = "renamed to `Slot`")]
@@ -21,7 +22,7 @@ impl Membership {
 
 #[cfg(feature = "plain")]
 #[doc(hidden)]
-impl crate::ChordBuilder {
+impl crate::net::ChordBuilder {
     #[deprecated(note = "no effect: keys are announced while legacy peers are present")]
     #[must_use]
     pub fn announces(self, _announces: bool) -> Self {
@@ -31,9 +32,9 @@ impl crate::ChordBuilder {
 
 #[cfg(feature = "net")]
 #[doc(hidden)]
-impl crate::ChordSocket {
+impl crate::net::ChordSocket {
     #[deprecated(note = "use `store_problems`")]
-    pub async fn store_failed(&self) -> std::sync::Arc<crate::StoreError> {
+    pub async fn store_failed(&self) -> std::sync::Arc<rs2p_store::StoreError> {
         match &self.follower {
             #[expect(deprecated, reason = "both names are of the same release")]
             Some(follower) => follower.failed().await,

@@ -3,7 +3,8 @@
 use rs2p_base::NetworkId;
 use rs2p_wire::IdEncoding;
 
-use crate::{Owner, Replica};
+use crate::owner::Owner;
+use crate::replica::Replica;
 
 /// The former name of [`Replica`].
 #[deprecated(note = "renamed to `Replica`")]
@@ -30,9 +31,9 @@ impl Owner {
 
 #[cfg(feature = "net")]
 #[doc(hidden)]
-impl crate::SyncSocket {
+impl crate::socket::SyncSocket {
     #[deprecated(note = "use `store_problems`")]
-    pub async fn store_failed(&self) -> std::sync::Arc<crate::StoreError> {
+    pub async fn store_failed(&self) -> std::sync::Arc<rs2p_store::StoreError> {
         match &self.follower {
             #[expect(deprecated, reason = "both names are of the same release")]
             Some(follower) => follower.failed().await,

@@ -120,7 +120,8 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         for feature in package.features.iter().filter_map(|(feature, enabled)| {
             let opens = enabled.iter().any(|item| item == &format!("dep:{to}"))
                 || enabled.iter().any(|item| item.starts_with(&format!("{to}/")));
-            let behind = feature == gate || enabled.iter().any(|item| item == gate);
+            let indirect = enabled.iter().filter_map(|item| package.features.get(item)).flatten();
+            let behind = feature == gate || enabled.iter().chain(indirect).any(|item| item == gate);
             (opens && !behind).then_some(feature)
         }) {
             let what = format!("feature `{feature}` brings in {to}: only `{gate}` may");

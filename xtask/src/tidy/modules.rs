@@ -8,6 +8,7 @@ type Layers = &'static [&'static [&'static str]];
 const CRATES: [(&str, Layers); 2] = [("crates/chord/src/", CHORD), ("crates/sync/src/", SYNC)];
 
 const SYNC: Layers = &[
+    &["deprecated"],
     &["lock", "typed", "watch"],
     &["socket"],
     &["builder"],
@@ -29,6 +30,7 @@ const SYNC: Layers = &[
 const EXCEPTIONS: [(&str, &str); 2] = [("builder", "socket"), ("context", "replica")];
 
 const CHORD: Layers = &[
+    &["deprecated"],
     &["net"],
     &["node"],
     &["client", "replica", "legacy"],
