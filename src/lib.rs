@@ -34,3 +34,6 @@ pub use rs2p_wire as wire;
 #[cfg(all(doctest, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
 #[doc = include_str!("../README.md")]
 pub struct Readme;
+
+#[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
+mod former_names;

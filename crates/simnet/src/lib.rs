@@ -88,6 +88,7 @@ mod addresses;
 mod catalog;
 mod clock;
 mod datagrams;
+mod deprecated;
 mod dials;
 mod disk;
 mod disks;
@@ -131,6 +132,8 @@ mod wheel;
 mod world;
 
 pub use catalog::{BuiltIn, Catalog, LayerEntry, Layers, Summary};
+#[expect(deprecated, reason = "programs of earlier releases use them")]
+pub use deprecated::NewNode;
 pub use disk::{Disk, DiskError, WriteId};
 pub use evidence::Evidence;
 pub use explore::explore;
