@@ -1,4 +1,4 @@
-//! Keys that prove who a node is.
+//! Signing keys, which authenticate nodes.
 
 use std::fmt;
 
@@ -7,8 +7,8 @@ use sha2::{Digest as _, Sha384};
 
 use crate::node_id::NodeId;
 
-/// The secret key of one node, and its public key, from which the node's [id](Self::id) follows. Nobody
-/// else can prove that this id is theirs.
+/// The key pair of a node. The node's [id](Self::id) is derived from the public key, so only the
+/// owner of the secret key can prove that id.
 ///
 /// The key is for Ed25519 ([RFC 8032](https://www.rfc-editor.org/rfc/rfc8032)).
 ///
@@ -29,10 +29,10 @@ impl Identity {
     /// Length of the secret key in bytes.
     pub const SECRET: usize = 32;
 
-    /// A new random key.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// The system gives no random numbers.
+    /// The system's random number generator failed.
     #[cfg(any(feature = "noise", feature = "plain"))]
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut secret = [0; Self::SECRET];
@@ -64,8 +64,8 @@ impl Identity {
         NodeId::from_bytes(Sha384::digest(public_key).into())
     }
 
-    /// Signs a message. The `context` says what it is for, so that a signature proves nothing elsewhere. It
-    /// has up to 255 bytes; more are ignored.
+    /// Signs a message. `context` names the purpose, so that the signature is invalid for any
+    /// other. Only its first 255 bytes are used.
     #[must_use]
     pub fn sign(&self, context: &str, message: &[u8]) -> Signature {
         let hash = Sha512::new_with_prefix(message);
@@ -82,7 +82,7 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// What an [`Identity`] has signed with, and its public key.
+/// A signature of an [`Identity`], together with its public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
     key: [u8; 32],
@@ -103,7 +103,8 @@ impl Signature {
         bytes
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote. Any bytes are a signature, though hardly a valid one.
+    /// Decodes the output of [`to_bytes`](Self::to_bytes). It accepts any bytes, and does not
+    /// verify them.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; Self::BYTES]) -> Self {
         let (mut key, mut signature) = ([0; 32], [0; 64]);

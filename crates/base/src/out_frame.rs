@@ -1,13 +1,12 @@
-//! One message on its way to many links.
+//! Outgoing frames, which share one message and its compressed forms between links.
 
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use rs2p_wire::{Compression, Message};
 
-/// Frames with a shorter body go out plain whatever was negotiated, since so little gains nothing
-/// from compression. Not so to js2p, which misreads some plain frames: see
-/// [`Fanout::frame_for_js2p`].
+/// Minimum size of a body that is compressed, in bytes. Shorter ones gain nothing. js2p is an
+/// exception, because it misreads some uncompressed frames: see [`Fanout::frame_for_js2p`].
 pub const COMPRESS_FROM: usize = 512;
 
 /// A frame in a send queue. Cloning one copies no bytes.
@@ -41,9 +40,9 @@ impl OutFrame {
 
     /// The bytes to write, length header included.
     ///
-    /// The first call for a compressed frame compresses, on the caller's time; frames that share
-    /// the work get the same bytes. A frame that compression would lengthen stays plain, unless it
-    /// [is always compressed](Self::is_always_compressed).
+    /// The first call compresses the frame on the caller's thread. Frames that share the message
+    /// and the method reuse the result. A frame that compression would lengthen stays uncompressed,
+    /// unless it [is always compressed](Self::is_always_compressed).
     #[must_use]
     pub fn bytes(&self) -> &Bytes {
         let plain = self.message().frame().plain();
@@ -78,7 +77,7 @@ impl OutFrame {
         !(is_packed_once && self.message().frame().plain().is_unique())
     }
 
-    /// What it counts for in a send queue: its length in bytes before compression.
+    /// Its size in a send queue: its length in bytes before compression.
     #[must_use]
     pub fn weight(&self) -> usize {
         self.message().frame().plain().len()
@@ -92,7 +91,7 @@ impl From<Message> for OutFrame {
     }
 }
 
-/// Makes the frames of one message for any number of links, so that each compression method runs
+/// Creates the frames of one message for any number of links, and runs each compression method only
 /// once.
 #[derive(Debug)]
 pub struct Fanout {
@@ -101,7 +100,7 @@ pub struct Fanout {
 }
 
 impl Fanout {
-    /// A message that is about to go to some links.
+    /// Prepares a message for sending on several links.
     #[must_use]
     pub fn new(message: Message) -> Self {
         Self { message, packed: Vec::new() }

@@ -1,4 +1,4 @@
-//! What can go wrong for a caller.
+//! The errors of mesh operations.
 
 #[cfg(feature = "plain")]
 use rs2p_base::EndpointError;
@@ -14,10 +14,10 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// There is nobody to send to: connect first.
+    /// The node has no peers: connect first.
     #[error("there are no peers: connect to one first")]
     NoPeers,
-    /// The message is over a limit.
+    /// The message exceeds a limit.
     #[error(transparent)]
     Message(#[from] EncodeError),
     /// The message is larger than other nodes accept from each other: split it, send it to single nodes,
@@ -31,27 +31,27 @@ pub enum SendError {
         /// The limit, in bytes.
         limit: usize,
     },
-    /// Some nodes cannot decode the message: give each map distinct keys that are no arrays or
-    /// maps themselves, and each timestamp (extension -1) a date up to the year 9999.
+    /// Some nodes cannot decode the message. Map keys must be distinct, and must not be arrays or
+    /// maps. Timestamps (extension -1) must not exceed the year 9999.
     #[error("the message cannot be decoded by all peers: {0}")]
     Unreadable(MessageError),
-    /// A peer has enough to read. Wait, or try later; a peer that stays behind loses its link.
+    /// A send queue is full: retry later. A peer that stays behind is disconnected.
     #[error(transparent)]
     QueueFull(#[from] QueueFull),
-    /// As many replies as are allowed wait for an address already.
+    /// Too many messages already wait for their receiver's address.
     #[error("{limit} messages wait for their receiver's address already: wait for some to end")]
     TooManyDeferred {
-        /// How many are allowed.
+        /// The limit.
         limit: usize,
     },
-    /// The sender of the message to reply to is not a node.
+    /// The message cannot be answered, because its sender is not a valid node id.
     #[error("the sender of that message is no node id, so it cannot be answered")]
     NoSender,
 }
 
-/// Another node runs with this node's id, and the other nodes refuse this one: the file of a node was
-/// copied, or its machine cloned. Stop one of the two, or start this one with a new, empty file, which
-/// gives it an id of its own. When the other one has stopped, this one continues by itself.
+/// Peers refuse this node because another node runs with its id: a node's file was copied, or its
+/// machine cloned. Stop one of the two, or give this one a new id by starting it with an empty
+/// file. This node recovers automatically when the other one stops.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "another node{} runs with this node's id, so its peers refuse this one: stop one of them, or give \
@@ -60,18 +60,18 @@ pub enum SendError {
 )]
 #[non_exhaustive]
 pub struct DuplicateId {
-    /// Where the other node is found, as far as is known.
+    /// The address of the other node, if known.
     pub other: Option<Endpoint>,
 }
 
-/// Why a connection came to nothing.
+/// Why a connection attempt failed.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// Nobody answers at the address.
+    /// The dial failed.
     #[error(transparent)]
     Dial(#[from] DialError),
-    /// Somebody answers, but is no peer for this node.
+    /// The link opened, but closed before the other node became a peer.
     #[error("not connected: {reason}{}", advice(.0), reason = .0)]
     Closed(CloseReason),
 }
@@ -90,12 +90,12 @@ fn advice(reason: &CloseReason) -> &'static str {
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum DeliverError {
-    /// No neighbour knew the node's address, or nobody answered there in time.
+    /// No node returned the receiver's address, or the dial did not succeed in time.
     #[error("could not reach {to} within {seconds} s: its address is unknown, or it is offline")]
     NotFound {
-        /// Which node.
+        /// The receiver.
         to: NodeId,
-        /// How long it was searched for.
+        /// The timeout, in seconds.
         seconds: u64,
     },
     /// The message could not be sent once the node was reached.
@@ -108,17 +108,17 @@ pub enum DeliverError {
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum MeshError {
-    /// The address is none.
+    /// The address is invalid.
     #[error(transparent)]
     Address(#[from] EndpointError),
-    /// The value cannot be sent.
+    /// The value cannot be converted to a message.
     #[cfg(feature = "serde")]
     #[error(transparent)]
     Convert(#[from] crate::typed::ConvertError),
     /// The message was not sent.
     #[error(transparent)]
     Send(#[from] SendError),
-    /// There is no connection.
+    /// The connection attempt failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// The message did not reach its receiver.
@@ -148,7 +148,7 @@ impl MeshError {
         }
     }
 
-    /// The failed dial, if that is what it was.
+    /// The dial error, if a connection failed because of one.
     #[must_use]
     pub fn dial_error(&self) -> Option<&DialError> {
         match self {

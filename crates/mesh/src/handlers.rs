@@ -1,4 +1,4 @@
-//! Handlers that a user registers.
+//! Message handlers that the application registers.
 
 use std::fmt;
 
@@ -36,13 +36,13 @@ impl fmt::Debug for Handler {
 }
 
 impl Mesh {
-    /// Registers a handler: a message that `takes` accepts goes to `act` and nowhere else.
+    /// Registers a handler. If `takes` accepts a message, only `act` receives it.
     ///
-    /// Handlers are asked in the order in which they were registered; the first one that takes a
-    /// message ends the chain, and what none takes becomes an event. They see every message that
-    /// is not about the mesh itself, so messages of sub-flags of the application's own, too; those
-    /// should lie outside [`RESERVED`](rs2p_wire::RESERVED). A handler may send and even register
-    /// further handlers, but stays short: the node waits for it.
+    /// The node tries handlers in the order of registration, and stops at the first that accepts
+    /// the message. If none does, it emits an event. Handlers see all messages except the mesh's
+    /// control messages, including those with custom sub-flags, which should lie outside
+    /// [`RESERVED`](rs2p_wire::RESERVED). A handler can send messages and register further
+    /// handlers. It must not block, because the node waits for it.
     pub fn on_message(
         &mut self,
         takes: impl Fn(&Received) -> bool + Send + 'static,

@@ -15,9 +15,9 @@ pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 
 /// A protocol on a mesh, such as a shared counter, a lock service or a set of topics.
 ///
-/// The mesh connects the nodes and relays broadcasts. It calls the protocol when something happens,
-/// and passes a [`Context`]: the time, the peers, and everything that the protocol can do. Several
-/// protocols can share one mesh.
+/// The mesh connects the nodes and relays broadcasts. It calls the protocol for each event, and
+/// passes a [`Context`] with the time, the peers, and the operations of the node. Several protocols
+/// can share one mesh.
 ///
 /// A protocol reads no clock, opens no socket and starts no thread, so it also runs in the simulator,
 /// where the same seed gives the same run. Its operations are ordinary methods with a [`Context`]:
@@ -63,8 +63,8 @@ pub(crate) const PROTOCOL: SubFlag = SubFlag::Other(0x24);
 /// # fn main() {}
 /// ```
 ///
-/// Peers can send anything: limit everything that they can make grow. Senders are only authenticated in networks
-/// with a key.
+/// Peers can send anything, so bound all state that their messages can grow. Senders are only
+/// authenticated in networks with a key.
 pub trait Protocol: Sized + Send + 'static {
     /// Identifies the messages of the protocol. Protocols that share a mesh need different names.
     const NAME: &'static str;
@@ -81,17 +81,17 @@ pub trait Protocol: Sized + Send + 'static {
     /// all versions from this one on, and to send what [its peer](Context::version_with) understands.
     const OLDEST_VERSION: u8 = Self::VERSION;
 
-    /// What the protocol reports to the application.
+    /// The events that the protocol reports to the application.
     type Event: Clone + fmt::Debug + Send + Sync + 'static;
 
     /// Identifies a timer: `()` if one is enough, or an enum.
     type Timer: Copy + Ord + fmt::Debug + Send + 'static;
 
-    /// Called once, before the mesh exists: the place to change its options, and to note the id of the
-    /// node.
+    /// Called once, before the mesh is created. Use it to change the mesh's options, or to record
+    /// the node's id.
     fn configure(&mut self, _init: &mut MeshInit) {}
 
-    /// Called once, before anything else: the place to set the first timer.
+    /// Called once, after the mesh is created and before any event. Use it to set the first timer.
     fn on_start(&mut self, _cx: &mut Context<'_, Self>) {}
 
     /// Handles a message of this protocol. [`Received::packets`] returns what
@@ -104,7 +104,7 @@ pub trait Protocol: Sized + Send + 'static {
     /// A node is no longer a peer.
     fn on_disconnected(&mut self, _cx: &mut Context<'_, Self>, _peer: NodeId) {}
 
-    /// The time of a [timer](Context::set_timer) has come.
+    /// A [timer](Context::set_timer) has expired.
     fn on_timer(&mut self, _cx: &mut Context<'_, Self>, _timer: Self::Timer) {}
 
     /// A [`Context::send_to`] has ended.
@@ -119,8 +119,8 @@ pub trait Protocol: Sized + Send + 'static {
     /// Any other event of the mesh. The application receives it, too.
     fn on_event(&mut self, _cx: &mut Context<'_, Self>, _event: &MeshEvent) {}
 
-    /// Sends what is waiting. Called after every operation and event, and when the send queue of a
-    /// peer has room again. What cannot be sent now can therefore stay where it is.
+    /// Sends pending data. Called after every operation and event, and when the send queue of a
+    /// peer has room again. The protocol can therefore keep what it cannot send now.
     fn flush(&mut self, _cx: &mut Context<'_, Self>) {}
 
     /// The request that an event completes, for operations that return a [`RequestId`].
@@ -128,14 +128,15 @@ pub trait Protocol: Sized + Send + 'static {
         None
     }
 
-    /// What the node announces for this protocol. Only protocols that consist of several, or that
-    /// [recognise](ProtocolVersion::if_unannounced) peers without announcements, implement this.
+    /// The versions that the node announces for this protocol. Override it only in a protocol that
+    /// combines several, or that [recognises](ProtocolVersion::if_unannounced) peers without
+    /// announcements.
     fn versions(&self) -> Vec<ProtocolVersion> {
         vec![ProtocolVersion::new(Self::NAME, Self::VERSION).since(Self::OLDEST_VERSION)]
     }
 
-    /// Whether a message belongs to this protocol. Only protocols that mark their messages in another
-    /// way than by their name implement this.
+    /// Whether a message belongs to this protocol. Override it only if the protocol does not mark
+    /// its messages with its name.
     fn accepts(&self, message: &Received) -> bool {
         message.is_of(Self::NAME)
     }

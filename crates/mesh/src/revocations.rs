@@ -12,8 +12,8 @@ use crate::error::SendError;
 use crate::event::{PeerInfo, Received};
 use crate::protocol::Protocol;
 
-/// Has all nodes of a network refuse those on any list that its administrator has signed. One node that
-/// knows a list is enough: each node sends the lists that it adopts to its peers.
+/// Makes all nodes of a network refuse the nodes on any list that its administrator has signed. It
+/// is enough that one node has a list: each node sends the lists that it adopts to its peers.
 ///
 /// Revocations only grow. The administrator can sign lists from different copies of the key, so a node keeps
 /// each list until a later one contains all of its nodes.
@@ -32,10 +32,12 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// Lists at most that a node adopts from peers, of which none replaces another.
+    /// Maximum number of lists that a node adopts from peers, not counting lists that another one
+    /// replaces.
     pub const MAX_LISTS: usize = 32;
 
-    /// For lists of this administrator. `list` is the one to begin with.
+    /// Creates the protocol for this administrator. It starts with `list`, if the administrator has
+    /// signed it.
     #[must_use]
     pub fn new(admin: NodeId, list: Option<RevocationList>) -> Self {
         Self::with_lists(Some(admin), list.filter(|list| list.signer() == Some(admin)))
@@ -64,14 +66,14 @@ impl Revocations {
         self.lists.iter().map(|list| &**list).max_by_key(|list| list.number())
     }
 
-    /// All lists, for a store: each is its length in four bytes, big endian, and
-    /// [its bytes](RevocationList::to_bytes). The protocol emits an event when they change.
+    /// Encodes all lists for a store: each as its length (4 bytes, big-endian) and [its
+    /// bytes](RevocationList::to_bytes). The protocol emits an event when they change.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         self.encoded.clone()
     }
 
-    /// Decodes what [`encode`](Self::encode) returned, or returns `None` if the bytes are something else.
+    /// Decodes the output of [`encode`](Self::encode). Returns `None` if the bytes are malformed.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Vec<RevocationList>> {
         let mut lists = Vec::new();

@@ -10,10 +10,11 @@ use crate::error::SendError;
 use crate::event::{Receipt, Received};
 use crate::protocol::Protocol;
 
-/// Sends messages about topics, and receives those that the application subscribes to.
+/// Publishes messages on topics, and reports those on the topics that the application subscribes
+/// to.
 ///
-/// All nodes relay the messages of all topics. For topics that must not share bandwidth, use networks
-/// of their own.
+/// All nodes relay the messages of all topics. Use separate networks for topics that must not share
+/// bandwidth.
 ///
 /// ```
 /// # #[cfg(feature = "plain")]
@@ -48,19 +49,19 @@ pub struct TopicMessage {
     pub topic: String,
     /// The id of the message, the same on all nodes.
     pub id: MessageId,
-    /// The node that claims to have sent it. Only networks with a key have proof of that.
+    /// The claimed author. It is authenticated only in networks with a key.
     pub sender: Option<NodeId>,
     /// The content.
     pub packets: Vec<Value>,
 }
 
 impl Topics {
-    /// Reports the messages of a topic from now on. Returns whether that is new.
+    /// Subscribes to a topic. Returns `false` if it was already subscribed.
     pub fn subscribe(&mut self, topic: impl Into<String>) -> bool {
         self.subscribed.insert(topic.into())
     }
 
-    /// Reports the messages of a topic no longer. Returns whether it was subscribed.
+    /// Unsubscribes from a topic. Returns whether it was subscribed.
     pub fn unsubscribe(&mut self, topic: &str) -> bool {
         self.subscribed.remove(topic)
     }

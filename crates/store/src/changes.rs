@@ -1,10 +1,10 @@
-//! What one transaction changes.
+//! The changes of one transaction.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-/// Changes that become durable together, or not at all. Of two to the same key the later one holds.
+/// Changes that become durable atomically. Of two changes to the same key, the later one wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// `None` for keys that are removed.
@@ -15,13 +15,13 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// No changes yet.
+    /// Creates an empty set of changes.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Gives `key` this value, whether or not it had one.
+    /// Inserts or replaces the value of `key`.
     pub fn put(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> &mut Self {
         self.change(key.into(), Some(value.into()))
     }
@@ -31,7 +31,7 @@ impl Changes {
         self.change(key.into(), None)
     }
 
-    /// Removes all keys that are not put anew. Named values stay.
+    /// Removes all keys except those that are put afterwards. Named values remain.
     pub fn clear(&mut self) -> &mut Self {
         let meta = std::mem::take(&mut self.meta);
         *self = Self { clears: true, ..Self::default() };
@@ -41,7 +41,7 @@ impl Changes {
         self
     }
 
-    /// Gives the named value beside the entries ([`Store::meta`](crate::Store::meta)) these bytes.
+    /// Sets a named value: see [`Store::meta`](crate::Store::meta).
     pub fn set_meta(&mut self, name: impl Into<String>, value: impl Into<Vec<u8>>) -> &mut Self {
         let (name, value) = (name.into(), value.into());
         self.bytes += size(name.as_bytes(), Some(&value));
@@ -74,7 +74,7 @@ impl Changes {
         self.entries.len() + self.meta.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.meta.is_empty() && !self.clears
@@ -85,7 +85,7 @@ impl Changes {
         self.clears
     }
 
-    /// Their size in memory, about: keys and values, and 64 bytes for each.
+    /// Their approximate size in memory: keys and values, plus 64 bytes for each change.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -135,11 +135,11 @@ fn size(key: &[u8], value: Option<&[u8]>) -> usize {
     key.len() + value.map_or(0, <[u8]>::len) + CHANGE_BYTES
 }
 
-/// A key or a value that is longer than can be stored. Nothing was changed.
+/// A key or a value exceeds its size limit. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("a {what} of {size} bytes is over the limit of {limit}: split it")]
 pub struct TooLarge {
-    /// A key or a value.
+    /// `"key"` or `"value"`.
     pub what: &'static str,
     /// Its size in bytes.
     pub size: usize,
@@ -157,7 +157,7 @@ impl TooLarge {
     }
 }
 
-/// The longest key, and the longest name of a value beside the entries.
+/// Maximum length of a key, and of the name of a named value.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The longest value.
 pub const MAX_VALUE_BYTES: usize = 16 * 1024 * 1024;

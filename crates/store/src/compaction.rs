@@ -1,4 +1,4 @@
-//! When a file gives its free pages back.
+//! Decides when a file is compacted.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The map in a file.
+//! The durable map.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,16 +15,16 @@ use crate::file::{self, StoreFile};
 use crate::layout::{Layout, Snapshot};
 use crate::{backup, opening};
 
-/// A durable map of byte strings, with a few named values beside it, in one file.
+/// A durable map of byte strings in one file, with a few additional named values.
 ///
-/// One handle has the file at a time. All calls block, and may be made from several threads:
-/// readers see the last write that succeeded, and do not wait for writers. The exception is a write
-/// that leaves much of the file free: it compacts the file, and all other calls wait for that.
+/// Only one handle can have the file open. All calls block, and can come from several threads.
+/// Readers see the last successful write, and do not wait for writers. The exception is a write
+/// that frees much of the file: it compacts the file, and all other calls wait.
 ///
-/// An error is not the end of a store: each call after it tries again, with a database that has
-/// been opened and checked anew. So a store works again as soon as the disk does. If the file is
-/// deleted while it is open, the next write makes a new one with the same entries. If another
-/// program writes into it, the next write fails, and the one after it goes to what is there then.
+/// Errors are recoverable: the next call reopens and verifies the database, so a store works again
+/// as soon as the disk does. If the file is deleted while it is open, the next write recreates it
+/// with the same entries. If another program writes into it, the next write fails, and the one
+/// after it reopens the path.
 #[derive(Debug)]
 pub struct Store {
     path: PathBuf,
@@ -56,13 +56,13 @@ struct Open {
 }
 
 impl Store {
-    /// Opens the file at `path`, or creates it; its directory must exist. `kind` names what it is
-    /// for and in which form, such as `"sync 1"`: 1 to 255 bytes, written into a new file and
-    /// compared with that of an existing one.
+    /// Opens or creates the file at `path`, whose directory must exist. `kind` names its purpose
+    /// and format, such as `"sync 1"`, in 1 to 255 bytes. A new file records it, and an existing
+    /// file must match it.
     ///
-    /// Every byte that counts is checked, which takes time in proportion to the file. One bit is
-    /// beyond any check: in a file that a crash left, the one that marks the latest of two writes.
-    /// Were it damaged, and nothing else, the last write would be missing.
+    /// Opening verifies all live data, which takes time proportional to the file's size. One bit
+    /// cannot be verified: after a crash, the one that selects the later of two commits. If only
+    /// that bit is damaged, the last write is lost without an error.
     ///
     /// A file of an earlier format is migrated: a copy is written as `PATH.partial`, and replaces the
     /// file when it is on the disk. Without room for the copy, the file is used as it is.
@@ -121,16 +121,16 @@ impl Store {
         file::size(&self.path)
     }
 
-    /// Copies the store, as it is at one moment, to a new file that only its owner may read, and
-    /// returns the size of the copy. Reads and writes go on meanwhile.
+    /// Copies a snapshot of the store to a new file that only its owner can read, and returns the
+    /// size of the copy. Reads and writes continue meanwhile.
     ///
     /// The copy is written as `PATH.partial`, and gets its name when all of it is on the disk. If the
     /// process is killed before, the next backup to `path` removes that file.
     ///
     /// # Errors
     ///
-    /// [`StoreError::AlreadyExists`] if something is at `path`, or the copy cannot be written. No
-    /// file is left behind.
+    /// `path` exists ([`StoreError::AlreadyExists`]), or the copy cannot be written. No file is
+    /// left behind.
     pub fn backup(&self, path: impl AsRef<Path>) -> Result<u64, StoreError> {
         let open = self.opened()?;
         let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
@@ -146,21 +146,21 @@ impl Store {
         self.read(|snapshot| snapshot.get(key))
     }
 
-    /// Shows all keys and values, in the order of the keys, as they are at one moment.
+    /// Calls `visit` for each entry of a snapshot, in the order of the keys.
     ///
     /// # Errors
     ///
-    /// The file cannot be read any more; some entries may have been shown before.
+    /// The file has become unreadable. Some entries may have been visited.
     pub fn entries(&self, visit: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
         self.entries_of(&[], visit)
     }
 
-    /// Shows the keys that begin with these bytes, and their values, in the order of the keys, as
-    /// they are at one moment. It reads only that part of the file.
+    /// Calls `visit` for each entry of a snapshot whose key begins with `prefix`, in the order of
+    /// the keys. It reads only that part of the file.
     ///
     /// # Errors
     ///
-    /// The file cannot be read any more; some entries may have been shown before.
+    /// The file has become unreadable. Some entries may have been visited.
     pub fn entries_of(
         &self,
         prefix: &[u8],
@@ -174,7 +174,7 @@ impl Store {
         })
     }
 
-    /// How many keys there are.
+    /// The number of keys.
     ///
     /// # Errors
     ///
@@ -192,7 +192,7 @@ impl Store {
         Ok(self.len()? == 0)
     }
 
-    /// The named value beside the entries ([`Changes::set_meta`]), if it was ever set.
+    /// The named value ([`Changes::set_meta`]), if it was ever set.
     ///
     /// # Errors
     ///
@@ -201,13 +201,13 @@ impl Store {
         self.read(|snapshot| snapshot.meta(name))
     }
 
-    /// Makes all the changes, in one transaction that is on the disk when this returns. It waits
-    /// for the disk twice; a [`Writer`](crate::Writer) shares the wait among many.
+    /// Applies the changes in one transaction, which is durable when this returns. It syncs the
+    /// disk twice; a [`Writer`](crate::Writer) shares that cost among many callers.
     ///
     /// # Errors
     ///
-    /// None of the changes was made. [`StoreError::TooLarge`] will not change; after any other
-    /// error, the same call may succeed later.
+    /// No change was applied. [`StoreError::TooLarge`] is permanent; after any other error, a retry
+    /// can succeed.
     pub fn write(&self, changes: &Changes) -> Result<(), StoreError> {
         if let Some(too_large) = changes.too_large() {
             return Err(too_large.into());

@@ -1,4 +1,4 @@
-//! The thread that writes what many hand over, together.
+//! A thread that commits the changes of many callers in batches.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -11,14 +11,14 @@ use crate::changes::Changes;
 use crate::error::{Refused, StoreError};
 use crate::store::Store;
 
-/// How a [`Writer`] behaves.
+/// Options of a [`Writer`].
 #[derive(Clone, Debug)]
 pub struct WriterConfig {
-    /// How many bytes of changes ([`Changes::bytes`]) may wait for the disk: 1 MiB to 1 GiB, 32 MiB
-    /// by default. Changes above it are refused, unless nothing else waits.
+    /// Maximum size of the queued changes ([`Changes::bytes`]): 1 MiB to 1 GiB, 32 MiB by default.
+    /// Further changes are rejected, but an empty queue accepts any size.
     pub queue_bytes: usize,
-    /// How long a writer that is closed keeps trying to write what waits: 5 s by default. What is
-    /// not written by then is lost, and [`close`](Writer::close) reports it.
+    /// How long a closing writer retries its queued changes: 5 s by default. Changes that are not
+    /// written by then are lost, and [`close`](Writer::close) reports that.
     pub close_within: Duration,
 }
 
@@ -28,12 +28,11 @@ impl Default for WriterConfig {
     }
 }
 
-/// A thread that writes to a [`Store`], all that waits in one transaction.
+/// A thread that writes to a [`Store`], and commits all queued changes in one transaction.
 ///
-/// When writing fails, the changes are kept, one value for each key, and written when the disk
-/// works again: the writer tries after 100 ms, then ever less often, down to every 5 s, and
-/// at once when somebody waits for the result. The condition is logged when it starts and when it
-/// ends, and [`problems`](Self::problems) reports it.
+/// If a write fails, the writer keeps the latest value of each key and retries: after 100 ms, then
+/// with a backoff of up to 5 s, and sooner if a caller waits for the result. It logs the start and
+/// the end of the condition, and [`problems`](Self::problems) reports it.
 ///
 /// Clones are handles to the same thread. It ends after the last one is dropped, in the background;
 /// [`close`](Self::close) waits for that.
@@ -87,7 +86,7 @@ impl Writer {
     ///
     /// # Errors
     ///
-    /// The system has no room for a thread.
+    /// The thread cannot be spawned.
     pub fn start(store: Arc<Store>, config: WriterConfig) -> Result<Self, StoreError> {
         let path = store.path().to_owned();
         let state = State {
@@ -128,8 +127,8 @@ impl Writer {
         crate::file::size(&self.shared.path)
     }
 
-    /// Waits until all changes that were handed over so far are on the disk, and copies the store:
-    /// see [`Store::backup`]. Cancel safe: a copy that has begun is completed in the background.
+    /// Waits until all submitted changes are durable, and copies the store: see [`Store::backup`].
+    /// Cancel safe: a copy that has begun is completed in the background.
     ///
     /// If the store's own disk fails, the copy has all changes that were [saved](Self::saved), so
     /// that they can be rescued to another disk.
@@ -153,12 +152,12 @@ impl Writer {
         Ok(copied.map_err(|_| self.stopped())??)
     }
 
-    /// Hands over changes, without waiting, to be written together with others. The number that it
-    /// returns is for [`saved`](Self::saved).
+    /// Queues changes for the next transaction, without waiting. Pass the returned number to
+    /// [`saved`](Self::saved).
     ///
     /// # Errors
     ///
-    /// Nothing was taken: too much waits, a key or value is too large, or the writer is closed.
+    /// The queue is full, a key or value is too large, or the writer is closed. Nothing was queued.
     pub fn write(&self, changes: Changes) -> Result<u64, Refused> {
         if let Some(too_large) = changes.too_large() {
             return Err(too_large.into());
@@ -177,7 +176,7 @@ impl Writer {
         Ok(state.submitted)
     }
 
-    /// The value of `key`, as it was last handed over, on the disk or not.
+    /// The latest submitted value of `key`, whether or not it is durable.
     ///
     /// # Errors
     ///
@@ -215,7 +214,7 @@ impl Writer {
         }
     }
 
-    /// Waits until all changes that were handed over so far are on the disk. Cancel safe.
+    /// Waits until all submitted changes are durable. Cancel safe.
     ///
     /// # Errors
     ///
@@ -231,14 +230,14 @@ impl Writer {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }
 
-    /// Why nothing can be written at the moment; `None` while all is well.
+    /// Watches the current write error, which is `None` while writes succeed.
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.shared.problem.subscribe()
     }
 
-    /// Writes what waits, and closes the file, for all handles. Keeps trying for
-    /// [`WriterConfig::close_within`] at most. Cancel safe: it goes on in the background.
+    /// Writes the queued changes, and closes the file for all handles. It retries for at most
+    /// [`WriterConfig::close_within`]. Cancel safe: it continues in the background.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! The machine, the links it uses, and what passes between them.
+//! Connects a state machine to its links: delivers its inputs and executes its outputs.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! A machine on real sockets.
+//! Starts a state machine on sockets, and provides the handle to it.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -27,9 +27,9 @@ use crate::out_frame::OutFrame;
 use rs2p_machine::Time;
 use rs2p_machine::{Machine, RequestId};
 
-/// Sockets for a machine that is about to be started.
+/// Binds the sockets of a node, and then starts its state machine.
 ///
-/// Binding comes before the machine, since a machine wants to know the address it is reached by.
+/// Binding comes first, because a machine needs its own address when it is created.
 pub struct NodeBuilder {
     transport: Arc<dyn Transport>,
     config: NetConfig,
@@ -40,7 +40,7 @@ pub struct NodeBuilder {
 }
 
 impl NodeBuilder {
-    /// A node that dials over `transport` and does not listen yet.
+    /// Creates a builder for a node that dials over `transport` and has no listener yet.
     #[must_use]
     pub fn new(transport: impl Transport) -> Self {
         Self {
@@ -52,26 +52,26 @@ impl NodeBuilder {
         }
     }
 
-    /// Limits and timeouts.
+    /// Sets the limits and timeouts.
     #[must_use]
     pub fn config(mut self, config: NetConfig) -> Self {
         self.config = config;
         self
     }
 
-    /// Accepts peers at all addresses that an endpoint stands for: `localhost` is 127.0.0.1 and
-    /// `::1`, and `[::]` is every address of this machine, IPv4 included. All have the same port,
-    /// and port 0 picks a free one. Returns the first of the [addresses](Self::addresses).
+    /// Listens on all addresses that an endpoint resolves to: `localhost` is 127.0.0.1 and `::1`,
+    /// and `[::]` is every address of this machine, IPv4 included. All use the same port, and port
+    /// 0 picks a free one. Returns the first of the [addresses](Self::addresses).
     ///
     /// # Errors
-    /// An address is in use, or none is this machine's; the name has no address.
+    /// An address is in use, none belongs to this machine, or the name does not resolve.
     pub async fn listen(&mut self, endpoint: Endpoint) -> Result<SocketAddr, ListenError> {
         self.listeners = bind(&*self.transport, &endpoint).await?;
         first(&self.listeners, endpoint)
     }
 
-    /// Also accepts peers over another transport, such as browsers over `WebSocket`, as
-    /// [`listen`](Self::listen) does over the transport of the node. Peers are not told these addresses.
+    /// Like [`listen`](Self::listen), but adds listeners on another transport, such as `WebSocket`
+    /// for browsers. The node does not advertise these addresses.
     ///
     /// # Errors
     /// As [`listen`](Self::listen).
@@ -86,9 +86,9 @@ impl NodeBuilder {
         Ok(address)
     }
 
-    /// Receives datagrams at all addresses that an endpoint stands for, as [`listen`](Self::listen)
-    /// accepts peers. The machine's datagrams leave from there, so an endpoint of one IP version
-    /// reaches that one alone.
+    /// Binds UDP sockets to all addresses that an endpoint resolves to, as [`listen`](Self::listen)
+    /// does for streams. The machine also sends from these sockets, so it reaches only the IP
+    /// versions of the endpoint.
     ///
     /// # Errors
     /// As [`listen`](Self::listen).
@@ -100,13 +100,13 @@ impl NodeBuilder {
         first(&self.datagrams, endpoint)
     }
 
-    /// Where the node accepts peers, IPv4 first.
+    /// The listening addresses, IPv4 first.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.listeners.iter().map(|(_, address)| *address).collect()
     }
 
-    /// Where the node receives datagrams, IPv4 first.
+    /// The addresses of the UDP sockets, IPv4 first.
     #[must_use]
     pub fn datagram_addresses(&self) -> Vec<SocketAddr> {
         self.datagrams.iter().map(|(_, address)| *address).collect()
@@ -173,7 +173,7 @@ fn first<S>(sockets: &[(S, SocketAddr)], endpoint: Endpoint) -> Result<SocketAdd
     sockets.first().map(|(_, address)| *address).ok_or_else(none)
 }
 
-/// A running machine: a handle that is cheap to clone.
+/// A handle to a running state machine. It is cheap to clone.
 ///
 /// Operations are methods of the machine, called through [`call`](Self::call). The node runs until
 /// it is [shut down](Self::shutdown) or the last handle is dropped.
@@ -215,7 +215,7 @@ where
     M: Machine<Payload = OutFrame> + Send + 'static,
     M::Event: Clone + Send + 'static,
 {
-    /// The node, unless its last handle was dropped.
+    /// Returns a strong handle, or `None` if the last one was dropped.
     #[must_use]
     pub fn upgrade(&self) -> Option<Node<M>> {
         self.0.upgrade().map(|handle| Node { handle })
@@ -255,7 +255,7 @@ where
         WeakNode(Arc::downgrade(&self.handle))
     }
 
-    /// Calls the machine, at once and on this thread, and sets in motion what it wants done.
+    /// Calls `act` with the machine on this thread, and then executes the machine's outputs.
     ///
     /// The machine is locked meanwhile, so `act` should be short.
     ///
@@ -268,7 +268,8 @@ where
         self.handle.driver.with(|hosted, now| act(&mut hosted.machine, now)).ok_or(Stopped)
     }
 
-    /// Looks at the machine. Faster than [`call`](Self::call): it reads no clock and polls no output.
+    /// Calls `look` with a shared reference to the machine. It is faster than [`call`](Self::call),
+    /// because it reads no clock and polls no output.
     ///
     /// # Errors
     /// The node has stopped.
@@ -276,10 +277,10 @@ where
         self.handle.driver.read(look).ok_or(Stopped)
     }
 
-    /// Starts an operation whose result comes as an event, and gives that event.
+    /// Starts an operation, and returns a future for the event that completes it.
     ///
     /// # Errors
-    /// The node has stopped; or what `start` itself refuses, as `Ok(Err(..))`.
+    /// The node has stopped. An error of `start` is returned as `Ok(Err(..))`.
     pub fn request<E>(
         &self,
         start: impl FnOnce(&mut M, Time) -> Result<RequestId, E>,
@@ -292,9 +293,10 @@ where
         Ok(begun.ok_or(Stopped)?.map(|(request, event)| Completion { node, request, event }))
     }
 
-    /// Makes a stream that a peer has opened elsewhere a link, such as a WebSocket that a web server has
-    /// accepted: see [`Connection`]. The [transport](Transport::accept) of the node completes it first, so a
-    /// node with a key encrypts it. All limits for peers apply. The stream ends with the link.
+    /// Creates a link from a stream that was accepted elsewhere, such as a WebSocket of a web
+    /// server: see [`Connection`]. The node's [transport](Transport::accept) runs its handshake
+    /// first, so a node with a key encrypts the stream. All limits for peers apply. The stream is
+    /// closed with the link.
     pub fn accept(&self, from: SocketAddr, connection: Connection) {
         let driver = &self.handle.driver.any;
         let transport = driver.transport.clone();
@@ -302,7 +304,7 @@ where
         receive::open(driver, Incoming { remote: from, opening });
     }
 
-    /// All events from now on. A reader that falls behind is told how many it has missed.
+    /// Subscribes to all future events. A slow reader receives the number of events that it missed.
     ///
     /// # Errors
     /// The node has stopped.
@@ -310,8 +312,8 @@ where
         self.subscribe(StreamConfig::default(), |event| Some(event.clone()), |_| 0)
     }
 
-    /// Some events from now on: those of which `map` makes something. `weigh` tells how many bytes
-    /// an event holds, for [`StreamConfig::bytes`]. Both are called with the machine locked.
+    /// Subscribes to the future events for which `map` returns a value. `weigh` returns the size of
+    /// a value in bytes, for [`StreamConfig::bytes`]. Both run while the machine is locked.
     ///
     /// # Errors
     /// The node has stopped.
@@ -324,8 +326,8 @@ where
         self.subscribe_owned(config, move |event| map(&event), weigh)
     }
 
-    /// As [`subscribe`](Self::subscribe), for a `map` that keeps what is in the event: it receives the event
-    /// itself if no other stream needs it, which saves a copy.
+    /// Like [`subscribe`](Self::subscribe), for a `map` that keeps the event's data. It receives
+    /// the event by value if no other stream needs it, which saves a copy.
     ///
     /// # Errors
     /// The node has stopped.
@@ -341,9 +343,9 @@ where
         Ok(stream)
     }
 
-    /// Waits until some link has written something or is gone: the moment to try again what was
-    /// refused with [`QueueFull`](crate::QueueFull). `attempt` is made first, and again each time,
-    /// until it gives something. Cancel safe as far as `attempt` is.
+    /// Calls `attempt` until it returns a value: once immediately, and again whenever a link has
+    /// written frames or closed. Use it to retry after [`QueueFull`](crate::QueueFull). Cancel safe
+    /// if `attempt` is.
     ///
     /// # Errors
     /// The node has stopped.
@@ -365,9 +367,8 @@ where
         }
     }
 
-    /// Waits until the machine has what is asked for. `look` is called first, and again whenever
-    /// the machine has told something, until it gives something; a look may come after several
-    /// events. Cancel safe as far as `look` is.
+    /// Calls `look` until it returns a value: once immediately, and again after the machine has
+    /// emitted events. One call can follow several events. Cancel safe if `look` is.
     ///
     /// # Errors
     /// The node has stopped.
@@ -387,14 +388,14 @@ where
         }
     }
 
-    /// What has passed over the node's links so far.
+    /// The traffic counters of all links since the node started.
     #[must_use]
     pub fn traffic(&self) -> TrafficCount {
         self.handle.driver.any.traffic.count()
     }
 
-    /// What keeps the node from its network at the moment, as far as this machine is at fault; most
-    /// of the time nothing. The node goes on trying, and logs when a problem starts and ends.
+    /// Watches the local faults that currently keep the node from its network. The list is normally
+    /// empty. The node keeps retrying, and logs when a problem starts and ends.
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Vec<NetProblem>> {
         self.handle.driver.any.problems.subscribe()
@@ -412,14 +413,14 @@ where
         self.handle.driver.any.is_stopped()
     }
 
-    /// Waits until the node has stopped, whoever stopped it.
+    /// Waits until the node has stopped, for any reason.
     pub async fn stopped(&self) {
         self.handle.driver.any.stop.cancelled().await;
     }
 
-    /// Stops the node: no more links are taken or dialled, what was accepted for sending leaves,
-    /// bounded by [`NetConfig::flush_timeout`] and [`NetConfig::linger_timeout`], and streams of events end once
-    /// read. Dropping the future leaves the rest to the background.
+    /// Stops the node. It accepts and dials no more links, and writes its queued frames within
+    /// [`NetConfig::flush_timeout`] and [`NetConfig::linger_timeout`]. Event streams end after
+    /// their last queued event. If the future is dropped, the shutdown continues in the background.
     pub async fn shutdown(&self) {
         let driver = &self.handle.driver.any;
         driver.shut_down();
@@ -427,7 +428,7 @@ where
     }
 }
 
-/// The event that completes a request. Dropping it gives up waiting, not the request.
+/// A future for the event that completes a request. Dropping it does not cancel the request.
 pub struct Completion<M>
 where
     M: Machine<Payload = OutFrame> + Send + 'static,
