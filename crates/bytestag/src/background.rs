@@ -1,5 +1,5 @@
-//! What a node does beside its machine: it resolves the names of seeds, saves which nodes it knows,
-//! and notices when the machine that it runs on gets another address or wakes up.
+//! The background task of a node: it resolves seed names, saves contacts, and detects when the host
+//! changes its address or wakes from sleep.
 
 #[cfg(feature = "net")]
 use std::collections::BTreeSet;

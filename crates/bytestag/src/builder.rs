@@ -1,4 +1,4 @@
-//! Options of a node, and its start.
+//! Configuring and starting a node.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 #[cfg(feature = "net")]
@@ -32,7 +32,7 @@ use crate::node::{Boxed, DhtNode};
 use crate::port_mapping::{PortMapping, PortMappingConfig};
 use crate::shares::Shares;
 
-/// Options of a node that is about to be started.
+/// Configures and starts a node.
 #[derive(Clone, Debug, Default)]
 pub struct DhtNodeBuilder {
     listen: Option<Endpoint>,
@@ -49,29 +49,32 @@ pub struct DhtNodeBuilder {
 }
 
 impl DhtNodeBuilder {
-    /// Where to receive datagrams; port 0 picks a free port. By default a node with seeds on other
-    /// machines listens on all addresses, and any other node on `127.0.0.1`, which reaches nodes on the
-    /// same machine only. A node with addresses of one IP version reaches nodes of that version alone;
-    /// `localhost` and `[::]` are of both.
+    /// Sets the UDP address to listen on. Port 0 picks a free port.
+    ///
+    /// By default, a node with remote seeds listens on all addresses. Any other node listens on
+    /// `127.0.0.1`, and only reaches nodes on the same machine. A node only reaches peers of the IP
+    /// versions that it listens on; `localhost` and `[::]` cover both.
     #[must_use]
     pub fn listen(mut self, endpoint: Endpoint) -> Self {
         self.listen = Some(endpoint);
         self
     }
 
-    /// The node's id. Default: that of the file, if there is one, else a random one.
+    /// Sets the node's id. Default: the id in the store, or else a random one.
     #[must_use]
     pub fn id(mut self, id: Key) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// Nodes to join by, which the node tries for ever, at least once in 20 s while no other node
-    /// answers: see [`DhtConfig::seeds`]. They need not be running yet, and may name each other.
-    /// [`DhtNode::joined`] waits for the first one that answers.
+    /// Adds seed nodes to join through: see [`DhtConfig::seeds`].
     ///
-    /// Each is an address or a text with a host name, such as `"dht.example.org:38664"`. A text that is
-    /// neither makes [`start`](Self::start) fail.
+    /// The node retries them indefinitely, at least every 20 s while no other node responds. Seeds
+    /// need not be running yet, and may list each other. [`DhtNode::joined`] waits for the first
+    /// response.
+    ///
+    /// Each seed is a socket address or a string such as `"dht.example.org:38664"`. An invalid
+    /// string makes [`start`](Self::start) fail.
     #[must_use]
     pub fn seeds<T>(mut self, seeds: impl IntoIterator<Item = T>) -> Self
     where
@@ -86,15 +89,18 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Only uses the network, without being a part of it: see [`DhtConfig::is_client`].
+    /// Makes the node a client, which uses the network without serving it: see
+    /// [`DhtConfig::is_client`].
     #[must_use]
     pub fn client(mut self) -> Self {
         self.config.is_client = true;
         self
     }
 
-    /// Bytes of others' values that are kept. By default 256 MiB in memory. With a [store](Self::store) a
-    /// tenth of the free disk, but never its last GiB, nor the last tenth of a disk below 10 GiB.
+    /// Sets the number of bytes available for other nodes' values.
+    ///
+    /// Default: 256 MiB in memory. With a [store](Self::store), the default is a tenth of the free
+    /// disk space. It never uses the last GiB, or the last tenth of a disk smaller than 10 GiB.
     #[must_use]
     pub fn capacity(mut self, bytes: u64) -> Self {
         self.has_capacity = true;
@@ -102,7 +108,7 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// All options of the protocol at once. Seeds and a capacity given before are replaced.
+    /// Sets all protocol options. This replaces any seeds and capacity set earlier.
     #[must_use]
     pub fn config(mut self, config: DhtConfig) -> Self {
         self.has_capacity = true;
@@ -110,8 +116,8 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Keeps values, the node's id, its contacts and what it shares in a file, which is made if it
-    /// is not there. Opening it checks all of it, which takes time in proportion to its size.
+    /// Persists values, the node's id, its contacts and its shares in a file, which is created if
+    /// missing. Opening verifies the whole file, so it takes time proportional to its size.
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
@@ -119,10 +125,12 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Has a router forward the node's port, by UPnP, so that nodes outside the local network can
-    /// reach it; off by default. It is done in the background, and whether it works or not, the
-    /// node runs: [`DhtNode::port_mapping`] tells. Not for a node on a loopback address, which is
-    /// what [`listen`](Self::listen) begins with.
+    /// Asks a router to forward the node's port by UPnP, so that nodes outside the local network
+    /// can reach it. Disabled by default.
+    ///
+    /// The request runs in the background, and the node runs even if it fails:
+    /// [`DhtNode::port_mapping`] reports the state. It fails for a loopback address, which is the
+    /// default of [`listen`](Self::listen) without remote seeds.
     #[cfg(feature = "upnp")]
     #[must_use]
     pub fn port_mapping(mut self, config: PortMappingConfig) -> Self {
@@ -130,13 +138,15 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Binds, and starts the node in the tokio runtime that runs this. It joins by its seeds, and
-    /// by its contacts of an earlier run, in the background: [`DhtNode::joined`] waits for that.
+    /// Binds the socket and starts the node on the current tokio runtime.
+    ///
+    /// The node joins in the background, through its seeds and its saved contacts.
+    /// [`DhtNode::joined`] waits for that.
     ///
     /// # Errors
-    /// The address is in use or not this machine's; the system gives no random numbers; the file
-    /// cannot be used. A damaged file is set aside, and the error says where: starting again begins
-    /// with an empty one.
+    /// Fails if the address is in use or not local, the system provides no random numbers, or the
+    /// store cannot be used. A damaged store is moved aside, and the error names its new path. The
+    /// next start then creates an empty store.
     pub async fn start(self) -> Result<DhtNode, DhtStartError> {
         self.bind().await
     }
@@ -296,27 +306,27 @@ async fn save_id(writer: &Writer, id: Key) {
 #[cfg(feature = "net")]
 const ID: &str = "id";
 
-/// A node cannot be started.
+/// An error starting a node.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DhtStartError {
     /// A seed is neither an address nor a name with a port.
     #[error(transparent)]
     Seed(#[from] EndpointError),
-    /// The address cannot be had.
+    /// The address cannot be bound.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// The system gives no random numbers.
+    /// The system's random number generator failed.
     #[error("no random numbers: {0}")]
     Random(#[from] getrandom::Error),
-    /// The file cannot be used.
+    /// The store cannot be opened or used.
     #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// What the file holds cannot be read.
+    /// The values in the store cannot be read.
     #[error(transparent)]
     Contents(#[from] ContentsError),
-    /// The node stopped at once.
+    /// The node stopped during startup.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }

@@ -1,8 +1,9 @@
-//! The Kademlia DHT of Bytestag over UDP, which stores the values themselves, and shared files.
+//! Bytestag's Kademlia DHT over UDP, which stores values and shared files.
 //!
-//! Values of up to a megabyte lie on the twenty nodes nearest to their SHA-1, and files are values:
-//! a description, and parts of a quarter of a megabyte. For data that many fetch and nobody
-//! changes. It sits in one network with Bytestag 0.3 (2012).
+//! Each value has at most 1 MiB, and is stored on the 20 nodes closest to its SHA-1 hash. A file is
+//! stored as several values: a description, and parts of 256 KiB. The DHT suits immutable data that
+//! many nodes fetch. It interoperates with Bytestag 0.3 (2012), whose nodes are called *legacy
+//! peers* here.
 //!
 #![cfg_attr(feature = "plain", doc = "```no_run")]
 #![cfg_attr(not(feature = "plain"), doc = "```ignore")]
@@ -158,7 +159,7 @@ pub use value::ValueId;
 pub use values::Record;
 pub use versions::PROTOCOL_VERSION;
 
-// What stands in signatures of this crate, so that its users need no other one.
+// Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
 pub use rs2p_base::{Endpoint, EndpointError, RequestId, Time};

@@ -66,28 +66,28 @@ pub struct DhtNode {
 }
 
 impl DhtNode {
-    /// Options for a node; [`start`](DhtNodeBuilder::start) starts it.
+    /// Returns a builder. Call [`start`](DhtNodeBuilder::start) on it to start the node.
     #[must_use]
     pub fn builder() -> DhtNodeBuilder {
         DhtNodeBuilder::default()
     }
 
-    /// The node's id, from which its distances to keys are measured.
+    /// Returns the node's id, which is its position in the key space.
     #[must_use]
     pub const fn id(&self) -> Key {
         self.id
     }
 
-    /// Where it receives datagrams, with the port that it got.
+    /// Returns the bound UDP address, including the assigned port.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Asks which node is at an address. Cancel safe.
+    /// Pings `address` and returns the node that responds. Cancel safe.
     ///
     /// # Errors
-    /// No node answers.
+    /// Fails if no node responds.
     pub async fn ping(&self, address: SocketAddr) -> Result<Contact, DhtError> {
         match self.request(|dht, now| dht.ping(now, address)).await? {
             DhtEvent::Pinged { result, .. } => Ok(result?),
@@ -95,12 +95,13 @@ impl DhtNode {
         }
     }
 
-    /// Joins the network by these nodes, of which one at least has to answer, and returns how many
-    /// nodes are known then. They are tried once: [`add_seed`](Self::add_seed) tries for ever.
-    /// Dropping the future does not stop it.
+    /// Joins the network through `addresses`, and returns the resulting number of contacts.
+    ///
+    /// At least one address must respond. They are tried once; [`add_seed`](Self::add_seed) retries
+    /// indefinitely. Dropping the future does not cancel the join.
     ///
     /// # Errors
-    /// No node answers, or the names cannot be resolved.
+    /// Fails if no node responds, or the names cannot be resolved.
     pub async fn join<T>(&self, addresses: impl IntoIterator<Item = T>) -> Result<usize, DhtError>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
@@ -117,10 +118,10 @@ impl DhtNode {
         }
     }
 
-    /// Adds a node to join by, as [`DhtNodeBuilder::seeds`] does.
+    /// Adds a seed, like [`DhtNodeBuilder::seeds`].
     ///
     /// # Errors
-    /// The node has stopped, or the text is no endpoint.
+    /// Fails if the node has stopped, or `seed` is not a valid endpoint.
     pub fn add_seed<T>(&self, seed: T) -> Result<(), DhtError>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
@@ -129,11 +130,12 @@ impl DhtNode {
         Ok(self.node.call(|dht, now| dht.add_seed(now, seed))?)
     }
 
-    /// Waits until another node is known, for up to 10 s. The node goes on trying after that, and this
-    /// can be called again. Cancel safe.
+    /// Waits up to 10 s for the node to have a contact. Cancel safe.
+    ///
+    /// After a timeout, the node keeps trying, and you can call this again.
     ///
     /// # Errors
-    /// No node has been reached, and why. The node has stopped.
+    /// Fails if the node has stopped, or with the reason why it has not reached another node.
     pub async fn joined(&self) -> Result<(), DhtError> {
         let is_known = |dht: &mut Dht, _| (!dht.table().is_empty()).then_some(());
         if let Ok(joined) = timeout(JOINING, self.node.wait_for(is_known)).await {
@@ -143,7 +145,7 @@ impl DhtNode {
         Err(self.node.call(|dht, _| dht.unreached(&own))?.into())
     }
 
-    /// The nodes nearest to a key. Cancel safe.
+    /// Looks up the nodes closest to `key`. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -151,8 +153,8 @@ impl DhtNode {
         self.found(self.request(|dht, now| dht.find(now, key)).await?)
     }
 
-    /// Who has values under a key, of this index or any, and which: see [`Found::values`]. Cancel
-    /// safe.
+    /// Looks up the values under `key`, optionally only the one with `index`: see
+    /// [`Found::values`]. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -167,21 +169,23 @@ impl DhtNode {
         }
     }
 
-    /// The value of this index under a key, or any of that key: its bytes have the SHA-1 that its
-    /// index says. Give the index where it is known; asking without one can hang an old node that
-    /// shares a file of that key. Dropping the future does not stop the search.
+    /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
+    ///
+    /// The bytes are verified against the value's index. Pass the index if you have it: a request
+    /// without one can hang a legacy peer that shares a file with this key. Dropping the future
+    /// does not cancel the lookup.
     ///
     /// # Errors
-    /// Nobody is known, nobody has it, or nobody sends it whole.
+    /// Fails if the node has no contacts, no node has the value, or none sends a correct copy.
     pub async fn get(&self, key: Key, index: Option<Key>) -> Result<Got, DhtError> {
         self.get_from(key, index, []).await
     }
 
-    /// As [`get`](Self::get), but asks these nodes first: those that had another part of the same
-    /// file, for instance.
+    /// Like [`get`](Self::get), but first tries the nodes in `from`, such as those that had another
+    /// part of the same file.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// The same as for [`get`](Self::get).
     pub async fn get_from(
         &self,
         key: Key,
@@ -195,21 +199,21 @@ impl DhtNode {
         }
     }
 
-    /// Publishes a value under its SHA-1, keeps it and publishes it again every day. Dropping the
-    /// future does not stop it.
+    /// Publishes a value under its SHA-1 hash. The node also keeps it, and republishes it daily.
+    /// Dropping the future does not cancel the operation.
     ///
     /// # Errors
-    /// It is longer than [`MAX_VALUE`](crate::MAX_VALUE), cannot be kept here, or no node accepted it:
-    /// then it is tried again in the background.
+    /// Fails if the value exceeds [`MAX_VALUE`](crate::MAX_VALUE), cannot be stored locally, or is
+    /// accepted by no other node. In the last case, the node retries in the background.
     pub async fn put(&self, value: impl Into<Bytes>) -> Result<(ValueId, Copies), DhtError> {
         self.put_under(None, value).await
     }
 
-    /// As [`put`](Self::put), but under a key of its own. Nodes take it if the value describes the
-    /// file with that key; any other is refused.
+    /// Like [`put`](Self::put), but publishes under `key`, if given. Peers reject the value unless
+    /// it describes the file with that key.
     ///
     /// # Errors
-    /// As [`put`](Self::put).
+    /// The same as for [`put`](Self::put).
     pub async fn put_under(
         &self,
         key: Option<Key>,
@@ -235,7 +239,7 @@ impl DhtNode {
         Ok((id, result?))
     }
 
-    /// Stops publishing a value, and keeps it no longer. Whether it was there.
+    /// Stops publishing a value and removes the local copy. Returns `true` if there was one.
     ///
     /// # Errors
     /// The node has stopped.
@@ -243,8 +247,8 @@ impl DhtNode {
         Ok(self.node.call(|dht, _| dht.withdraw(&id))?)
     }
 
-    /// Waits until each own value, shared ones included, has been published at least once. Cancel
-    /// safe.
+    /// Waits until each of this node's values, including those of shared files, has been published
+    /// at least once. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -253,7 +257,7 @@ impl DhtNode {
         Ok(self.node.wait_for(is_done).await?)
     }
 
-    /// The nodes it knows, by bucket: those of bucket n share the first n bits of its id.
+    /// Returns the contacts by bucket. Those in bucket `n` share `n` leading bits with this node.
     ///
     /// # Errors
     /// The node has stopped.
@@ -265,7 +269,7 @@ impl DhtNode {
         Ok(self.node.call(nodes)?)
     }
 
-    /// The contacts that have another version of the protocol: see [`Dht::other_versions`].
+    /// Returns the contacts that use another protocol version: see [`Dht::other_versions`].
     ///
     /// # Errors
     /// The node has stopped.
@@ -273,9 +277,11 @@ impl DhtNode {
         Ok(self.node.call(|dht, _| dht.other_versions())?)
     }
 
-    /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
-    /// without a file. What this node publishes and shares is kept meanwhile, and written as soon as
-    /// possible; values of other nodes are refused.
+    /// Watches for errors writing the store. The value is `None` while writes succeed, and for a
+    /// node without a store.
+    ///
+    /// While writes fail, the node rejects other nodes' values. It keeps its own values and shares
+    /// in memory, and writes them as soon as possible.
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
@@ -285,19 +291,21 @@ impl DhtNode {
         }
     }
 
-    /// The size of the node's file in bytes; `None` for a node without one.
+    /// Returns the size of the store in bytes, or `None` if the node has no store.
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.writer.as_ref()?.file_size()
     }
 
-    /// Copies the node's file while the node runs, and returns the size of the copy. The copy is a
-    /// [store](DhtNodeBuilder::store) with the node's id, values, contacts and list of shared files, but
-    /// not with the content of these files. Cancel safe: a copy that has begun is completed.
+    /// Copies the store of the running node to `path`, and returns the size of the copy.
+    ///
+    /// The copy is a [store](DhtNodeBuilder::store) with the node's id, values, contacts and list
+    /// of shared files, but without the content of those files. Cancel safe: a started copy runs to
+    /// completion.
     ///
     /// # Errors
-    /// The node has no file, something exists at `path`, or the copy cannot be written.
+    /// Fails if the node has no store, `path` exists, or the copy cannot be written.
     #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
         let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
@@ -305,7 +313,7 @@ impl DhtNode {
         writer.backup(path).await.map_err(DhtError::Backup)
     }
 
-    /// How the node is.
+    /// Returns a snapshot of the node's state and counters.
     ///
     /// # Errors
     /// The node has stopped.
@@ -313,7 +321,7 @@ impl DhtNode {
         Ok(self.node.call(|dht, _| dht.status())?)
     }
 
-    /// All events from now on. A reader that falls behind is told how many it has missed.
+    /// Subscribes to all future events. A lagging reader receives the number of missed events.
     ///
     /// # Errors
     /// The node has stopped.
@@ -321,25 +329,26 @@ impl DhtNode {
         Ok(self.node.events()?)
     }
 
-    /// The running machine: for what this handle does not offer.
+    /// Returns the driver of the state machine, for operations that this handle does not offer.
     #[must_use]
     pub fn machine(&self) -> &Node<Dht> {
         &self.node
     }
 
-    /// The router's port that leads here, if [`DhtNodeBuilder::port_mapping`] asked for one.
+    /// Returns the port mapping, if [`DhtNodeBuilder::port_mapping`] enabled one.
     #[cfg(feature = "upnp")]
     #[must_use]
     pub fn port_mapping(&self) -> Option<&PortMapping> {
         self.port_mapping.as_deref()
     }
 
-    /// Stops the node, and tells the rs2p nodes that know it. If it has a file, all that it keeps is on the disk when this returns, and the
-    /// file is closed; a disk that fails gets some seconds to recover. A port of a router has been
-    /// given back.
+    /// Stops the node, notifies its rs2p peers, and releases any port mapping.
+    ///
+    /// If the node has a store, this flushes and closes it. A failing disk gets a few seconds to
+    /// recover.
     ///
     /// # Errors
-    /// [`DhtError::Unsaved`]: something could not be written, and is lost.
+    /// Returns [`DhtError::Unsaved`] if some changes could not be written and are lost.
     pub async fn close(&self) -> Result<(), DhtError> {
         #[cfg(feature = "upnp")]
         if let Some(mapping) = &self.port_mapping {
@@ -393,37 +402,37 @@ pub(crate) async fn blocking<R: Send + 'static>(act: impl FnOnce() -> R + Send +
     }
 }
 
-/// An operation has failed.
+/// An error from an operation of a node.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DhtError {
-    /// No node answers.
+    /// No node could be reached.
     #[error(transparent)]
     Reach(#[from] ReachError),
-    /// An address to join by is none.
+    /// An address to join through is invalid.
     #[error(transparent)]
     Endpoint(#[from] EndpointError),
-    /// A value cannot be had.
+    /// A value could not be fetched.
     #[error(transparent)]
     Get(#[from] GetError),
-    /// A value cannot be published.
+    /// A value could not be published.
     #[error(transparent)]
     Put(#[from] PutError),
-    /// Changes are in memory alone, and lost if the node ends before its file can be written again.
+    /// Changes exist only in memory, and are lost if the node stops before the store recovers.
     #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Unsaved(Arc<StoreError>),
-    /// Nothing more can be kept for the node's file.
+    /// The store's writer accepts no more changes.
     #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Refused(#[from] Refused),
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
-    /// A backup was requested of a node without a file.
+    /// A backup was requested, but the node has no store.
     #[error("the node has no store to copy: it keeps its values in memory")]
     NoStore,
-    /// A backup cannot be written. The node's own file is unchanged.
+    /// The backup could not be written. The store is unchanged.
     #[cfg(feature = "net")]
     #[error("no backup was made: {0}")]
     Backup(Arc<StoreError>),

@@ -1,4 +1,4 @@
-//! Files to share and to fetch: their descriptions, their parts, the directories they lie in.
+//! Shared files: their descriptions, parts and directories.
 
 mod bencode;
 mod canonical;

@@ -1,4 +1,4 @@
-//! What a node shares: the roots, their files, and the entries for both in the node's file.
+//! The shared roots and files of a node, and their entries in its store.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,16 +24,16 @@ use crate::value::ValueId;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ShareSummary {
-    /// Its absolute path, without links.
+    /// The absolute path, with symbolic links resolved.
     pub path: PathBuf,
     /// The number of shared files.
     pub files: usize,
-    /// Their bytes.
+    /// Their total size in bytes.
     pub size: u64,
-    /// The link to all of them; `None` if there are no files, or too many for one link.
+    /// The magnet link to all files, or `None` if there are none or too many for one link.
     pub magnet: Option<Magnet>,
-    /// The number of files that were shared before a restart and are not any more, because the node's
-    /// file has no readable hashes for them. Sharing the path again restores them.
+    /// The number of files that are no longer shared after a restart, because the store has no
+    /// readable hashes for them. Sharing the path again restores them.
     pub lost: usize,
 }
 

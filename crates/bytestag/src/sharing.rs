@@ -27,70 +27,70 @@ type Progress = dyn FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SharePreview {
-    /// The file or directory, by its absolute path without links.
+    /// The file or directory, as an absolute path with symbolic links resolved.
     pub root: ScanRoot,
-    /// The files in it, and what is skipped.
+    /// The files found, and the skipped paths.
     pub found: ScanPreview,
-    /// Those of the files that the node does not share yet.
+    /// The files that the node does not share yet.
     pub new: Vec<PathBuf>,
 }
 
-/// What was shared: see [`DhtNode::share`].
+/// The result of [`DhtNode::share`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Shared {
-    /// The link to all of it: to the file, or to a collection of the files in the directory.
+    /// The magnet link to the file, or to a collection of the directory's files.
     pub magnet: Magnet,
-    /// The files, in the order of their paths, each with a link of its own.
+    /// The files, sorted by path, each with its own magnet link.
     pub files: Vec<(Arc<SharedFile>, Magnet)>,
-    /// What is not shared, and why.
+    /// The skipped paths with their reasons.
     pub notes: Vec<ScanNote>,
-    /// How many notes there were beyond those.
+    /// The number of notes dropped because there were too many.
     pub notes_left_out: u64,
 }
 
-/// Nothing could be shared.
+/// An error sharing or unsharing files.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ShareError {
-    /// There is no file that can be shared.
+    /// The path contains no file that can be shared.
     #[error("nothing to share at {}{}", path.display(), first_of(notes))]
     Nothing {
-        /// Where.
+        /// The requested path.
         path: PathBuf,
-        /// What is there, and why it cannot be shared.
+        /// The skipped paths with their reasons.
         notes: Vec<ScanNote>,
     },
-    /// The path makes no sense to the system.
+    /// The path cannot be resolved.
     #[error("{}: {source}", path.display())]
     Path {
-        /// Which.
+        /// The requested path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// It is no longer shared by itself, but another shared directory contains it.
+    /// The path is still shared, because another shared directory contains it.
     #[error("{} is still shared as a part of {}: unshare that", path.display(), root.display())]
     Within {
-        /// What was to be shared no longer.
+        /// The path to unshare.
         path: PathBuf,
-        /// The directory that contains it.
+        /// The shared directory that contains it.
         root: PathBuf,
     },
-    /// The files are shared, but cannot be described together. Each has a link of its own.
+    /// The files are shared, but do not fit into one collection. Each has its own magnet link.
     #[error(
         "the {files} files are shared, but make no collection: {source}. Share smaller directories, or take the link of each file"
     )]
     Collection {
-        /// How many files.
+        /// The number of files.
         files: usize,
-        /// Why.
+        /// The underlying error.
         source: InfoError,
     },
     /// The scan was stopped.
     #[error("stopped before all files were hashed; those that were are shared")]
     Interrupted,
-    /// The node, or its file.
+    /// The node or its store failed.
     #[error(transparent)]
     Node(#[from] DhtError),
 }
@@ -112,21 +112,22 @@ impl From<PutError> for ShareError {
 }
 
 impl DhtNode {
-    /// Shares a file, or all files of a directory and below it: hashes what is new or has changed,
-    /// serves it from where it lies, and publishes it in the background
-    /// ([`published`](Self::published) waits for that). Shared before, it is searched again: files
-    /// that are gone are no longer shared.
+    /// Shares a file, or a directory recursively.
     ///
-    /// A path shares what [`Scan::run`] describes, without hidden files; a [`ScanRoot`] can include
-    /// them. Other shared paths are not searched again. To show the files to a user before they are
-    /// published, use [`preview`](Self::preview).
+    /// The node hashes new and changed files, serves them in place, and publishes them in the
+    /// background; [`published`](Self::published) waits for that. Sharing a path again rescans it,
+    /// and stops sharing files that no longer exist. Other shared paths are not rescanned.
     ///
-    /// `progress` is called while files are hashed, and stops that by [`ControlFlow::Break`].
-    /// Dropping the future lets it go on in the background.
+    /// [`Scan::run`] describes which files are shared. Hidden files are skipped, unless you pass a
+    /// [`ScanRoot`] that includes them. To show the files to a user before publishing them, use
+    /// [`preview`](Self::preview).
+    ///
+    /// `progress` is called during hashing, and can stop it by returning [`ControlFlow::Break`]. If
+    /// you drop the future, the scan continues in the background.
     ///
     /// # Errors
-    /// There is nothing that can be shared, the node's file cannot be written, or the files of a
-    /// directory are too many to be described together.
+    /// Fails if there is nothing to share, the store cannot be written, or a directory has too many
+    /// files for one collection.
     pub async fn share(
         &self,
         root: impl Into<ScanRoot>,
@@ -151,10 +152,10 @@ impl DhtNode {
         .await)
     }
 
-    /// As [`share`](Self::share), but skips files that have appeared since the preview.
+    /// Like [`share`](Self::share), but skips files created since the preview.
     ///
     /// # Errors
-    /// As [`share`](Self::share).
+    /// The same as for [`share`](Self::share).
     pub async fn share_previewed(
         &self,
         preview: SharePreview,
@@ -194,11 +195,13 @@ impl DhtNode {
         })
     }
 
-    /// Searches all shared paths again: new and changed files are published, and files that are gone
-    /// are no longer shared. Returns what is skipped, and why. The node never does this by itself.
+    /// Rescans all shared paths, and returns the skipped paths with their reasons.
+    ///
+    /// The node publishes new and changed files, and stops sharing those that no longer exist. It
+    /// never rescans automatically.
     ///
     /// # Errors
-    /// The node's file cannot be written, or the scan was stopped.
+    /// Fails if the store cannot be written, or the scan was stopped.
     pub async fn rescan(
         &self,
         progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
@@ -214,11 +217,11 @@ impl DhtNode {
         if is_complete { Ok(notes) } else { Err(ShareError::Interrupted) }
     }
 
-    /// Stops sharing a file or directory. Nodes that have its values keep them until they expire.
-    /// Returns whether it was shared.
+    /// Stops sharing a file or directory, and returns `true` if it was shared. Other nodes keep
+    /// their copies of its values until these expire.
     ///
     /// # Errors
-    /// Another shared directory contains it, or the node's file cannot be written.
+    /// Fails if another shared directory contains the path, or the store cannot be written.
     pub async fn unshare(&self, path: impl AsRef<Path>) -> Result<bool, ShareError> {
         let root = real_root(path.as_ref().into())?;
         let path = root.path.clone();
@@ -237,21 +240,21 @@ impl DhtNode {
         }
     }
 
-    /// The files and directories that [`share`](Self::share) was called with, as absolute paths
-    /// without links.
+    /// Returns the paths passed to [`share`](Self::share), as absolute paths with symbolic links
+    /// resolved.
     #[must_use]
     pub fn shared_roots(&self) -> Vec<PathBuf> {
         self.lock_shares().roots().map(|root| root.path).collect()
     }
 
-    /// The same with their sizes and links. A node with a store continues to share these after a
-    /// restart: show them to the user then.
+    /// Returns the shared paths with their sizes and magnet links. A node with a store keeps
+    /// sharing them after a restart, so show them to the user at startup.
     #[must_use]
     pub fn shares(&self) -> Vec<ShareSummary> {
         self.lock_shares().summaries()
     }
 
-    /// The shared files, each with its link.
+    /// Returns the shared files, each with its magnet link.
     #[must_use]
     pub fn shared(&self) -> Vec<(Arc<SharedFile>, Magnet)> {
         let catalog = Arc::clone(self.lock_shares().catalog());

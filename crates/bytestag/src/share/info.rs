@@ -7,17 +7,17 @@ use thiserror::Error;
 use super::canonical::{Object, push_text};
 use crate::value::{ValueId, sha1_of};
 
-/// What a file is made of: its SHA-1, and those of its parts in order.
+/// The description of a file: its SHA-1 hash, and the hashes of its parts in order.
 ///
-/// It is filed as a value: under the SHA-1 of the file, with the SHA-1 of its own bytes as the
-/// index. A node that has the description can fetch the file part by part and check each.
+/// The description is stored as a value. Its key is the hash of the file, and its index is the hash
+/// of its own bytes. With it, a node can fetch and verify the file part by part.
 ///
-/// The hashes of the parts are in the document itself, as in Bytestag, if they fit
-/// ([`MAX_PARTS`](Self::MAX_PARTS)). Those of larger files are in values of their own, which the
-/// document refers to: [`listed_in`](Self::listed_in).
+/// As in Bytestag, the document contains the part hashes if they fit
+/// ([`MAX_PARTS`](Self::MAX_PARTS)). For larger files, it refers to separate values that contain
+/// them: see [`listed_in`](Self::listed_in).
 ///
-/// A document read from elsewhere need not be written as [`to_bytes`](Self::to_bytes) would write
-/// it, so its index is the SHA-1 of the bytes as they came: [`id_of`](Self::id_of).
+/// A received document may differ from the output of [`to_bytes`](Self::to_bytes), so compute its
+/// id from the received bytes with [`id_of`](Self::id_of).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileInfo {
     hash: Key,
@@ -28,51 +28,52 @@ pub struct FileInfo {
     filename: Option<Vec<String>>,
 }
 
-/// Where the hashes of a file's parts are, if they are not in its description.
+/// The location of a file's part hashes, if its description does not contain them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PartsIn {
-    /// In these values, in order. Each is a list of hashes, 20 bytes each, and all but the last one
-    /// have [`FileInfo::PARTS_PER_LIST`] of them.
+    /// The keys of the values that list the hashes, in order. Each hash has 20 bytes, and every
+    /// list but the last has [`FileInfo::PARTS_PER_LIST`] hashes.
     Lists(Vec<Key>),
-    /// In another description of the file, which has this index.
+    /// The index of another description of the same file.
     Description(Key),
 }
 
 impl FileInfo {
-    /// The longest document in bytes: the longest value that nodes take.
+    /// The maximum size of a document in bytes, which is that of a value.
     pub const MAX_BYTES: usize = 1 << 20;
 
-    /// The most parts of a file whose description fits into [`MAX_BYTES`](Self::MAX_BYTES).
+    /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
     pub const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
-    /// The hashes in a list of parts: as many as fit into a value.
+    /// The number of hashes in a full part list: as many as fit into a value.
     pub const PARTS_PER_LIST: usize = Self::MAX_BYTES / 20;
 
-    /// The most parts of a file. With parts of 256 KiB that is 1 TiB, and the hashes take 80 MiB of
-    /// memory.
+    /// The maximum number of parts of a file. With 256 KiB parts, the file has 1 TiB and its hashes
+    /// take 80 MiB of memory.
     pub const MAX_LISTED_PARTS: usize = 1 << 22;
 
     const MAX_LISTS: usize = Self::MAX_LISTED_PARTS.div_ceil(Self::PARTS_PER_LIST);
 
-    /// The most components of a file name.
+    /// The maximum number of components in a file name.
     pub const MAX_NAMES: usize = 256;
 
-    /// The description of the file with this SHA-1, made of these parts.
+    /// Creates a description from the SHA-1 hashes of a file and of its parts.
     ///
     /// # Errors
     ///
-    /// No parts, or more than [`MAX_PARTS`](Self::MAX_PARTS).
+    /// Fails if there are no parts, or more than [`MAX_PARTS`](Self::MAX_PARTS).
     pub fn new(hash: Key, parts: Vec<Key>) -> Result<Self, InfoError> {
         check_count("parts", parts.len(), Self::MAX_PARTS)?;
         Ok(Self { hash, parts, elsewhere: None, size: None, filename: None })
     }
 
-    /// The description of a file whose hashes of parts are elsewhere.
+    /// Creates a description whose part hashes are stored in other values.
     ///
     /// # Errors
     ///
-    /// No lists, or more than a file of [`MAX_LISTED_PARTS`](Self::MAX_LISTED_PARTS) has.
+    /// Fails if there are no lists, or more than [`MAX_LISTED_PARTS`](Self::MAX_LISTED_PARTS) parts
+    /// require.
     pub fn listed_in(hash: Key, parts: PartsIn) -> Result<Self, InfoError> {
         if let PartsIn::Lists(lists) = &parts {
             check_count("part_lists", lists.len(), Self::MAX_LISTS)?;
@@ -80,7 +81,7 @@ impl FileInfo {
         Ok(Self { hash, parts: Vec::new(), elsewhere: Some(parts), size: None, filename: None })
     }
 
-    /// The same with the size of the file in bytes.
+    /// Sets the size of the file in bytes.
     ///
     /// # Errors
     ///
@@ -90,23 +91,23 @@ impl FileInfo {
         self.that_fits()
     }
 
-    /// The same with a name: the components of a path, the last of which names the file.
+    /// Sets the path of the file, as components. The last one is the file name.
     ///
     /// # Errors
     ///
-    /// No components or more than [`MAX_NAMES`](Self::MAX_NAMES), or the document would be longer
-    /// than [`MAX_BYTES`](Self::MAX_BYTES).
+    /// Fails if there are no components or more than [`MAX_NAMES`](Self::MAX_NAMES), or the
+    /// document would exceed [`MAX_BYTES`](Self::MAX_BYTES).
     pub fn with_filename(mut self, names: Vec<String>) -> Result<Self, InfoError> {
         check_count("filename", names.len(), Self::MAX_NAMES)?;
         self.filename = Some(names);
         self.that_fits()
     }
 
-    /// Reads a document. Members that it does not know are ignored; `"!"` is not looked at.
+    /// Parses a document. Unknown members and the type tag `"!"` are ignored.
     ///
     /// # Errors
     ///
-    /// The bytes are too many, no JSON, or lack something; the error says what.
+    /// Fails if the input is too long, is not JSON, or has a missing or invalid member.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InfoError> {
         Self::from_members(&parse(bytes)?)
     }
@@ -139,7 +140,7 @@ impl FileInfo {
         Ok(Self { hash, parts, elsewhere, size: number(members, "size")?, filename })
     }
 
-    /// The document in its canonical form. Size zero is left out, as if it were not known.
+    /// Encodes the document in canonical form. A size of zero is omitted, like an unknown size.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = String::with_capacity(WITHOUT_PARTS + self.parts.len() * PER_PART);
@@ -166,38 +167,38 @@ impl FileInfo {
         object.close();
     }
 
-    /// The name under which the canonical form is filed.
+    /// Returns the id of the canonical encoding.
     #[must_use]
     pub fn id(&self) -> ValueId {
         self.id_of(&self.to_bytes())
     }
 
-    /// The name under which the bytes are filed that this was read from.
+    /// Returns the id of `bytes`, the encoding from which this description was parsed.
     #[must_use]
     pub fn id_of(&self, bytes: &[u8]) -> ValueId {
         ValueId { key: self.hash, index: sha1_of(bytes) }
     }
 
-    /// Whether bytes begin like the description of a file in its canonical form.
+    /// Returns `true` if `bytes` start like a file description in canonical form.
     #[must_use]
     pub fn looks_like(bytes: &[u8]) -> bool {
         bytes.starts_with(br#"{"!":"BytestagFileInfo""#)
     }
 
-    /// The SHA-1 of the whole file.
+    /// Returns the SHA-1 hash of the whole file.
     #[must_use]
     pub const fn hash(&self) -> &Key {
         &self.hash
     }
 
-    /// The SHA-1 of each part in order: one at least, unless they are
-    /// [elsewhere](Self::parts_in). An empty file has one empty part.
+    /// Returns the SHA-1 hash of each part, in order. The slice is empty only if the hashes are
+    /// stored [elsewhere](Self::parts_in). An empty file has one empty part.
     #[must_use]
     pub fn parts(&self) -> &[Key] {
         &self.parts
     }
 
-    /// Where the hashes of the parts are, if they are not in this document.
+    /// Returns the location of the part hashes, if this document does not contain them.
     #[must_use]
     pub const fn parts_in(&self) -> Option<&PartsIn> {
         self.elsewhere.as_ref()
@@ -224,14 +225,14 @@ impl FileInfo {
         self
     }
 
-    /// The size of the file in bytes, if it is told. Nothing ties it to the content.
+    /// Returns the stated size of the file in bytes, if any. It is not verified.
     #[must_use]
     pub const fn size(&self) -> Option<u64> {
         self.size
     }
 
-    /// The components of the file's path, if they are told: any texts whatsoever. For a place on
-    /// disk take [`safe_path`](crate::safe_path).
+    /// Returns the components of the file's path, if stated. They are untrusted: use
+    /// [`safe_path`](crate::safe_path) to get a path on disk.
     #[must_use]
     pub fn filename(&self) -> Option<&[String]> {
         self.filename.as_deref()
@@ -251,10 +252,10 @@ impl FileInfo {
     }
 }
 
-/// Several files under one name. It lies in a file of its own, or is filed under its SHA-1.
+/// The description of a set of files. It is saved as a file, or stored under its SHA-1 hash.
 ///
-/// Collections that do not fit into one value are split: such a document names others, which have
-/// the files ([`CollectionInfo::of_collections`]).
+/// A collection that does not fit into one value is split: its document refers to other
+/// collections, which list the files ([`CollectionInfo::of_collections`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectionInfo {
     /// Empty if other collections have them.
@@ -266,35 +267,35 @@ pub struct CollectionInfo {
 }
 
 impl CollectionInfo {
-    /// The most files of one document.
+    /// The maximum number of files in one document.
     pub const MAX_FILES: usize = 10_000;
 
-    /// The most collections that a collection can be split into.
+    /// The maximum number of collections that a collection can be split into.
     pub const MAX_COLLECTIONS: usize = 64;
 
-    /// A collection of these files.
+    /// Creates a collection of `files`.
     ///
     /// # Errors
     ///
-    /// No files or more than [`MAX_FILES`](Self::MAX_FILES), or the document would be longer than
-    /// [`FileInfo::MAX_BYTES`].
+    /// Fails if there are no files or more than [`MAX_FILES`](Self::MAX_FILES), or the document
+    /// would exceed [`FileInfo::MAX_BYTES`].
     pub fn new(files: Vec<FileInfo>) -> Result<Self, InfoError> {
         check_count("files", files.len(), Self::MAX_FILES)?;
         Self { files, collections: Vec::new(), name: None, comment: None, timestamp: None }
             .that_fits()
     }
 
-    /// A collection of all files of these collections, in order. They contain files only.
+    /// Creates a collection that concatenates other collections, which must not be split again.
     ///
     /// # Errors
     ///
-    /// No collections, or more than [`MAX_COLLECTIONS`](Self::MAX_COLLECTIONS).
+    /// Fails if there are no collections, or more than [`MAX_COLLECTIONS`](Self::MAX_COLLECTIONS).
     pub fn of_collections(collections: Vec<Key>) -> Result<Self, InfoError> {
         check_count("collections", collections.len(), Self::MAX_COLLECTIONS)?;
         Ok(Self { files: Vec::new(), collections, name: None, comment: None, timestamp: None })
     }
 
-    /// The same with a name. An empty one is left out of the document.
+    /// Sets the name. An empty name is omitted from the document.
     ///
     /// # Errors
     ///
@@ -304,7 +305,7 @@ impl CollectionInfo {
         self.that_fits()
     }
 
-    /// The same with a comment. An empty one is left out of the document.
+    /// Sets the comment. An empty comment is omitted from the document.
     ///
     /// # Errors
     ///
@@ -314,8 +315,7 @@ impl CollectionInfo {
         self.that_fits()
     }
 
-    /// The same with the time of its making in seconds since 1970. Zero is left out of the
-    /// document.
+    /// Sets the creation time in seconds since the Unix epoch. Zero is omitted from the document.
     ///
     /// # Errors
     ///
@@ -325,11 +325,12 @@ impl CollectionInfo {
         self.that_fits()
     }
 
-    /// Reads a document, as [`FileInfo::from_bytes`] does.
+    /// Parses a document, like [`FileInfo::from_bytes`].
     ///
     /// # Errors
     ///
-    /// The bytes are too many, no JSON, or lack something; the error says what, and in which file.
+    /// Fails if the input is too long, is not JSON, or has a missing or invalid member. The error
+    /// names the affected file.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InfoError> {
         let members = parse(bytes)?;
         let (mut files, mut collections) = (Vec::new(), Vec::new());
@@ -363,7 +364,7 @@ impl CollectionInfo {
         })
     }
 
-    /// The document in its canonical form. Empty texts and time zero are left out.
+    /// Encodes the document in canonical form. Empty strings and a zero timestamp are omitted.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = String::new();
@@ -389,20 +390,20 @@ impl CollectionInfo {
         out.into_bytes()
     }
 
-    /// The name under which the canonical form is filed: its SHA-1. One that was read is filed
-    /// under the SHA-1 of the bytes as they came, [`ValueId::of`].
+    /// Returns the id of the canonical encoding, which is its SHA-1 hash. For a received document,
+    /// use [`ValueId::of`] on the received bytes.
     #[must_use]
     pub fn id(&self) -> ValueId {
         ValueId::of(&self.to_bytes())
     }
 
-    /// Whether bytes begin like a collection in its canonical form.
+    /// Returns `true` if `bytes` start like a collection in canonical form.
     #[must_use]
     pub fn looks_like(bytes: &[u8]) -> bool {
         bytes.starts_with(br#"{"!":"BytestagCollectionInfo""#)
     }
 
-    /// Its files: one at least, unless it is [split](Self::collections).
+    /// Returns the files. The slice is empty only if the collection is [split](Self::collections).
     #[must_use]
     pub fn files(&self) -> &[FileInfo] {
         &self.files
@@ -413,25 +414,25 @@ impl CollectionInfo {
         self.files
     }
 
-    /// The collections that have its files, if it is split.
+    /// Returns the keys of the collections that list the files, if this one is split.
     #[must_use]
     pub fn collections(&self) -> &[Key] {
         &self.collections
     }
 
-    /// What it is called.
+    /// Returns the name, if any.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
 
-    /// What its maker has to say about it.
+    /// Returns the author's comment, if any.
     #[must_use]
     pub fn comment(&self) -> Option<&str> {
         self.comment.as_deref()
     }
 
-    /// When it was made, in seconds since 1970.
+    /// Returns the creation time in seconds since the Unix epoch, if any.
     #[must_use]
     pub const fn timestamp(&self) -> Option<u64> {
         self.timestamp
@@ -443,65 +444,65 @@ impl CollectionInfo {
     }
 }
 
-/// Why bytes are no [`FileInfo`] or [`CollectionInfo`], or why none can be made of these members.
+/// An error parsing or creating a [`FileInfo`] or [`CollectionInfo`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InfoError {
-    /// More bytes than a value may have.
+    /// The document exceeds the maximum size of a value.
     #[error("a description of {found} bytes, where {limit} is the limit of a value")]
     TooLong {
-        /// Bytes there are, or would be.
+        /// The size of the document in bytes.
         found: usize,
-        /// Bytes there may be.
+        /// The maximum size in bytes.
         limit: usize,
     },
-    /// Not JSON, or nested too deeply.
+    /// The input is not JSON, or is nested too deeply.
     #[error("a description that is no JSON: {reason}")]
     NotJson {
-        /// What the parser says, with line and column.
+        /// The parser's message, with line and column.
         reason: String,
     },
-    /// JSON, but of another kind.
+    /// The input is JSON, but not an object.
     #[error("a description that is no JSON object")]
     NotAnObject,
-    /// A member that must be there is not.
+    /// A required member is missing.
     #[error("the member \"{member}\" is missing")]
     Missing {
-        /// Its name.
+        /// The name of the member.
         member: &'static str,
     },
-    /// A member is of another kind.
+    /// A member has the wrong type.
     #[error("the member \"{member}\" must be {expected}")]
     WrongKind {
-        /// Its name.
+        /// The name of the member.
         member: &'static str,
-        /// What it should be.
+        /// The expected type.
         expected: &'static str,
     },
-    /// A key that cannot be read.
+    /// A key cannot be parsed.
     #[error("the member \"{member}\": {source}")]
     BadKey {
-        /// The member that has the key, or a list of keys.
+        /// The member that contains the key.
         member: &'static str,
-        /// What is wrong with it.
+        /// The underlying error.
         source: KeyError,
     },
-    /// A list that must not be empty, or has too many elements.
+    /// A list is empty or too long.
     #[error("\"{member}\" has {found} elements, where 1 to {limit} are allowed")]
     Count {
-        /// The member that is a list.
+        /// The name of the list.
         member: &'static str,
-        /// Elements it has.
+        /// The number of elements.
         found: usize,
-        /// Elements it may have.
+        /// The maximum number of elements.
         limit: usize,
     },
-    /// Something is wrong with one of the files of a collection.
+    /// One of the files of a collection is invalid.
     #[error("file {number} of the collection: {source}")]
     InFile {
-        /// Its place in the list, from 1.
+        /// The one-based position of the file.
         number: usize,
-        /// What is wrong with it.
+        /// The underlying error.
         source: Box<InfoError>,
     },
 }

@@ -13,7 +13,7 @@ use super::info::{FileInfo, PartsIn};
 use super::parts::HashedFile;
 use crate::value::{ValueId, sha1_of};
 
-/// A file that is shared: where it lies, what it was when it was hashed, and what it is made of.
+/// A shared file: its path, its hashes, and its metadata at the time of hashing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedFile {
     path: PathBuf,
@@ -75,13 +75,13 @@ impl SharedFile {
         Self { path, ..self }
     }
 
-    /// Where it lies.
+    /// Returns the path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// When it had last been changed, when it was hashed.
+    /// Returns the modification time that the file had when it was hashed.
     #[must_use]
     pub const fn modified(&self) -> Modified {
         self.times.modified
@@ -91,50 +91,51 @@ impl SharedFile {
         self.times
     }
 
-    /// The SHA-1 of each part in order; one at least.
+    /// Returns the SHA-1 hash of each part, in order. There is at least one.
     #[must_use]
     pub fn parts(&self) -> &[Key] {
         if self.listed.is_empty() { self.info.parts() } else { &self.listed }
     }
 
-    /// Its size in bytes.
+    /// Returns the size of the file in bytes.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// The size of its parts in bytes, but for the last one.
+    /// Returns the size in bytes of every part but the last.
     #[must_use]
     pub const fn part_size(&self) -> NonZeroU32 {
         self.part_size
     }
 
-    /// The SHA-1 of its bytes.
+    /// Returns the SHA-1 hash of the file.
     #[must_use]
     pub const fn key(&self) -> Key {
         self.id.key
     }
 
-    /// Its description, without name and size, so that everyone describes equal files equally.
+    /// Returns the description. It omits the name and, unless it refers to part lists, the size, so
+    /// that all nodes describe equal files identically.
     #[must_use]
     pub const fn info(&self) -> &FileInfo {
         &self.info
     }
 
-    /// The name under which its description is filed.
+    /// Returns the id of the description.
     #[must_use]
     pub const fn info_id(&self) -> ValueId {
         self.id
     }
 
-    /// What kind of document it looks like.
+    /// Returns the kind of document that the file appears to be, if any.
     #[must_use]
     pub const fn mark(&self) -> Option<Mark> {
         self.mark
     }
 
-    /// All values that it provides: its description, then the lists of its parts, if there are any,
-    /// then its parts in order, repeated ones too.
+    /// Returns all values that the file provides: its description, any part lists, and then its
+    /// parts in order, including duplicates.
     pub fn values(&self) -> impl Iterator<Item = ValueId> {
         std::iter::once(self.id).chain(self.pieces().map(|(key, _)| ValueId::plain(key)))
     }
@@ -197,17 +198,17 @@ impl PartialEq for Flag {
 
 impl Eq for Flag {}
 
-/// A kind of document among shared files that names other files.
+/// The kind of a shared file that lists other files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Mark {
-    /// It begins like a [`CollectionInfo`](crate::CollectionInfo).
+    /// The file starts like a [`CollectionInfo`](crate::CollectionInfo).
     Collection,
-    /// It passes for a [`TorrentDocument`](crate::TorrentDocument).
+    /// The file looks like a [`TorrentDocument`](crate::TorrentDocument).
     Torrent,
 }
 
-/// When a file was last changed, as its file system tells: seconds since 1970 and nanoseconds.
+/// The modification time of a file, in seconds and nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Modified {
     /// Whole seconds, negative before 1970.
