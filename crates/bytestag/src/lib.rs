@@ -26,35 +26,32 @@
 //! # }
 //! ```
 //!
-//! Start with `DhtNode` (feature `net`, on by default), the handle to a running node. Below it is
-//! [`Dht`], the same node as a state machine without I/O, for simulations and other drivers. The
-//! table and the lookups are those of [`rs2p_kad`]. With the feature `upnp`, a router forwards the
-//! node's port.
+//! Start with `DhtNode` (feature `net`, on by default), the handle to a running node. [`Dht`] is the
+//! same node as a state machine without I/O, for simulations and other drivers. The routing table
+//! and the lookups come from [`rs2p_kad`]. The feature `upnp` asks a router to forward the node's
+//! port. The feature `plain`, without default features, is `net` without the store.
 //!
-//! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! the store.
+//! # Rules
 //!
-//! # The rules
+//! - **Values are addressed by content.** The index of a value is the SHA-1 of its bytes, and every
+//!   receiver verifies it. Only the description of a file is stored under another key, that of the
+//!   file ([`ValueId::belongs`]).
+//! - **The 20 closest nodes store a value.** Its publisher republishes it every day. These nodes
+//!   replicate it every hour, and drop it a day after it was last published. Other nodes drop it
+//!   sooner.
+//! - **Downloads are verified.** After a timeout, a fetch resumes from the next node. After a hash
+//!   mismatch, it restarts.
+//! - **Legacy peers only receive what they can handle**, because some valid messages make them
+//!   hang. rs2p nodes recognise each other by a field that legacy peers ignore. Between them, short
+//!   values travel within requests, and long ones in a sliding window.
+//! - **Publishers are not authenticated, and nothing is encrypted.** A node sees which values its
+//!   peers request.
 //!
-//! - **Bytes are their name.** A value has the SHA-1 of its bytes as its index, and is checked
-//!   against it wherever it arrives. Under a key that is not its index lies nothing but the
-//!   description of the file with that key ([`ValueId::belongs`]).
-//! - **The nearest nodes keep a value**, twenty of them. Its publisher tells them of it again every
-//!   day; they pass it on to each other every hour, and forget it a day after it was last
-//!   published. A node that is not among the nearest forgets it sooner.
-//! - **A fetch believes nobody.** It goes on with the next node where one falls silent, and begins
-//!   anew where the bytes were not what they should be.
-//! - **Old nodes are taken care of.** Some things that a node may say make a Bytestag node hang; it
-//!   is never told them. Between nodes of rs2p, which know each other by a word that old ones skip,
-//!   short values travel within questions and long ones in a window.
-//! - **Nobody proves who published what**, and nothing is encrypted. Who asks for a value is seen by
-//!   those who are asked.
+//! # Limits
 //!
-//! # Bounds
-//!
-//! Values, their bytes, transfers, operations, and datagrams from one address have limits, which
-//! are options of [`DhtConfig`]. What is over them is an error for the user's own operations, and
-//! refused or dropped, and counted ([`Counts`]), for those of others.
+//! [`DhtConfig`] limits values, their bytes, transfers, operations, and the datagrams from one
+//! address. An operation of the user that exceeds a limit fails. A request of a peer is refused or
+//! dropped, and counted in [`Counts`].
 
 mod address;
 #[cfg(feature = "plain")]

@@ -15,7 +15,7 @@
 //!
 //! All state that depends on network input is bounded. A bucket holds at most `k` nodes and `k`
 //! spare nodes. A lookup keeps at most `8 * k` candidates per path, and limits its queries to
-//! `16 * k`. No function panics.
+//! `16 * k` plus one per bit of a key. No function panics.
 //!
 //! # Example: a routing table and a lookup
 //!
