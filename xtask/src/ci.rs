@@ -36,6 +36,8 @@ enum Check {
     Lints,
     /// The API documentation.
     Docs,
+    /// The public API of the last release still exists.
+    Api,
     /// Each crate and each feature builds alone.
     Features,
     /// The fuzz targets compile.
@@ -134,6 +136,7 @@ impl Check {
                 step("cargo check --manifest-path fuzz/Cargo.toml --target-dir target")
                     .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
             ],
+            Self::Api => vec![step("cargo xtask api")],
             Self::Features => return features::check(workspace),
             Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
             Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),

@@ -127,6 +127,14 @@ impl Step {
         let (program, args) = self.words.split_first().map_or(("true", &[][..]), |(p, a)| (p, a));
         let mut command = Command::new(program);
         command.args(args).current_dir(root);
+        // `cargo run` has set these for xtask. The build script of ring watches them, so cargo would
+        // rebuild its dependents whenever the same command alternates between a step and a shell.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                command.env_remove(&name);
+            }
+        }
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         command
     }
