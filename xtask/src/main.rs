@@ -8,6 +8,7 @@
 mod api;
 mod bench;
 mod ci;
+mod dist;
 mod docs;
 mod fuzz;
 mod interop;
@@ -45,6 +46,7 @@ enum Command {
     Api(api::Args),
     Bench(bench::Args),
     Ci(ci::Args),
+    Dist(dist::Args),
     Docs(docs::Args),
     Fuzz(fuzz::Args),
     Interop(interop::Args),
@@ -77,6 +79,7 @@ fn run(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Api(args) => api::run(&args, &workspace)?,
         Command::Bench(args) => bench::run(&args, &workspace)?,
         Command::Ci(args) => ci::run(&args, &workspace)?,
+        Command::Dist(args) => dist::run(&args, &workspace)?,
         Command::Docs(args) => docs::run(&args, &workspace)?,
         Command::Fuzz(args) => fuzz::run(&args, &workspace)?,
         Command::Interop(args) => interop::run(&args, &workspace)?,
