@@ -2,12 +2,11 @@
 
 use std::error::Error;
 use std::ffi::OsString;
-use std::io::{self, IsTerminal as _};
 use std::process::{Command, ExitCode};
 
 use crate::workspace::Workspace;
 
-/// Run scenarios in the simulator: without arguments, all of them, with few nodes.
+/// Run scenarios in the simulator: without arguments, a showcase of every protocol.
 ///
 /// `cargo xtask simnet --help` shows all options.
 #[derive(clap::Args)]
@@ -15,6 +14,7 @@ use crate::workspace::Workspace;
     disable_help_flag = true,
     after_help = "Examples:\n  \
         cargo xtask simnet\n  \
+        cargo xtask simnet --full                 # all scenarios\n  \
         cargo xtask simnet --help                 # everything it can do\n  \
         cargo xtask simnet mesh/churn --runs 100"
 )]
@@ -27,7 +27,7 @@ pub(crate) struct Args {
 /// The program's exit status is this one's.
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dyn Error>> {
     let built = workspace.root.join("target/release/simnet");
-    if !built.exists() && io::stderr().is_terminal() {
+    if !built.exists() {
         eprintln!("Building the simulator; the first time takes a minute or two.");
     }
     // Where the caller is, so that paths mean what they say, and without the lines around a step:

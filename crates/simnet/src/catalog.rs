@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 
+use crate::figure_info::{self, FigureInfo};
 use crate::outcome::{Failure, Outcome, TraceWindow};
 use crate::run::{self, Settings};
 use crate::scenario::{Scenario, ScenarioError, Vocabulary};
@@ -41,6 +42,9 @@ pub struct LayerEntry {
     pub bugs: &'static [(&'static str, &'static str)],
     /// The texts of its built-in scenarios.
     pub scenarios: &'static [&'static str],
+    /// Its [showcase](Trial::SHOWCASE): names of scenarios, each with a number of nodes.
+    pub showcase: &'static [(&'static str, u32)],
+    pub(crate) figures: &'static [FigureInfo],
     check: fn(&str) -> Result<Summary, ScenarioError>,
     run: Run,
     trace: Trace,
@@ -104,12 +108,21 @@ pub struct Catalog {
 }
 
 impl LayerEntry {
+    /// Describes a figure or a chart of this layer, or one that all layers have.
+    #[must_use]
+    pub fn figure(&self, key: &str) -> Option<FigureInfo> {
+        let own = self.figures.iter().find(|it| it.key == key).copied();
+        own.or_else(|| figure_info::common(key))
+    }
+
     const fn of<L: Trial>() -> Self {
         Self {
             name: L::NAME,
             vocabulary: L::VOCABULARY,
             bugs: L::BUGS,
             scenarios: L::SCENARIOS,
+            showcase: L::SHOWCASE,
+            figures: L::FIGURES,
             check: check::<L>,
             run: run::<L>,
             trace: trace::<L>,
@@ -161,8 +174,8 @@ impl Catalog {
     /// Runs a scenario. `progress` receives the share of virtual time that has passed, 0 to 1.
     ///
     /// # Errors
-    /// The scenario is invalid, or there is no such bug to plant. A violated bound or invariant is
-    /// not an error, but an [`Outcome`] with [failures](Outcome::failures).
+    /// The scenario is invalid or needs more nodes, or there is no such bug to plant. A violated bound
+    /// or invariant is not an error, but an [`Outcome`] with [failures](Outcome::failures).
     pub fn run(
         &self,
         source: &str,
@@ -179,7 +192,7 @@ impl Catalog {
     /// [`Trial::describe`] defines the text of messages.
     ///
     /// # Errors
-    /// The scenario is invalid, or there is no such bug to plant.
+    /// The scenario is invalid or needs more nodes, or there is no such bug to plant.
     pub fn trace(
         &self,
         source: &str,
@@ -196,6 +209,13 @@ impl Catalog {
     /// The scenario is invalid.
     pub fn faults(&self, source: &str, settings: &Settings) -> Result<Vec<String>, ScenarioError> {
         (self.entry(source)?.faults)(source, settings)
+    }
+
+    /// Renders [`html_report`](crate::html_report), with the [words and units](Trial::FIGURES) of
+    /// these layers.
+    #[must_use]
+    pub fn html_report(&self, outcomes: &[Outcome]) -> String {
+        crate::report::html_with(self.layers, outcomes)
     }
 
     fn entry(&self, source: &str) -> Result<&'static LayerEntry, ScenarioError> {
@@ -247,6 +267,7 @@ fn run<L: Trial>(
 ) -> Result<Outcome, ScenarioError> {
     let scenario = read::<L>(source)?;
     check_bug::<L>(settings)?;
+    scenario.check_nodes(settings.nodes)?;
     Ok(run::run::<L>(&scenario, source, settings, progress))
 }
 
@@ -258,6 +279,7 @@ fn trace<L: Trial>(
 ) -> Result<Vec<Failure>, ScenarioError> {
     let scenario = read::<L>(source)?;
     check_bug::<L>(settings)?;
+    scenario.check_nodes(settings.nodes)?;
     Ok(run::trace::<L>(&scenario, settings, window, print))
 }
 
@@ -281,6 +303,18 @@ fn faults<L: Trial>(source: &str, settings: &Settings) -> Result<Vec<String>, Sc
 mod tests {
     use super::*;
     use crate::idle::IdleTrial;
+
+    #[test]
+    fn no_run_has_fewer_nodes_than_its_scenario_needs() {
+        let catalog = Catalog::of::<(IdleTrial,)>();
+        let text = format!("min_nodes = 4\n{}", IdleTrial::SCENARIOS[0]);
+        let run =
+            |nodes| catalog.run(&text, &Settings { nodes, ..Settings::default() }, &mut |_| ());
+        for nodes in [None, Some(3)] {
+            assert_eq!(run(nodes).unwrap_err().to_string(), "idle/quiet needs at least 4 nodes");
+        }
+        assert!(run(Some(4)).unwrap().passed());
+    }
 
     #[test]
     fn what_a_layer_does_not_have_is_an_error_that_says_so() {

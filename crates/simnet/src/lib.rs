@@ -95,6 +95,7 @@ mod disks;
 mod evidence;
 mod explore;
 mod fault;
+mod figure_info;
 mod hold;
 #[cfg(test)]
 mod idle;
@@ -138,6 +139,7 @@ pub use disk::{Disk, DiskError, WriteId};
 pub use evidence::Evidence;
 pub use explore::explore;
 pub use fault::{Fault, FaultSpec, PlannedFault, Target, kinds as faults};
+pub use figure_info::{FigureInfo, FigureRole};
 pub use init::NodeInit;
 pub use invariant::{Broken, Violation, Watch};
 pub use losses::{Loss, LossReason, Queued};

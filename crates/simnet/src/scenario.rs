@@ -225,6 +225,14 @@ pub enum ScenarioError {
         /// Those that there are.
         known: String,
     },
+    /// The run would have fewer nodes than the `min_nodes` of the scenario.
+    #[error("{scenario} needs at least {least} nodes")]
+    TooFewNodes {
+        /// The name of the scenario.
+        scenario: String,
+        /// Its `min_nodes`.
+        least: u32,
+    },
 }
 
 /// What a layer knows, by which a scenario is checked.
@@ -244,18 +252,7 @@ impl Vocabulary {
 }
 
 /// Figures that every layer has. Those of links are missing if nodes only exchange datagrams.
-pub const FIGURES: &[(&str, &str)] = &[
-    ("up", "nodes that are up"),
-    ("components", "parts into which the nodes that count have fallen"),
-    ("largest", "share of the nodes that count in the largest part"),
-    ("one_again_s", "seconds into the phase after which the nodes that count were in one part"),
-    ("links", "mean number of links of a node that counts"),
-    ("links_max", "largest number of links of a node that counts"),
-    ("deliveries", "messages and datagrams delivered"),
-    ("broken", "links broken by faults"),
-    ("dials_failed", "dials that came to nothing"),
-    ("dials_nowhere", "dials to addresses at which there has never been a node"),
-];
+pub const FIGURES: &[(&str, &str)] = &crate::figure_info::common_vocabulary();
 
 /// A scenario with everything drawn that it left to the seed. All times are in microseconds since
 /// the start.
@@ -428,6 +425,19 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
             }
         }
         Ok(())
+    }
+
+    /// Checks the number of nodes of a run. `None` is the number in the scenario.
+    ///
+    /// # Errors
+    /// The number is below [`min_nodes`](Self::min_nodes).
+    pub fn check_nodes(&self, nodes: Option<u32>) -> Result<(), ScenarioError> {
+        match self.min_nodes.map(NonZeroU32::get) {
+            Some(least) if nodes.unwrap_or(*self.nodes.get_ref()) < least => {
+                Err(ScenarioError::TooFewNodes { scenario: self.name.clone(), least })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// How long it lasts with this seed.

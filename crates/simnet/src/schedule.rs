@@ -9,6 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::evidence::Evidence;
 use crate::fault::PlannedFault;
+use crate::figure_info::{self, FigureRole};
 use crate::outcome::{Failure, FaultOutcome, PhaseOutcome, Series};
 use crate::scenario::{Plan, PlannedPhase};
 use crate::sim::NodeIndex;
@@ -155,6 +156,7 @@ pub fn play<L: Trial, T: Testbed<L>>(
         users: stream(seed, "users", 0),
         series: BTreeMap::new(),
         played: Played::default(),
+        has_operations: false,
     };
     schedule.steps.put(schedule.sample, Step::Sample);
     for (number, phase) in plan.phases.iter().enumerate() {
@@ -188,6 +190,8 @@ struct Schedule<'a, L: Trial> {
     users: Xoshiro256PlusPlus,
     series: BTreeMap<&'static str, Series>,
     played: Played,
+    /// Whether a figure has counted an operation in any phase so far.
+    has_operations: bool,
 }
 
 impl<L: Trial> Schedule<'_, L> {
@@ -244,11 +248,33 @@ impl<L: Trial> Schedule<'_, L> {
         if let Some(since) = one_since.filter(|_| is_one) {
             figures.insert("one_again_s", since.saturating_sub(phase.from) as f64 / 1e6);
         }
-        let (outcome, mut failures) = phase.judge(figures, |figure| testbed.is_measured(figure));
+        self.judge(testbed, phase, figures);
+        Ok(())
+    }
+
+    /// Compares the figures of a phase with its bounds, and explains violations.
+    fn judge(
+        &mut self,
+        testbed: &mut impl Testbed<L>,
+        phase: &PlannedPhase<L::Workload>,
+        figures: BTreeMap<&'static str, f64>,
+    ) {
+        let role = |key: &str| figure_info::role(L::FIGURES, key);
+        self.has_operations |=
+            figures.iter().any(|(key, value)| role(key) == FigureRole::Operations && *value > 0.0);
+        let has_operations = self.has_operations;
+        let is_meaningful = |key: &str| has_operations || role(key) == FigureRole::Network;
+        let mut meaningful = figures.clone();
+        meaningful.retain(|key, _| is_meaningful(key));
+        let (mut outcome, mut failures) = phase.judge(meaningful, |key| testbed.is_measured(key));
+        outcome.figures = figures.into_iter().map(|(key, value)| (key.into(), value)).collect();
         let violated = outcome.bounds.iter().filter(|bound| !bound.held);
         for (bound, failure) in violated.zip(&mut failures) {
             let figure = bound.bound.split(' ').next().unwrap_or_default();
-            if let Some(evidence) = testbed.explain(figure) {
+            if !is_meaningful(figure) {
+                failure.evidence =
+                    vec!["no operation has completed in this run: check its workloads".into()];
+            } else if let Some(evidence) = testbed.explain(figure) {
                 failure.trace = evidence.window();
                 failure.evidence = evidence.facts;
                 self.fit_trace(failure, failure.at);
@@ -256,7 +282,6 @@ impl<L: Trial> Schedule<'_, L> {
         }
         self.played.phases.push(outcome);
         self.played.failures.extend(failures);
-        Ok(())
     }
 
     /// Chooses the time that a trace has to show, as far as the evidence leaves it open.

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::disk::Disk;
 use crate::evidence::Evidence;
+use crate::figure_info::FigureInfo;
 use crate::init::NodeInit;
 use crate::invariant::Broken;
 use crate::outcome::Distribution;
@@ -84,10 +85,15 @@ pub trait Trial: Sized {
     const NAME: &'static str;
     /// The figures and behaviours that scenarios can name.
     const VOCABULARY: Vocabulary = Vocabulary::NONE;
+    /// Words, units and roles of its figures and charts. The report shows charts in this order.
+    const FIGURES: &'static [FigureInfo] = &[];
     /// Bugs that can be planted, to prove that the scenarios find them: a name and a description each.
     const BUGS: &'static [(&'static str, &'static str)] = &[];
     /// The texts of its built-in scenarios, which the [command line](crate::main) runs by name.
     const SCENARIOS: &'static [&'static str] = &[];
+    /// A short selection of its built-in scenarios, each with a number of nodes. The command line runs
+    /// it if there are no arguments. If no layer has a selection, all built-in scenarios run.
+    const SHOWCASE: &'static [(&'static str, u32)] = &[];
 
     /// Creates the trial for one run. `bug` is one of [`BUGS`](Self::BUGS), to be planted in every node.
     fn new(options: &Self::Options, seed: u64, bug: Option<&str>) -> Self;

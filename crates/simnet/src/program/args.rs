@@ -17,8 +17,8 @@ use crate::run::Settings;
 
 /// Run scenarios in the simulator: thousands of nodes in one process, in virtual time.
 ///
-/// Without SCENARIO, all built-in scenarios run with a small number of nodes. The results are
-/// printed as a table, and written as a report that opens in a browser.
+/// Without any argument, the showcase runs, if the program has one. Otherwise, without SCENARIO, all
+/// built-in scenarios run. The results are printed as a table, and written as an HTML report.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub(super) struct Cli {
@@ -46,6 +46,14 @@ pub(super) struct RunArgs {
     /// The name of a built-in scenario, or the path of a TOML file.
     #[arg(value_name = "SCENARIO")]
     pub(super) scenarios: Vec<String>,
+
+    /// Run all built-in scenarios.
+    #[arg(long, conflicts_with_all = ["scenarios", "showcase"])]
+    full: bool,
+
+    /// Run a short selection of the built-in scenarios. This is the default without any argument.
+    #[arg(long, conflicts_with = "scenarios")]
+    pub(super) showcase: bool,
 
     /// Number of nodes at the start, instead of the number in the scenario.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -219,7 +227,8 @@ fn seconds(text: &str) -> Result<f64, String> {
 fn examples(launch: &str, scenario: &str) -> String {
     format!(
         "Examples:
-  {launch}                               # all built-in scenarios
+  {launch}
+  {launch} --full                        # all built-in scenarios
   {launch} --list
   {launch} {scenario} --nodes 500 --seed 7
   {launch} mine.toml --runs 100          # which of 100 seeds fail?
@@ -275,6 +284,8 @@ mod tests {
     fn contradictory_arguments_are_rejected() {
         let rejected = [
             "--list mesh/flood",
+            "--full mesh/flood",
+            "--full --showcase",
             "--runs 0",
             "--nodes 0",
             "--nodes 1000001",

@@ -1,11 +1,12 @@
 //! Lists and checks scenarios.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use super::console::Console;
 use super::error::ProgramError;
 use super::{numbers, plan};
 use crate::catalog::{Catalog, LayerEntry};
+use crate::figure_info::{self, FigureInfo};
 use crate::scenario::FIGURES;
 
 /// Prints the built-in scenarios, and the names that scenarios of each layer can use.
@@ -17,14 +18,16 @@ pub(super) fn list(catalog: &Catalog) -> Result<bool, ProgramError> {
             [summary.nodes, summary.quick_nodes].map(|nodes| numbers::count(nodes.into()));
         let (name, about) = (built_in.name, &summary.about);
         // Writing to a string does not fail.
-        _ = writeln!(text, "{name}  ({nodes} nodes, {quick} without SCENARIO)\n    {about}");
+        _ = writeln!(text, "{name}  ({nodes} nodes, {quick} with --full)\n    {about}");
         if let Some(reason) = &summary.known_failure {
             _ = writeln!(text, "    Known to fail, and only runs if it is named: {reason}");
         }
     }
-    explain(&mut text, "Figures of every layer, for bounds:", FIGURES);
-    for LayerEntry { name, vocabulary, bugs, .. } in catalog.layers() {
-        explain(&mut text, &format!("Figures of {name}:"), vocabulary.figures);
+    let common = with_units(FIGURES, figure_info::common);
+    explain(&mut text, "Figures of every layer, for bounds:", &common);
+    for layer @ LayerEntry { name, vocabulary, bugs, .. } in catalog.layers() {
+        let figures = with_units(vocabulary.figures, |key| layer.figure(key));
+        explain(&mut text, &format!("Figures of {name}:"), &figures);
         explain(
             &mut text,
             &format!("Behaviours of byzantine nodes in {name}:"),
@@ -36,7 +39,18 @@ pub(super) fn list(catalog: &Catalog) -> Result<bool, ProgramError> {
     Ok(true)
 }
 
-fn explain(text: &mut String, title: &str, names: &[(&str, &str)]) {
+fn with_units<'a>(
+    figures: &[(&'a str, &str)],
+    describe: impl Fn(&str) -> Option<FigureInfo>,
+) -> Vec<(&'a str, String)> {
+    let text = |key, about: &str| match describe(key) {
+        Some(info) => format!("{about} ({})", info.unit),
+        None => about.to_owned(),
+    };
+    figures.iter().map(|&(key, about)| (key, text(key, about))).collect()
+}
+
+fn explain(text: &mut String, title: &str, names: &[(&str, impl Display)]) {
     if names.is_empty() {
         return;
     }

@@ -12,9 +12,10 @@ use super::results::Results;
 use super::shard::Shard;
 use super::store::{self, ShardFile};
 use super::{failures, numbers, table};
+use crate::catalog::Catalog;
 
 /// Returns whether all shards are present and all runs passed.
-pub(super) fn run(args: &MergeArgs) -> Result<bool, ProgramError> {
+pub(super) fn run(catalog: &Catalog, args: &MergeArgs) -> Result<bool, ProgramError> {
     let directory = &args.directory;
     let mut joined = Joined::new();
     for (shard, path) in shards_in(directory)? {
@@ -31,7 +32,7 @@ pub(super) fn run(args: &MergeArgs) -> Result<bool, ProgramError> {
     let console = Console::new(false);
     console.always(&table::table(&joined.results, false))?;
     console.always(&failures::text(&joined.results))?;
-    console.always(&store::write(directory, &joined.results)?)?;
+    console.always(&store::write(catalog, directory, &joined.results)?)?;
     console.always(&missing_text(&missing, of, &plan))?;
     Ok(missing.is_empty() && joined.results.passed())
 }

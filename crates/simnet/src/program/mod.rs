@@ -34,6 +34,7 @@ use std::process::ExitCode;
 use self::args::{Command, RunArgs};
 use self::console::Console;
 use self::plan::Plan;
+use self::progress::{Lines, Progress};
 use self::results::Results;
 use crate::catalog::{Catalog, Layers};
 use crate::outcome::Outcome;
@@ -77,6 +78,10 @@ pub fn main_with<L: Layers, R: Runner>() -> ExitCode {
 fn run<R: Runner>(catalog: Catalog, arguments: impl IntoIterator<Item = String>) -> ExitCode {
     let example = catalog.scenarios().into_iter().next();
     let example = example.map_or_else(|| "mine.toml".to_owned(), |scenario| scenario.name);
+    let mut arguments = Vec::from_iter(arguments);
+    if arguments.len() == 1 && catalog.layers().iter().any(|layer| !layer.showcase.is_empty()) {
+        arguments.push("--showcase".to_owned());
+    }
     let (cli, runner) = match args::parse::<R>(arguments, &example) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -86,7 +91,7 @@ fn run<R: Runner>(catalog: Catalog, arguments: impl IntoIterator<Item = String>)
         }
     };
     let passed = match cli.command {
-        Some(Command::Merge(args)) => merge::run(&args),
+        Some(Command::Merge(args)) => merge::run(&catalog, &args),
         None if cli.run.list => list::list(&catalog),
         None if cli.run.check => list::check(&catalog, &cli.run.scenarios),
         None => runner
@@ -116,10 +121,15 @@ fn scenarios(catalog: &Catalog, args: &RunArgs) -> Result<bool, ProgramError> {
     store::make_directory(&out)?;
 
     let jobs = plan.jobs(shard);
-    let progress = progress::Progress::new(&jobs, args.verbose > 0);
+    let runs_all = args.scenarios.is_empty();
+    let lines = match args.verbose {
+        0 if runs_all => Lines::WithoutTerminal,
+        0 => Lines::None,
+        _ => Lines::EachRun,
+    };
+    let progress = Progress::new(&jobs, lines);
     let mut results = Results::default();
     let runs = pool::Runs { catalog, plan: &plan, jobs: &jobs, progress: &progress };
-    let runs_all = args.scenarios.is_empty();
     let ended = runs.run(args.jobs(), runs_all, |job, outcome| {
         progress.ended(&outcome);
         results.add(job, outcome);
@@ -139,7 +149,13 @@ fn scenarios(catalog: &Catalog, args: &RunArgs) -> Result<bool, ProgramError> {
                 file.display()
             ))?;
         }
-        None => present(&console, &results, &out, args.verbose > 0)?,
+        None => present(catalog, &console, &results, &out, args.verbose > 0)?,
+    }
+    if args.showcase {
+        let (shown, all) = (plan.scenarios.len(), catalog.scenarios().len());
+        let launch = launch::command();
+        console
+            .text(&format!("\nThese are {shown} of {all} scenarios. Run all: {launch} --full\n"))?;
     }
     if args.shrink && !passed {
         console.always(&shrink::run(catalog, &plan, &results)?)?;
@@ -156,6 +172,7 @@ fn scenarios(catalog: &Catalog, args: &RunArgs) -> Result<bool, ProgramError> {
 
 /// Prints the table and the failures, and writes the files.
 fn present(
+    catalog: &Catalog,
     console: &Console,
     results: &Results,
     out: &Path,
@@ -163,6 +180,6 @@ fn present(
 ) -> Result<(), ProgramError> {
     console.text(&table::table(results, verbose))?;
     console.always(&failures::text(results))?;
-    let files = store::write(out, results)?;
+    let files = store::write(catalog, out, results)?;
     console.text(&files)
 }

@@ -60,7 +60,11 @@ impl Plan {
         }
         let without = args.without();
         let runs_all = args.scenarios.is_empty();
-        let given = if runs_all {
+        let layers = catalog.layers().iter().filter(|_| args.showcase);
+        let showcase: Vec<_> = layers.flat_map(|layer| layer.showcase).collect();
+        let given = if !showcase.is_empty() {
+            showcase.iter().map(|(name, _)| (*name).to_owned()).collect()
+        } else if runs_all {
             catalog.scenarios().into_iter().map(|scenario| scenario.name).collect()
         } else {
             args.scenarios.clone()
@@ -84,7 +88,8 @@ impl Plan {
                 }
                 return Err(usage(format!("{given} has no bug `{bug}`; {}", bugs(&summary))));
             }
-            let nodes = nodes(&summary, args.nodes, runs_all)?;
+            let shown = showcase.iter().find(|(name, _)| *name == given).map(|(_, nodes)| *nodes);
+            let nodes = nodes(&summary, args.nodes.or(shown), runs_all)?;
             let name = summary.name;
             if let Some(index) = names.iter().position(|other| *other == name) {
                 let other = &scenarios[index].given;
@@ -176,7 +181,7 @@ fn nodes(
 ) -> Result<Option<u32>, ProgramError> {
     let (name, least) = (&summary.name, summary.min_nodes);
     match given {
-        None => Ok(runs_all.then_some(summary.quick_nodes)),
+        None => Ok(runs_all.then_some(summary.quick_nodes.max(least))),
         Some(nodes) if nodes >= least => Ok(Some(nodes)),
         Some(_) if runs_all => Ok(Some(least)),
         Some(_) => Err(usage(format!("{name} needs at least {least} nodes"))),
@@ -292,6 +297,16 @@ pub(crate) mod tests {
         let error = plan(two, "--without 2").unwrap_err().to_string();
         assert!(error.contains("--without needs one SCENARIO"), "{error}");
         assert_eq!(plan(two, "other --without 2").unwrap().as_deref(), Some("other"));
+    }
+
+    #[test]
+    fn a_program_without_a_showcase_runs_all_of_its_scenarios() {
+        for option in ["--full", "--showcase"] {
+            let words = ["simnet", option].map(str::to_owned);
+            let (cli, _) = args::parse::<SimulatorOnly>(words, "a").unwrap();
+            let plan = Plan::of(&Catalog::of::<(IdleTrial, Other)>(), &cli.run).unwrap();
+            assert_eq!(plan.scenarios.len(), 2);
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A progress bar on standard error, if that is a terminal.
+//! Progress on standard error: a bar on a terminal, and lines elsewhere.
 
 use std::io::{self, Write as _};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,11 +13,21 @@ use crate::outcome::Outcome;
 /// The progress of all runs, weighted by their estimated duration.
 pub(super) struct Progress {
     bar: ProgressBar,
-    verbose: bool,
+    lines: Lines,
     steps_per_weight: f64,
     runs: usize,
     ended: AtomicUsize,
     failed: AtomicUsize,
+}
+
+/// Which lines are printed in addition to the bar.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lines {
+    None,
+    /// Up to [`MOST_LINES`] in all, if there is no terminal for the bar.
+    WithoutTerminal,
+    /// The verdict and the digest of each run.
+    EachRun,
 }
 
 /// The part of the bar for one run.
@@ -28,8 +38,7 @@ pub(super) struct Share<'a> {
 }
 
 impl Progress {
-    /// With `verbose`, each run is printed when it ends, even without a terminal.
-    pub(super) fn new(jobs: &[Job], verbose: bool) -> Self {
+    pub(super) fn new(jobs: &[Job], lines: Lines) -> Self {
         let weight = jobs.iter().map(|job| job.weight).fold(0, u64::saturating_add);
         let bar = ProgressBar::new(STEPS);
         if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
@@ -37,7 +46,7 @@ impl Progress {
         }
         let progress = Self {
             bar,
-            verbose,
+            lines,
             steps_per_weight: STEPS as f64 / weight.max(1) as f64,
             runs: jobs.len(),
             ended: AtomicUsize::new(0),
@@ -55,12 +64,20 @@ impl Progress {
 
     /// A run has ended.
     pub(super) fn ended(&self, outcome: &Outcome) {
-        self.ended.fetch_add(1, Ordering::Relaxed);
+        let before = self.ended.fetch_add(1, Ordering::Relaxed);
         if !outcome.passed() {
             self.failed.fetch_add(1, Ordering::Relaxed);
         }
         self.count();
-        if self.verbose {
+        let step = |ended: usize| ended * MOST_LINES / self.runs.max(1);
+        let is_due = step(before + 1) > step(before);
+        if self.lines == Lines::WithoutTerminal && self.bar.is_hidden() && is_due {
+            let verdict = if outcome.passed() { "passed" } else { "FAILED" };
+            let line = format!("{}: {} {verdict}\n", self.bar.message(), outcome.scenario);
+            // Without a reader of standard error, nothing is lost.
+            _ = io::stderr().write_all(line.as_bytes());
+        }
+        if self.lines == Lines::EachRun {
             let (name, seed, digest) = (&outcome.scenario, outcome.seed, &outcome.digest);
             let verdict = match outcome.failures.first() {
                 None => format!("passed, digest {digest}"),
@@ -101,6 +118,8 @@ impl Share<'_> {
         }
     }
 }
+
+const MOST_LINES: usize = 20;
 
 const STEPS: u64 = 1_000_000;
 

@@ -6,7 +6,7 @@ use super::args::RunArgs;
 use super::console::Console;
 use super::error::ProgramError;
 use super::plan::{self, Job};
-use super::progress::Progress;
+use super::progress::{Lines, Progress};
 use super::results::Results;
 use super::{launch, store};
 use crate::catalog::Catalog;
@@ -69,7 +69,7 @@ impl Invocation<'_> {
     /// Shows a progress bar while `run` runs. `run` reports the share that is done, 0 to 1.
     pub fn with_progress<T>(&self, run: impl FnOnce(&mut dyn FnMut(f64)) -> T) -> T {
         let job = Job { place: 0, seed: self.args.seed, weight: 1 };
-        let progress = Progress::new(std::slice::from_ref(&job), false);
+        let progress = Progress::new(std::slice::from_ref(&job), Lines::None);
         let mut share = progress.share(&job);
         let result = run(&mut |done| share.is(done));
         progress.finish();
@@ -94,7 +94,7 @@ impl Invocation<'_> {
         store::make_directory(&out)?;
         console.json(results.outcomes())?;
         console.always(text)?;
-        console.text(&store::write(&out, &results)?)
+        console.text(&store::write(&self.catalog, &out, &results)?)
     }
 }
 

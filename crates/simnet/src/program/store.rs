@@ -11,6 +11,7 @@ use super::error::ProgramError;
 use super::plan::Plan;
 use super::results::Results;
 use super::shard::Shard;
+use crate::catalog::Catalog;
 use crate::outcome::Outcome;
 
 /// The results of a shard. `O` is an [`Outcome`], or a reference for writing.
@@ -29,7 +30,11 @@ pub(super) fn make_directory(directory: &Path) -> Result<(), ProgramError> {
 }
 
 /// Writes report and outcomes, and returns a text with their paths.
-pub(super) fn write(directory: &Path, results: &Results) -> Result<String, ProgramError> {
+pub(super) fn write(
+    catalog: &Catalog,
+    directory: &Path,
+    results: &Results,
+) -> Result<String, ProgramError> {
     let outcomes = directory.join("outcome.json");
     replace(&outcomes, |file| {
         // One line each, so that files can be compared line by line.
@@ -44,7 +49,7 @@ pub(super) fn write(directory: &Path, results: &Results) -> Result<String, Progr
 
     let report = directory.join("report.html");
     let shown = results.for_report();
-    replace(&report, |file| file.write_all(crate::report::html(&shown).as_bytes()))?;
+    replace(&report, |file| file.write_all(catalog.html_report(&shown).as_bytes()))?;
     let part = if shown.len() < results.len() {
         format!(
             ", with {} of {} runs: the first that failed and that passed",

@@ -1,4 +1,4 @@
-//! What runs came to, as a page for people: one HTML file that needs nothing else.
+//! The report: one self-contained HTML file.
 //!
 //! Each part of the page is a type that displays itself as HTML, so that only [`Escaped`] text and
 //! numbers ever stand between its tags.
@@ -10,6 +10,8 @@ mod cdf;
 mod escape;
 mod faults;
 mod figure;
+mod gallery;
+mod glossary;
 mod graph;
 mod number;
 mod overview;
@@ -22,14 +24,21 @@ mod tests;
 mod thin;
 mod timeline;
 
+use crate::catalog::LayerEntry;
 use crate::outcome::Outcome;
 
-/// A page about runs: a table of all, and what each came to in figures, plots and its network.
+/// Renders a report of runs: charts, bounds, figures, and the final network of each.
 ///
-/// It holds all it shows, without scripts and without links to anywhere else, and is the same for
-/// the same outcomes. Of more than a dozen runs, only those that failed and the first of each
-/// scenario are shown in full; the page says so.
+/// The page has no scripts and no external links, and equal outcomes give equal pages. Of more than
+/// twelve runs, it details only those that failed and the first of each scenario.
+///
+/// A layer's own figures appear by their keys. [`Catalog::html_report`](crate::Catalog::html_report)
+/// names them in words.
 #[must_use]
 pub fn html(outcomes: &[Outcome]) -> String {
-    page::Page::of(outcomes).to_string()
+    html_with(&[], outcomes)
+}
+
+pub(crate) fn html_with(layers: &[LayerEntry], outcomes: &[Outcome]) -> String {
+    page::Page::of(layers, outcomes).to_string()
 }

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use super::escape::Escaped;
-use super::number::{grouped, humane, plain};
+use super::number::{grouped, humane};
 use super::page::Entry;
 use crate::outcome::{BoundOutcome, Outcome};
 
@@ -12,6 +12,7 @@ pub(super) struct Overview<'a>(pub(super) &'a [Entry<'a>]);
 
 impl Display for Overview<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("<h3>All runs</h3>\n")?;
         let full = self.0.iter().filter(|entry| entry.section.is_some()).count();
         if full < self.0.len() {
             writeln!(
@@ -26,8 +27,8 @@ impl Display for Overview<'_> {
              <table class=\"runs\">\n<thead><tr><th scope=\"col\">Scenario</th>\
              <th scope=\"col\" class=\"n\">Seed</th><th scope=\"col\" class=\"n\">Nodes</th>\
              <th scope=\"col\">Verdict</th><th scope=\"col\">Figures</th>\
-             <th scope=\"col\" class=\"n\">Deliveries/s</th>\
-             <th scope=\"col\" class=\"n\">Memory/node</th></tr></thead>\n<tbody>\n",
+             <th scope=\"col\" class=\"n\">Simulated messages</th>\
+             <th scope=\"col\" class=\"n\">Memory per node</th></tr></thead>\n<tbody>\n",
         )?;
         self.0.iter().try_for_each(|entry| row(f, entry))?;
         f.write_str("</tbody>\n</table>\n</div>\n")
@@ -62,7 +63,8 @@ pub(super) fn memory(outcome: &Outcome) -> String {
     }
 }
 
-fn row(f: &mut fmt::Formatter<'_>, Entry { outcome, section }: &Entry<'_>) -> fmt::Result {
+fn row(f: &mut fmt::Formatter<'_>, entry: &Entry<'_>) -> fmt::Result {
+    let Entry { outcome, glossary, section } = entry;
     let name = Escaped(&outcome.scenario);
     match section {
         Some(section) => write!(f, "<tr><th scope=\"row\"><a href=\"#{section}\">{name}</a>")?,
@@ -86,7 +88,9 @@ fn row(f: &mut fmt::Formatter<'_>, Entry { outcome, section }: &Entry<'_>) -> fm
         }
     }
     for (name, value) in telling(outcome) {
-        write!(f, "<span class=\"figure\">{} <b>{}</b></span> ", Escaped(name), plain(value))?;
+        let term = glossary.term(name);
+        let (words, value) = (Escaped(term.words), Escaped(term.write(value)));
+        write!(f, "<span class=\"figure\">{words}: <b>{value}</b></span> ")?;
     }
     let (pace, memory) = (pace(outcome), memory(outcome));
     writeln!(f, "</td><td class=\"n\">{pace}</td><td class=\"n\">{memory}</td></tr>")
@@ -119,4 +123,4 @@ pub(super) fn bounded_figure(bound: &str) -> Option<&str> {
 }
 
 /// Figures in a row.
-const TOLD: usize = 6;
+const TOLD: usize = 4;

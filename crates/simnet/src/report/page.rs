@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use super::escape::Escaped;
+use super::gallery::Gallery;
+use super::glossary::Glossary;
 use super::overview::Overview;
 use super::run::Run;
+use crate::catalog::LayerEntry;
 use crate::outcome::Outcome;
 
 /// A whole HTML document.
@@ -15,15 +18,15 @@ pub(super) struct Page<'a> {
 
 /// A run as it stands on the page.
 pub(super) struct Entry<'a> {
-    /// What it came to.
     pub(super) outcome: &'a Outcome,
+    pub(super) glossary: Glossary<'a>,
     /// The name of its section in links; nothing when it has none.
     pub(super) section: Option<String>,
 }
 
 impl<'a> Page<'a> {
     /// Runs that failed come first: they are what a reader looks for.
-    pub(super) fn of(outcomes: &'a [Outcome]) -> Self {
+    pub(super) fn of(layers: &'a [LayerEntry], outcomes: &'a [Outcome]) -> Self {
         let mut seen = BTreeSet::new();
         let mut ordered: Vec<(&Outcome, bool)> = outcomes
             .iter()
@@ -32,7 +35,8 @@ impl<'a> Page<'a> {
         ordered.sort_by_key(|(outcome, _)| outcome.passed());
         let entry = |(index, (outcome, is_telling)): (usize, (&'a Outcome, bool))| {
             let is_full = is_telling || outcomes.len() <= ALL_IN_FULL;
-            Entry { outcome, section: is_full.then(|| format!("run-{}", index + 1)) }
+            let glossary = Glossary::of(layers, outcome);
+            Entry { outcome, glossary, section: is_full.then(|| format!("run-{}", index + 1)) }
         };
         Self { entries: ordered.into_iter().enumerate().map(entry).collect() }
     }
@@ -76,10 +80,13 @@ impl Display for Page<'_> {
             include_str!("style.css"),
             Escaped(&title),
         )?;
-        write!(f, "{}", Overview(&self.entries))?;
-        for Entry { outcome, section } in &self.entries {
+        // A single run begins with its own charts.
+        if self.entries.len() > 1 {
+            write!(f, "{}{}", Gallery(&self.entries), Overview(&self.entries))?;
+        }
+        for Entry { outcome, glossary, section } in &self.entries {
             if let Some(section) = section {
-                write!(f, "{}", Run { outcome, section })?;
+                write!(f, "{}", Run { outcome, glossary: *glossary, section })?;
             }
         }
         f.write_str("</main>\n</body>\n</html>\n")

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use super::escape::Escaped;
-use super::number::plain;
+use super::glossary::Glossary;
 use super::overview::bounded_figure;
 use super::run::moment;
 use crate::outcome::{BoundOutcome, PhaseOutcome};
 
 /// The phases and their bounds.
-pub(super) struct Bounds<'a>(pub(super) &'a [PhaseOutcome]);
+pub(super) struct Bounds<'a>(pub(super) &'a [PhaseOutcome], pub(super) Glossary<'a>);
 
 /// All figures, side by side for comparison.
-pub(super) struct Figures<'a>(pub(super) &'a [PhaseOutcome]);
+pub(super) struct Figures<'a>(pub(super) &'a [PhaseOutcome], pub(super) Glossary<'a>);
 
 impl Display for Bounds<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,7 +26,8 @@ impl Display for Bounds<'_> {
         f.write_str(
             "<div class=\"scroll\" role=\"region\" aria-label=\"Phases\" tabindex=\"0\">\n\
              <table>\n<thead><tr><th scope=\"col\">Phase</th><th scope=\"col\">Time</th>\
-             <th scope=\"col\">Bound</th><th scope=\"col\" class=\"n\">Measured</th>\
+             <th scope=\"col\">Figure</th><th scope=\"col\" class=\"n\">Required</th>\
+             <th scope=\"col\" class=\"n\">Measured</th>\
              <th scope=\"col\">Verdict</th></tr></thead>\n",
         )?;
         for phase in self.0 {
@@ -40,11 +41,11 @@ impl Display for Bounds<'_> {
                 moment(phase.to)
             )?;
             if phase.bounds.is_empty() {
-                f.write_str("<td class=\"none\" colspan=\"3\">none</td></tr>")?;
+                f.write_str("<td class=\"none\" colspan=\"4\">no bounds</td></tr>")?;
             }
             for (index, bound) in phase.bounds.iter().enumerate() {
                 f.write_str(if index == 0 { "" } else { "\n<tr>" })?;
-                demanded(f, bound)?;
+                demanded(f, bound, self.1)?;
             }
             f.write_str("</tbody>\n")?;
         }
@@ -62,36 +63,57 @@ impl Display for Figures<'_> {
         f.write_str(
             "<div>\n<h3>Figures by phase</h3>\n\
              <div class=\"scroll\" role=\"region\" aria-label=\"Figures\" tabindex=\"0\">\n\
-             <table>\n<thead><tr><th scope=\"col\">Figure</th>",
+             <table>\n<thead><tr><th scope=\"col\">Figure</th><th scope=\"col\">Key</th>",
         )?;
         for phase in self.0 {
             write!(f, "<th scope=\"col\" class=\"n\">{}</th>", Escaped(&phase.name))?;
         }
         f.write_str("</tr></thead>\n<tbody>\n")?;
+        let mut names = Vec::from_iter(names);
+        names.sort_by_key(|name| self.1.term(name).words);
         for name in names {
-            write!(f, "<tr><th scope=\"row\">{}</th>", Escaped(name))?;
-            self.0.iter().try_for_each(|phase| cell(f, phase, name))?;
+            let (words, key) = (Escaped(self.1.term(name).words), Escaped(name));
+            write!(
+                f,
+                "<tr><th scope=\"row\">{words}</th><td class=\"none\"><code>{key}</code></td>"
+            )?;
+            self.0.iter().try_for_each(|phase| cell(f, phase, name, self.1))?;
             f.write_str("</tr>\n")?;
         }
         f.write_str("</tbody>\n</table>\n</div>\n</div>\n")
     }
 }
 
-fn demanded(f: &mut fmt::Formatter<'_>, bound: &BoundOutcome) -> fmt::Result {
-    let measured = bound.measured.map_or_else(|| "nothing".to_owned(), plain);
-    let (class, verdict) = if bound.held { ("good", "held") } else { ("bad", "broken") };
+fn demanded(
+    f: &mut fmt::Formatter<'_>,
+    bound: &BoundOutcome,
+    glossary: Glossary<'_>,
+) -> fmt::Result {
+    let term = glossary.term(bounded_figure(&bound.bound).unwrap_or_default());
+    let required = term.condition(&bound.bound).unwrap_or_else(|| bound.bound.clone());
+    let measured = bound.measured.map_or_else(|| "not measured".to_owned(), |it| term.write(it));
+    let (class, verdict) = if bound.held { ("good", "held") } else { ("bad", "violated") };
     write!(
         f,
-        "<td><code>{}</code></td><td class=\"n\">{measured}</td>\
+        "<td title=\"{}\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td>\
          <td><span class=\"badge {class}\">{verdict}</span></td></tr>",
-        Escaped(&bound.bound)
+        Escaped(&bound.bound),
+        Escaped(term.words),
+        Escaped(required),
+        Escaped(measured),
     )
 }
 
-fn cell(f: &mut fmt::Formatter<'_>, phase: &PhaseOutcome, name: &str) -> fmt::Result {
+fn cell(
+    f: &mut fmt::Formatter<'_>,
+    phase: &PhaseOutcome,
+    name: &str,
+    glossary: Glossary<'_>,
+) -> fmt::Result {
     let is_broken =
         |bound: &BoundOutcome| !bound.held && bounded_figure(&bound.bound) == Some(name);
     let class = if phase.bounds.iter().any(is_broken) { "n broken" } else { "n" };
-    let value = phase.figures.get(name).map_or_else(|| "–".to_owned(), |value| plain(*value));
+    let value = phase.figures.get(name).map(|value| glossary.term(name).write(*value));
+    let value = Escaped(value.unwrap_or_else(|| "–".to_owned()));
     write!(f, "<td class=\"{class}\">{value}</td>")
 }

@@ -5,25 +5,26 @@ use std::fmt::{self, Display};
 use super::cdf::Cdf;
 use super::escape::Escaped;
 use super::faults::Faults;
+use super::glossary::Glossary;
 use super::graph::Ring;
 use super::number::{grouped, humane};
 use super::overview::{Verdict, memory, pace};
 use super::phases::{Bounds, Figures};
 use super::series::Line;
 use super::timeline::Timeline;
-use crate::outcome::{Failure, Outcome};
+use crate::outcome::{Distribution, Failure, Outcome};
 
 /// All there is about a run.
 pub(super) struct Run<'a> {
-    /// What it came to.
     pub(super) outcome: &'a Outcome,
+    pub(super) glossary: Glossary<'a>,
     /// The name of its section in links.
     pub(super) section: &'a str,
 }
 
 impl Display for Run<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { outcome, section } = self;
+        let Self { outcome, glossary, section } = self;
         write!(
             f,
             "<section class=\"run\" id=\"{section}\" aria-labelledby=\"{section}-name\">\n\
@@ -45,18 +46,18 @@ impl Display for Run<'_> {
             )?;
         }
         self.failures(f)?;
-        self.facts(f)?;
-        let (bounds, figures) = (Bounds(&outcome.phases), Figures(&outcome.phases));
-        write!(f, "<div class=\"abreast\">\n{bounds}{figures}</div>\n")?;
-        write!(f, "{}", Faults(&outcome.phases))?;
         self.plots(f)?;
+        let phases = &outcome.phases;
+        write!(f, "{}{}", Faults(phases), Bounds(phases, *glossary))?;
+        write!(f, "{}", Figures(phases, *glossary))?;
+        self.facts(f)?;
         if !outcome.graph.nodes.is_empty() {
             write!(f, "{}", Ring { graph: &outcome.graph, id: &format!("{section}-network") })?;
         }
         write!(
             f,
             "<details><summary>The scenario</summary>\n<pre tabindex=\"0\">{}</pre></details>\n\
-             <p class=\"back\"><a href=\"#top\">All runs</a></p>\n</section>\n",
+             <p class=\"back\"><a href=\"#top\">Top</a></p>\n</section>\n",
             Escaped(outcome.source.trim_end())
         )
     }
@@ -68,7 +69,7 @@ impl Run<'_> {
         if failures.is_empty() {
             return Ok(());
         }
-        f.write_str("<h3>What is wrong</h3>\n")?;
+        f.write_str("<h3>Failures</h3>\n")?;
         let command = self.outcome.reproduce.as_deref();
         failures.iter().take(FAILURES).try_for_each(|failure| described(f, failure, command))?;
         match failures.len().saturating_sub(FAILURES) {
@@ -85,9 +86,9 @@ impl Run<'_> {
             ("Layer", layer.clone()),
             ("Nodes at the start", grouped(f64::from(*nodes))),
             ("Virtual time", humane(speed.virtual_seconds, "s")),
-            ("It took", humane(speed.wall, "s")),
-            ("Deliveries", grouped(speed.deliveries as f64)),
-            ("Deliveries per second", pace(self.outcome)),
+            ("Real time", humane(speed.wall, "s")),
+            ("Delivered messages", grouped(speed.deliveries as f64)),
+            ("Messages per real second", pace(self.outcome)),
             ("Memory per node", memory(self.outcome)),
         ];
         f.write_str("<h3>The run</h3>\n<dl class=\"facts\">\n")?;
@@ -98,7 +99,7 @@ impl Run<'_> {
         if drawn.is_empty() {
             return Ok(());
         }
-        f.write_str("<h3>What the seed drew</h3>\n<dl class=\"facts\">\n")?;
+        f.write_str("<h3>Values drawn from the seed</h3>\n<dl class=\"facts\">\n")?;
         for (place, value) in drawn {
             let (place, value) = (Escaped(place), Escaped(value));
             writeln!(f, "<div><dt>{place}</dt><dd>{value}</dd></div>")?;
@@ -114,7 +115,7 @@ impl Run<'_> {
                 writeln!(f, "<p class=\"note\">{}</p>", timeline.key())?;
             }
             f.write_str("<div class=\"plots\">\n")?;
-            for (index, series) in self.outcome.series.iter().enumerate() {
+            for (index, series) in self.glossary.charts(self.outcome).iter().enumerate() {
                 let id = format!("{}-series-{}", self.section, index + 1);
                 write!(f, "{}", Line { series, timeline: &timeline, id: &id })?;
             }
@@ -122,12 +123,14 @@ impl Run<'_> {
         }
         if !self.outcome.distributions.is_empty() {
             f.write_str(
-                "<h3>Distributions</h3>\n<p class=\"note\">The share of all values that are no \
-                 larger, over the whole run. Marked are the median and the 99th percentile.</p>\n\
+                "<h3>Distributions</h3>\n<p class=\"note\">Cumulative, over the whole run. \
+                 Dashed lines mark the median and the 99th percentile.</p>\n\
                  <div class=\"plots\">\n",
             )?;
             for (index, distribution) in self.outcome.distributions.iter().enumerate() {
                 let id = format!("{}-distribution-{}", self.section, index + 1);
+                let name = self.glossary.term(&distribution.name).words.to_owned();
+                let distribution = &Distribution { name, ..distribution.clone() };
                 write!(f, "{}", Cdf { distribution, id: &id })?;
             }
             f.write_str("</div>\n")?;
@@ -152,7 +155,7 @@ fn described(f: &mut fmt::Formatter<'_>, failure: &Failure, command: Option<&str
         writeln!(f, "<p>{}</p>", Escaped(fact))?;
     }
     if !failure.recent.is_empty() {
-        f.write_str("<p class=\"when\">What happened there before:</p>\n<pre class=\"recent\" tabindex=\"0\"><span>")?;
+        f.write_str("<p class=\"when\">Earlier events at this node:</p>\n<pre class=\"recent\" tabindex=\"0\"><span>")?;
         for line in &failure.recent {
             writeln!(f, "{}", Escaped(line))?;
         }

@@ -38,6 +38,15 @@ fn a_page_is_well_formed_and_needs_nothing_else() {
 }
 
 #[test]
+fn charts_come_before_tables_and_figures_have_words_and_units() {
+    for outcomes in [vec![outcome("a", 1)], vec![outcome("a", 1), outcome("b", 1)]] {
+        let page = html(&outcomes);
+        assert!(page.find("<svg").unwrap() < page.find("<table").unwrap());
+        assert!(page.contains("Links per node, mean") && page.contains("9.5\u{a0}links"));
+    }
+}
+
+#[test]
 fn a_page_of_little_or_nothing_is_well_formed_too() {
     assert_eq!(flaw(&html(&[])), None);
     let mut bare = outcome("bare", 1);

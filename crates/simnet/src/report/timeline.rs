@@ -74,10 +74,10 @@ impl<'a> Timeline<'a> {
     pub(super) fn key(&self) -> String {
         let mut key = String::new();
         if !self.marks.is_empty() {
-            key.push_str("Above each plot stand the faults, by their numbers in the table. ");
+            key.push_str("The bars above each chart are faults, numbered as in the table below. ");
         }
         if self.marks.iter().any(|mark| !mark.is_numbered) {
-            key.push_str("Where they are too many for numbers, they overlap. ");
+            key.push_str("Bars without numbers overlap. ");
         }
         if !self.outcome.failures.is_empty() {
             key.push_str("Red lines are failures.");
