@@ -1,12 +1,28 @@
 //! The protocols of rs2p under test in the simulator, and their scenarios.
 //!
 //! [`Protocols`] are the layers; each module contains the [`Trial`](rs2p_simnet::Trial) of one. The
-//! scenarios are files in `scenarios/`. `docs/simulation.md` describes them.
+//! scenarios are files in `scenarios/`. `docs/scenarios.md` describes them.
 
 /// The texts of scenarios, by name.
 macro_rules! scenarios {
     ($($name:literal),* $(,)?) => {
         &[$(include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/", $name, ".toml"))),*]
+    };
+}
+
+/// Defines the `VOCABULARY` of a layer's figures, and `DESCRIBED`, which adds its charts.
+macro_rules! figures {
+    (
+        $($key:literal, $role:ident, $unit:literal, $words:literal;)*
+        charts { $($chart:literal, $chart_unit:literal, $title:literal;)* }
+    ) => {
+        use rs2p_simnet::{FigureInfo, FigureRole};
+
+        pub(super) const VOCABULARY: &[(&str, &str)] = &[$(($key, $words)),*];
+        pub(super) const DESCRIBED: &[FigureInfo] = &[
+            $(FigureInfo::new($key, $words, $unit).role(FigureRole::$role),)*
+            $(FigureInfo::new($chart, $title, $chart_unit),)*
+        ];
     };
 }
 

@@ -40,7 +40,7 @@ fn each_behaviour_has_an_effect_among_few_nodes() {
 }
 
 /// A layer, a behaviour, and the planted bug that it finds, with so many nodes, within so many seeds. Other
-/// behaviours find the defects in the table of known failures.
+/// behaviours show the limits in `docs/scenarios.md`.
 const FOUND: &[(&str, &str, &str, u32, u64)] = &[
     ("mesh", "drop", "forgetful-relay", 12, 6),
     ("mesh", "flood", "endless-memory", 12, 1),

@@ -64,9 +64,22 @@ fn a_run_ends_in_a_table_a_report_and_outcomes() {
         assert!(told.contains(words), "{words}: {told}");
     }
     let out = here.path().join("target/simnet");
-    assert!(fs::read_to_string(out.join("report.html")).unwrap().contains("<html"));
+    let report = fs::read_to_string(out.join("report.html")).unwrap();
+    for words in ["<html", "Reachable nodes that received a broadcast", "at least 50\u{a0}%"] {
+        assert!(report.contains(words), "{words}");
+    }
     let outcomes = outcomes(&out.join("outcome.json"));
     assert_eq!((outcomes.len(), outcomes[0].seed, outcomes[0].nodes), (1, 3, 12));
+}
+
+#[test]
+fn the_showcase_prints_its_progress_without_a_terminal() {
+    // A bug selects the scenarios of its layer.
+    let output = simnet(&here(), "--showcase --nodes 12 --bug lying-list");
+    let table = ended(&output, 1);
+    assert!(table.contains("These are 3 of ") && table.contains(" --full"), "{table}");
+    let progress = String::from_utf8_lossy(&output.stderr);
+    assert!(progress.contains("1 of 3 runs") && progress.contains("3 of 3 runs"), "{progress}");
 }
 
 #[test]

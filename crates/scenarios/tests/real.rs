@@ -23,6 +23,7 @@ fn what_processes_cannot_do_is_refused_with_the_reason() {
         ("mesh/memory --real 5", "option `max_seen`"),
         ("mesh/core --real 5", "names a core"),
         ("mesh/flood --real 513", "1 to 512"),
+        ("sync/churn --real 8", "needs at least 16 nodes"),
         ("mesh/flood --hurry 2", "--real <N>"),
         ("mesh/crash --real 5 --hurry 20", "--hurry goes up to 15"),
         ("mesh/flood mesh/crash --real 5", "one SCENARIO"),

@@ -285,7 +285,9 @@ impl Circle {
             let (next, last) = (live[(at + 1) % count].0, live[(at + count - 1) % count].0);
             count == 1 || ring.successor() == Some(next) && ring.predecessor() == Some(last)
         };
-        (0..count).filter(is_right).count() as f64 / nodes.max(1) as f64
+        // Byzantine members are neighbours of others, but are not among the `nodes`.
+        let judged = (0..count).filter(|at| world.counts(live[*at].1));
+        judged.filter(is_right).count() as f64 / nodes.max(1) as f64
     }
 }
 

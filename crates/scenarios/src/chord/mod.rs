@@ -3,6 +3,7 @@
 mod byzantine;
 mod circle;
 mod evidence;
+mod figures;
 mod focus;
 mod history;
 mod messages;
@@ -30,8 +31,8 @@ use rs2p_chord::{
 };
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
-    Broken, Content, Disk, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Tamper, Trial,
-    Vocabulary, World, stream,
+    Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
+    Tamper, Trial, Vocabulary, World, stream,
 };
 use rs2p_wire::Value;
 
@@ -261,40 +262,13 @@ impl Trial for ChordLayer {
 
     const NAME: &'static str = "chord";
     const VOCABULARY: Vocabulary = Vocabulary {
-        figures: &[
-            ("members", "nodes that are members of the ring"),
-            ("in_order", "share of the members that have exactly the neighbours they should have"),
-            ("ordered_s", "seconds into the phase from which on all had them"),
-            ("ok", "share of the reads that gave what they must, in time"),
-            ("reads", "reads that ended"),
-            ("failed", "reads that ended without a result"),
-            ("pending", "operations that have not ended"),
-            ("old_reads", "reads that ended of nodes limited to the old messages"),
-            ("old_ok", "share of them that gave what they must"),
-            ("acked", "writes that were acknowledged"),
-            ("unacked", "writes that were not, in time"),
-            ("lost", "keys of which no node has what a read must give"),
-            ("keys", "keys with a value, but for those just written"),
-            ("copies", "mean number of nodes that have the latest record of a position"),
-            ("copies_min", "the least of these numbers"),
-            ("lookups", "ways that were looked up, one to each position of a key"),
-            ("found", "share of them that led to the member that the position belongs to"),
-            ("hops", "mean number of links on such a way"),
-            ("hops_p99", "99th percentile of that number"),
-            ("hops_max", "largest of these numbers"),
-            ("hops_half_log", "that mean, by half the binary logarithm of the members"),
-            ("hops_saved", "by how many links the mean is shorter than in the phase before"),
-            ("load_max", "records of the node that has most of them, by the mean"),
-            ("bytes", "bytes that came over links, for each node and second"),
-            ("p50_ms", "median of the time that a read takes"),
-            ("p99_ms", "99th percentile of that time"),
-            ("max_ms", "longest of these times"),
-            ("write_p50_ms", "median of the time from a write to its acknowledgement"),
-            ("write_p99_ms", "99th percentile of that time"),
-        ],
+        figures: figures::VOCABULARY,
         behaviours: byzantine::BEHAVIOURS,
         uses_disks: true,
     };
+    const FIGURES: &'static [FigureInfo] = figures::DESCRIBED;
+    const SHOWCASE: &'static [(&'static str, u32)] =
+        &[("chord/crash", 60), ("chord/partition", 24), ("chord/signed", 16)];
     const BUGS: &'static [(&'static str, &'static str)] = tampers::BUGS;
 
     const SCENARIOS: &'static [&'static str] = scenarios![

@@ -58,6 +58,10 @@ impl Disks {
     }
 
     /// Removes the disks of copies that have stopped. Returns keys whose latest records only they had.
+    ///
+    /// A copy has the identity of a member, so it can acknowledge a write in its place. No protocol can
+    /// keep a write that only copies have stored. The judge excuses this only during a disturbance with
+    /// availability, and never with consistency.
     pub(super) fn remove_stopped_copies(&mut self, is_up: impl Fn(NodeIndex) -> bool) -> Vec<Key> {
         let stopped = self.copies.extract_if(.., |node| !is_up(*node));
         let destroyed = stopped.flat_map(|node| self.holders.restart(node, [])).collect();

@@ -100,7 +100,11 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
     verdict
 }
 
-/// Whether the last write is on a byzantine node. Its whole group can be byzantine, and mirrors follow later.
+/// Whether the last write is on a byzantine node.
+///
+/// All replicas that acknowledge a write can be byzantine, and mirrors only follow with the next
+/// heartbeat. Such a write is therefore not lost during [`UNDER_WAY`], if honest nodes have the value
+/// that was current before. After that time, they must have the write.
 fn is_with_byzantine(world: &World<Node>, truth: &Truth, key: Key) -> bool {
     let now = world.sim.elapsed();
     let nodes = world.sim.nodes().filter(|node| world.is_byzantine(*node));

@@ -6,6 +6,7 @@ mod byzantine;
 mod copies;
 mod datagram;
 mod evidence;
+mod figures;
 mod liar;
 mod members;
 mod node;
@@ -25,8 +26,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{OutFrame, RequestId, Time};
 use rs2p_bytestag::{DhtConfig, DhtEvent, Key, ValueId};
 use rs2p_simnet::{
-    Broken, Content, Disk, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Tamper, Trial,
-    Vocabulary, World, stream,
+    Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
+    Tamper, Trial, Vocabulary, World, stream,
 };
 
 use crate::findings::Findings;
@@ -170,8 +171,14 @@ impl Trial for KadLayer {
     type Workload = Workload;
 
     const NAME: &'static str = "kad";
-    const VOCABULARY: Vocabulary =
-        Vocabulary { figures: phase::FIGURES, behaviours: byzantine::BEHAVIOURS, uses_disks: true };
+    const VOCABULARY: Vocabulary = Vocabulary {
+        figures: figures::VOCABULARY,
+        behaviours: byzantine::BEHAVIOURS,
+        uses_disks: true,
+    };
+    const FIGURES: &'static [FigureInfo] = figures::DESCRIBED;
+    const SHOWCASE: &'static [(&'static str, u32)] =
+        &[("kad/churn", 40), ("kad/liars", 40), ("kad/loss", 40)];
     const BUGS: &'static [(&'static str, &'static str)] = tampers::BUGS;
     const SCENARIOS: &'static [&'static str] = scenarios![
         "kad/lookup",

@@ -13,45 +13,6 @@ use super::members::Members;
 use super::node::Node;
 use crate::mesh::histogram;
 
-/// The figures of a phase.
-pub(super) const FIGURES: &[(&str, &str)] = &[
-    ("lookups", "lookups of random keys that ended"),
-    ("found", "share of them that found the node that is really nearest"),
-    ("exact", "share of them that found all of the 20 that are really nearest"),
-    ("recall", "mean share of these 20 that a lookup found"),
-    ("asked", "mean number of nodes that a lookup asked"),
-    ("hops", "mean number of nodes on the way to the nearest one, which is counted"),
-    ("hops_p99", "99th percentile of that number"),
-    ("hops_max", "largest of these numbers"),
-    ("hops_theory", "what theory says of that mean: ln N / (1 + 1/2 + ... + 1/k)"),
-    ("hops_over", "by how much the mean is larger than that"),
-    ("lookup_p50_ms", "median of the time that a lookup takes"),
-    ("lookup_p99_ms", "99th percentile of that time"),
-    ("lookup_max_ms", "longest of these times"),
-    ("gets", "gets that ended, of values that must be there"),
-    ("ok", "share of them that gave the value"),
-    ("failed", "gets that did not"),
-    ("p50_ms", "median of the time that a get takes"),
-    ("p99_ms", "99th percentile of that time"),
-    ("max_ms", "longest of these times"),
-    ("puts", "puts that ended"),
-    ("put", "share of them that stored the value on some node"),
-    ("stored", "mean number of nodes that had the value when such a put ended"),
-    ("put_p50_ms", "median of the time that a put takes"),
-    ("put_p99_ms", "99th percentile of that time"),
-    ("values", "values that must be there"),
-    ("expired", "values that must be gone, since nobody published them for so long"),
-    ("lost", "values that must be there and that no honest node has"),
-    ("copies", "mean number of honest nodes that have a value"),
-    ("copies_min", "the least of these numbers"),
-    ("placed", "mean share of the nodes nearest to a value that have it"),
-    ("repaired_s", "seconds into the phase from which on each value had all its copies"),
-    ("contacts", "mean number of nodes in a table"),
-    ("dead", "mean share of a table that is gone"),
-    ("kept", "share of those in tables at the start of the phase, up ever since, still there"),
-    ("datagrams", "datagrams that came, for each node and second"),
-];
-
 /// What has happened in a phase.
 #[derive(Debug)]
 pub(super) struct Phase {

@@ -3,6 +3,7 @@
 mod broadcasts;
 mod byzantine;
 mod evidence;
+mod figures;
 mod real;
 mod tampers;
 
@@ -15,8 +16,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{Identity, NetworkId, NodeId, OutFrame};
 use rs2p_mesh::{Mesh, MeshConfig, MeshEvent};
 use rs2p_simnet::{
-    Broken, Content, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Spread, Tamper,
-    Trial, Vocabulary, World, stream,
+    Broken, Content, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span, Spread,
+    Tamper, Trial, Vocabulary, World, stream,
 };
 use rs2p_wire::MessageId;
 use serde::Deserialize;
@@ -202,29 +203,13 @@ impl Trial for MeshLayer {
 
     const NAME: &'static str = "mesh";
     const VOCABULARY: Vocabulary = Vocabulary {
-        figures: &[
-            ("sent", "broadcasts sent"),
-            ("unsent", "broadcasts that their sender could not send"),
-            (
-                "heard",
-                "share of those who should have heard a broadcast that did: who counted all the \
-                 while and could be reached over open links when it was sent",
-            ),
-            ("heard_by_all", "share of the broadcasts that all of those heard"),
-            ("p50_ms", "median of the time from sending to hearing, in milliseconds"),
-            ("p99_ms", "99th percentile of that time"),
-            ("max_ms", "longest of these times"),
-            ("hops", "mean number of links that a broadcast came over"),
-            ("hops_max", "largest number of links that a broadcast came over"),
-            ("copies", "mean number of copies of a broadcast that reach a node"),
-            ("relayed", "broadcasts passed on, by what nodes that are up count themselves"),
-            ("expired", "broadcasts dropped for their age, likewise"),
-            ("forged", "messages received in the name of an honest node that has not sent them"),
-            ("duplicates", "nodes that have reported so far that another node has their id"),
-        ],
+        figures: figures::VOCABULARY,
         behaviours: byzantine::BEHAVIOURS,
         ..Vocabulary::NONE
     };
+    const FIGURES: &'static [FigureInfo] = figures::DESCRIBED;
+    const SHOWCASE: &'static [(&'static str, u32)] =
+        &[("mesh/flood", 2000), ("mesh/crash", 500), ("mesh/partition", 200)];
     const BUGS: &'static [(&'static str, &'static str)] = &[
         ("forgetful-relay", "one copy in three of a broadcast is not passed on"),
         ("endless-memory", "broadcasts seen are remembered without a bound"),

@@ -275,6 +275,7 @@ fn run_layer<L: RealLayer>(
         source = table.to_string();
     }
     let scenario: Scenario<L::Options, L::Workload> = Scenario::read(&source, L::VOCABULARY)?;
+    scenario.check_nodes(Some(nodes))?;
     let scenario_options = scenario.options.clone().unwrap_or_default();
     let mut plan = scenario.plan(seed, Some(nodes), L::VOCABULARY);
     plan.check = plan.check.max(SHORTEST_CHECK);

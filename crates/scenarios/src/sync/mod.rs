@@ -2,6 +2,7 @@
 
 mod byzantine;
 mod evidence;
+mod figures;
 mod foreign;
 mod leases;
 mod persistence;
@@ -21,8 +22,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{Identity, NodeId, OutFrame, Time};
 use rs2p_mesh::{MeshInit, NodeEvent};
 use rs2p_simnet::{
-    Broken, Content, Disk, Distribution, Evidence, NodeIndex, NodeInit, Pace, Span, Spread, Tamper,
-    Trial, Vocabulary, World,
+    Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
+    Spread, Tamper, Trial, Vocabulary, World,
 };
 use rs2p_sync::{Meta, Replica, SyncConfig, SyncEvent, SyncNode, WriteError};
 use serde::Deserialize;
@@ -180,31 +181,13 @@ impl Trial for SyncLayer {
 
     const NAME: &'static str = "sync";
     const VOCABULARY: Vocabulary = Vocabulary {
-        figures: &[
-            ("acked", "writes that their node has acknowledged"),
-            ("refused", "writes refused since somebody else has the lease"),
-            ("failed", "writes refused for any other reason"),
-            ("agree", "share of the nodes that hold what most of them hold, to the last byte"),
-            ("agreed_s", "seconds into the phase from which on all held the same"),
-            ("keys", "keys with a value"),
-            ("resurrected", "keys with a value that somebody had deleted, who had seen it"),
-            ("reverted", "keys with a value that somebody had replaced, who had seen it"),
-            ("lost", "keys without a value that nobody was the last to delete"),
-            ("conflicts", "writes acknowledged, replaced by nobody, and yet not what stands"),
-            ("conflict_s", "longest time between such a write and the one that won"),
-            ("untold", "keys of which a node holds something else than it has told"),
-            ("repaired", "records that came from comparing, by what nodes that are up count"),
-            ("bytes", "bytes that came over links for each write acknowledged, all nodes together"),
-            (
-                "p50_ms",
-                "median of the time from a write to another node that holds it, and was there",
-            ),
-            ("p99_ms", "99th percentile of that time"),
-            ("max_ms", "longest of these times"),
-        ],
+        figures: figures::VOCABULARY,
         behaviours: byzantine::BEHAVIOURS,
         uses_disks: true,
     };
+    const FIGURES: &'static [FigureInfo] = figures::DESCRIBED;
+    const SHOWCASE: &'static [(&'static str, u32)] =
+        &[("sync/partition", 40), ("sync/crash", 20), ("sync/chaos", 16)];
     const BUGS: &'static [(&'static str, &'static str)] = tampers::BUGS;
     const SCENARIOS: &'static [&'static str] = scenarios![
         "sync/converge",
@@ -427,7 +410,9 @@ impl Trial for SyncLayer {
         let nodes: Vec<NodeIndex> = world.counting().collect();
         let (truth, replicas) = (&self.truth, &self.replicas);
         match figure {
-            "agree" | "agreed_s" => evidence::disagreement(&nodes, truth, replicas),
+            "agree" | "agree_honest" | "agreed_s" => {
+                evidence::disagreement(&nodes, truth, replicas)
+            }
             "p50_ms" | "p99_ms" | "max_ms" => self.findings.get("times"),
             "conflict_s" => {
                 evidence::suspect(&nodes, truth, replicas, self.suspects.get("conflicts")?)

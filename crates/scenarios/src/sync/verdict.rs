@@ -16,6 +16,8 @@ pub(super) struct Verdict {
     pub(super) first: BTreeMap<&'static str, Suspect>,
     /// The share of the nodes that hold what most of them hold, to the last byte.
     pub(super) agree: f64,
+    /// The same for the keys that honest users have written.
+    pub(super) agree_honest: f64,
     /// Keys with a value at the first node.
     pub(super) keys: usize,
     /// Keys with a value that somebody had deleted, who had seen it.
@@ -24,6 +26,8 @@ pub(super) struct Verdict {
     pub(super) reverted: usize,
     /// Keys without a value that nobody has deleted last.
     pub(super) lost: usize,
+    /// Those of them that no node has.
+    pub(super) lost_everywhere: usize,
     /// Acknowledged writes that nobody has followed, and that another one won against.
     pub(super) conflicts: usize,
     /// How far apart such two writes were at the most, in seconds.
@@ -67,8 +71,13 @@ pub(super) fn judge(
             verdict.untold += 1;
             verdict.suspect("untold", Suspect { key, held: None, expected: None });
         }
+        let (is_unanimous, lost_before) = (held.len() == 1, verdict.lost);
         for held in held {
             verdict.look_at(truth, &counting, key, held);
+        }
+        if is_unanimous && verdict.lost > lost_before {
+            verdict.lost_everywhere += 1;
+            verdict.suspect("lost_everywhere", Suspect { key, held: None, expected: None });
         }
     }
     let mut alike: BTreeMap<&[(Key, Vec<u8>)], usize> = BTreeMap::new();
@@ -77,6 +86,7 @@ pub(super) fn judge(
     }
     let most = alike.values().max().copied().unwrap_or(0);
     verdict.agree = most as f64 / nodes.len().max(1) as f64;
+    verdict.agree_honest = verdict.agree;
     verdict.keys = nodes.first().and_then(|first| all.get(first)).map_or(0, Vec::len);
     verdict
 }

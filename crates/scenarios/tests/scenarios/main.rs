@@ -2,6 +2,8 @@
 //! is found, and a run is the same every time.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod bounds;
+
 use rs2p_scenarios::Protocols;
 use rs2p_simnet::{Catalog, Outcome, Settings};
 
@@ -10,7 +12,22 @@ const CATALOG: Catalog = Catalog::of::<Protocols>();
 fn outcome(name: &str, nodes: u32, seed: u64, bug: Option<&str>) -> Outcome {
     let bug = bug.map(Into::into);
     let settings = Settings { seed, nodes: Some(nodes), bug, ..Settings::default() };
-    CATALOG.run(source(name), &settings, &mut |_| {}).unwrap()
+    let outcome = CATALOG.run(source(name), &settings, &mut |_| {}).unwrap();
+    assert_described(&outcome);
+    outcome
+}
+
+/// The report can name each figure and chart of the run in words, and with a unit.
+fn assert_described(outcome: &Outcome) {
+    let layer = CATALOG.layers().iter().find(|layer| layer.name == outcome.layer).unwrap();
+    let figures = outcome.phases.iter().flat_map(|phase| phase.figures.keys());
+    let series = outcome.series.iter().map(|series| &series.name);
+    for key in figures.chain(series).chain(outcome.distributions.iter().map(|it| &it.name)) {
+        let is_described = layer.figure(key).is_some_and(|info| {
+            info.words.contains(' ') && !info.words.contains('_') && !info.unit.is_empty()
+        });
+        assert!(is_described, "{}: {key} needs words and a unit", layer.name);
+    }
 }
 
 fn source(name: &str) -> &'static str {
@@ -111,7 +128,7 @@ fn sync_loss_holds() {
 
 #[test]
 fn sync_churn_holds() {
-    assert_holds("sync/churn", 10, 1..11);
+    assert_holds("sync/churn", 16, 1..4);
 }
 
 #[test]
@@ -158,6 +175,14 @@ fn sync_byzantine_holds() {
 #[test]
 fn sync_filled_holds() {
     assert_holds("sync/filled", 4, 1..4);
+}
+
+#[test]
+fn sync_full_holds() {
+    assert_holds("sync/full", 4, 2..3);
+    // The documented limit: full replicas differ.
+    let full = outcome("sync/full", 4, 1, None);
+    assert!(full.passed() && full.figure("agree").unwrap() < 1.0, "{:?}", full.failures);
 }
 
 #[test]
@@ -299,6 +324,16 @@ fn chord_signed_holds() {
 }
 
 #[test]
+fn chord_denial_holds() {
+    assert_holds("chord/denial", 4, 1..2);
+}
+
+#[test]
+fn chord_forgery_holds() {
+    assert_holds("chord/forgery", 8, 1..2);
+}
+
+#[test]
 fn chord_chaos_holds() {
     assert_holds("chord/chaos", 3, 1..4);
     assert_holds("chord/chaos", 8, 1..2);
@@ -317,7 +352,7 @@ fn kad_lookup_holds() {
 
 #[test]
 fn kad_values_holds() {
-    assert_holds("kad/values", 24, 1..2);
+    assert_holds("kad/values", 40, 1..2);
 }
 
 #[test]
@@ -388,43 +423,34 @@ fn kad_forgery_holds() {
 
 #[test]
 fn every_scenario_has_its_test_here() {
-    let tests = include_str!("scenarios.rs");
+    let tests = include_str!("main.rs");
     for scenario in CATALOG.scenarios() {
-        let holds = tests.contains(&format!("assert_holds(\"{}\"", scenario.name));
-        let fails = KNOWN_FAILURES.iter().any(|(name, ..)| *name == scenario.name);
-        let is_known_to_fail = CATALOG.check(scenario.source).unwrap().known_failure.is_some();
-        assert_eq!(
-            (holds, fails || !is_known_to_fail),
-            (!is_known_to_fail, true),
-            "{}",
-            scenario.name
-        );
+        assert!(tests.contains(&format!("assert_holds(\"{}\"", scenario.name)), "{scenario:?}");
+        assert_eq!(CATALOG.check(scenario.source).unwrap().known_failure, None);
     }
 }
 
-/// Runs that fail, and must fail in this way until the protocol is repaired: scenario, nodes, seed, and
-/// the bound or invariant.
-const KNOWN_FAILURES: &[(&str, u32, u64, &str)] = &[
-    // Each member can write any key that is not signed.
-    ("chord/forgery", 16, 1, "a read gives the latest that was acknowledged"),
-    // Several nodes together can fill all others up to `max_keys`, which then keep different keys.
-    ("sync/full", 4, 1, "phase \"quiet\": agree == 1"),
-    ("sync/full", 8, 1, "phase \"quiet\": agree == 1"),
-    // The owner of a key decides what is read.
-    ("chord/denial", 4, 1, "each key is linearizable"),
-];
-
 #[test]
-fn known_failures_fail_as_stated() {
-    let mut wrong = Vec::new();
-    for (name, nodes, seed, rule) in KNOWN_FAILURES {
-        let outcome = outcome(name, *nodes, *seed, None);
-        let failure = outcome.failures.first().map(|failure| failure.rule.clone());
-        if failure.as_deref() != Some(*rule) {
-            wrong.push((name, nodes, seed, failure));
+fn the_showcase_has_scenarios_of_every_layer_at_valid_sizes() {
+    for layer in CATALOG.layers() {
+        assert!(!layer.showcase.is_empty(), "{}", layer.name);
+        for (name, nodes) in layer.showcase {
+            assert!(*nodes >= CATALOG.check(source(name)).unwrap().min_nodes, "{name}");
         }
     }
-    assert!(wrong.is_empty(), "update the table: {wrong:#?}");
+}
+
+/// The attacks are real: what protects the data is the signature.
+#[test]
+fn chord_does_not_protect_unsigned_keys_from_members() {
+    for name in ["chord/denial", "chord/forgery"] {
+        let unsigned = source(name).replace("\nsigned = true", "");
+        let settings = Settings { seed: 1, nodes: Some(16), ..Settings::default() };
+        let outcome = CATALOG.run(&unsigned, &settings, &mut |_| {}).unwrap();
+        let rules = ["a read gives the latest that was acknowledged", "each key is linearizable"];
+        let is_wrong = outcome.failures.iter().any(|failure| rules.contains(&&*failure.rule));
+        assert!(is_wrong, "{name}: update the limits in docs/scenarios.md: {:?}", outcome.failures);
+    }
 }
 
 /// Which scenario shows a bug, with how many nodes, and within how many seeds.

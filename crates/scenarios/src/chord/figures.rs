@@ -1,0 +1,41 @@
+//! The figures and charts of the layer, in words and with their units.
+
+figures! {
+    "members", Network, "nodes", "Members of the ring";
+    "in_order", Network, "share", "Members with the correct neighbours";
+    "ordered_s", Network, "s", "Time until all neighbours stay correct";
+    "ok", Result, "share", "Reads with a correct result in time";
+    "reads", Operations, "reads", "Completed reads";
+    "failed", Result, "reads", "Reads without a result";
+    "pending", Result, "operations", "Operations in progress";
+    "old_reads", Operations, "reads", "Completed reads of legacy peers";
+    "old_ok", Result, "share", "Correct reads of legacy peers";
+    "acked", Operations, "writes", "Acknowledged writes";
+    "unacked", Result, "writes", "Writes not acknowledged in time";
+    "lost", Result, "keys", "Keys whose current value no node has";
+    "keys", Result, "keys", "Keys with a value, not written for 10 s";
+    "copies", Result, "nodes", "Replicas per position of a key, mean";
+    "copies_min", Result, "nodes", "Replicas per position of a key, minimum";
+    "lookups", Operations, "lookups", "Completed lookups, one per position of a key";
+    "found", Result, "share", "Lookups that found the owner";
+    "hops", Result, "links", "Path of a lookup, mean";
+    "hops_p99", Result, "links", "Path of a lookup, 99th percentile";
+    "hops_max", Result, "links", "Path of a lookup, maximum";
+    "hops_half_log", Result, "share", "Mean path relative to ½ log₂ of the members";
+    "hops_saved", Result, "links", "Mean path saved since the previous phase";
+    "load_max", Result, "share", "Records of the fullest node relative to the mean";
+    "bytes", Network, "B/s", "Traffic per node";
+    "p50_ms", Result, "ms", "Read latency, median";
+    "p99_ms", Result, "ms", "Read latency, 99th percentile";
+    "max_ms", Result, "ms", "Read latency, maximum";
+    "write_p50_ms", Result, "ms", "Write latency, median";
+    "write_p99_ms", Result, "ms", "Write latency, 99th percentile";
+    charts {
+        "members in order", "share", "Members with the correct neighbours";
+        "reads that succeed", "share", "Successful reads";
+        "links on the way of a lookup", "links", "Path of a lookup";
+        "time of a read", "ms", "Read latency";
+        "from a write to its acknowledgement", "ms", "Write latency";
+        "records of a node", "records", "Records per node";
+    }
+}
