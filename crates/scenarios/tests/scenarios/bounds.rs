@@ -64,9 +64,13 @@ fn no_bound_holds_in_a_run_without_operations() {
 #[test]
 fn a_phase_with_a_workload_fails_if_none_of_its_operations_completes() {
     for layer in CATALOG.layers() {
-        let put = if layer.name == "kad" { ", put = 1" } else { "" };
+        let writes = match layer.name {
+            "sync" => ", keys = 10",
+            "kad" => ", put = 1",
+            _ => "",
+        };
         let phases = format!(
-            "[[phase]]\nname = 'busy'\nlasts = '90 s'\nworkload = {{ every = '2 s'{put} }}\n\
+            "[[phase]]\nname = 'busy'\nlasts = '90 s'\nworkload = {{ every = '2 s'{writes} }}\n\
              [[phase]]\nname = 'last results'\nlasts = '30 s'\n\
              [[phase]]\nname = 'idle'\nlasts = '5 s'"
         );
