@@ -1,6 +1,6 @@
 //! Opens a store: classifies, creates, verifies, migrates or sets aside its file.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -184,7 +184,7 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     #[cfg(test)]
     crate::body::faulty::Disk::of_this_thread().before_operation()?;
     let path = fs::canonicalize(path)?;
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    path.parent().map_or(Ok(()), |directory| fs::File::open(directory)?.sync_all())
 }
 
 /// Makes a name in a directory durable: elsewhere the system does.
