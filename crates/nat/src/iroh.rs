@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use ::iroh::endpoint::{Connection as Quic, RecvStream, SendStream, presets};
+use ::iroh::endpoint::{Connection as Quic, QuicTransportConfig, RecvStream, SendStream, presets};
 use ::iroh::{Endpoint as Iroh1, EndpointAddr, EndpointId, RelayMode, RelayUrl, SecretKey};
 use async_trait::async_trait;
 use rs2p_base::net::{Connection, Incoming, Listener, Transport};
@@ -67,8 +67,8 @@ impl Iroh {
             }
         };
         let key = SecretKey::from_bytes(&identity.to_secret());
-        let bound = builder.secret_key(key).alpns(vec![ALPN.to_vec()]).bind().await;
-        bound.map_err(io::Error::other)
+        let builder = builder.secret_key(key).alpns(vec![ALPN.to_vec()]).transport_config(limits());
+        builder.bind().await.map_err(io::Error::other)
     }
 
     fn endpoint(&self) -> io::Result<&Iroh1> {
@@ -79,6 +79,23 @@ impl Iroh {
 
 /// Names the protocol in the handshake of TLS.
 const ALPN: &[u8] = b"rs2p/1";
+
+/// The bytes that QUIC buffers for a link, in each direction. This is iroh's default for one stream,
+/// and allows 12.5 MB/s at a round-trip time of 100 ms.
+const WINDOW: u32 = 1_250_000;
+
+/// A link uses one stream. By default, QUIC would also buffer 199 more streams and datagrams, for a peer
+/// that has not yet proved that it has the network key.
+fn limits() -> QuicTransportConfig {
+    QuicTransportConfig::builder()
+        .max_concurrent_bidi_streams(1_u32.into())
+        .max_concurrent_uni_streams(0_u32.into())
+        .datagram_receive_buffer_size(None)
+        .stream_receive_window(WINDOW.into())
+        .receive_window(WINDOW.into())
+        .send_window(WINDOW.into())
+        .build()
+}
 
 #[async_trait]
 impl Transport for Iroh {

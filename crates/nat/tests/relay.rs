@@ -5,6 +5,8 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use iroh::endpoint::presets;
+use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, RelayUrl};
 use iroh_relay::server::{RelayConfig, Server, ServerConfig};
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_chord::ChordSocket;
@@ -93,4 +95,22 @@ async fn an_address_belongs_to_an_identity_and_a_network_key_keeps_others_out() 
     let stranger = start(&url, Some("2")).await;
     let error = timeout(SOON, stranger.connect(address)).await.unwrap().unwrap_err().to_string();
     assert!(error.contains("another network key"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_peer_without_the_key_gets_one_stream_and_no_datagrams() {
+    let (_relay, url) = relay().await;
+    let node = start(&url, Some("1")).await;
+    let key = node.mesh().advertised().unwrap().unwrap().key().unwrap();
+    let url: RelayUrl = url.parse().unwrap();
+    let peer = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::custom([url.clone()]));
+    let peer = peer.bind().await.unwrap();
+    let address = EndpointAddr::new(EndpointId::from_bytes(&key).unwrap()).with_relay_url(url);
+    let quic = timeout(SOON, peer.connect(address, b"rs2p/1")).await.unwrap().unwrap();
+
+    // The handshake has announced the limits, so a permitted stream opens without waiting.
+    let _link = timeout(Duration::ZERO, quic.open_bi()).await.unwrap().unwrap();
+    assert!(timeout(Duration::ZERO, quic.open_bi()).await.is_err());
+    assert!(timeout(Duration::ZERO, quic.open_uni()).await.is_err());
+    assert_eq!(quic.max_datagram_size(), None);
 }
