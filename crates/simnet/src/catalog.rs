@@ -69,7 +69,7 @@ pub struct BuiltIn {
 pub struct Summary {
     /// Its name.
     pub name: String,
-    /// What happens in it, in one sentence.
+    /// A one-sentence description.
     pub about: String,
     /// The layer that it tests.
     pub layer: String,
@@ -185,9 +185,9 @@ impl Catalog {
         (self.entry(source)?.run)(source, settings, progress)
     }
 
-    /// Runs a scenario up to the end of `window`, and calls `print` with a line for each fault, and for all
-    /// that the nodes of the window receive, send and report, with the content of messages. Returns the
-    /// failures until then.
+    /// Runs a scenario up to the end of `window`, and returns the failures until then. Calls
+    /// `print` with one line for each fault, and for each input, output and event of the window's
+    /// nodes, including the content of messages.
     ///
     /// [`Trial::describe`] defines the text of messages.
     ///

@@ -1,4 +1,4 @@
-//! Scenarios: files that say what happens to a network, and what must hold.
+//! Scenario files, which define a network, its faults and the bounds that must hold.
 
 use std::any::type_name;
 use std::collections::BTreeMap;
@@ -16,23 +16,22 @@ use crate::network::{Datagrams, Latency, Network};
 use crate::outcome::{BoundOutcome, Failure, PhaseOutcome};
 use crate::spread::{Quantity, Span, Spread};
 
-/// A scenario, as its file states it. `O` are options of the layer's nodes, `W` is what their users
-/// do in a phase.
+/// A parsed scenario file. `O` is the type of the node options, and `W` that of a phase's workload.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario<O, W> {
     /// Its name.
     pub name: String,
-    /// What it is about, in a sentence.
+    /// A one-sentence description.
     pub about: String,
-    /// The layer it tries.
+    /// The layer under test.
     pub layer: String,
-    /// Nodes that start at the beginning.
+    /// The initial number of nodes.
     pub nodes: Spanned<u32>,
     /// Nodes that start at the beginning when all built-in scenarios run; by default all.
     #[serde(default)]
     pub quick_nodes: Option<NonZeroU32>,
-    /// Number of nodes from which on its bounds are meant to hold; by default 1.
+    /// The smallest number of nodes for which the bounds should hold. Default: 1.
     #[serde(default)]
     pub min_nodes: Option<NonZeroU32>,
     /// Why the protocol does not withstand this scenario yet. It only runs if it is named.
@@ -120,7 +119,7 @@ struct PhaseTables {
     workload: Option<Spanned<IgnoredAny>>,
 }
 
-/// A bound that a figure must keep: `heard >= 0.999`.
+/// A bound on a figure, such as `heard >= 0.999`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Bound {
@@ -181,7 +180,7 @@ impl fmt::Display for Bound {
 }
 
 impl Bound {
-    /// Whether it is kept. Nothing measured keeps no bound.
+    /// Returns `true` if `measured` satisfies the bound. A missing measurement never does.
     #[must_use]
     pub fn holds(&self, measured: Option<f64>) -> bool {
         measured.is_some_and(|measured| match self.relation {
@@ -192,27 +191,27 @@ impl Bound {
     }
 }
 
-/// Why a scenario cannot be run.
+/// An error reading or starting a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ScenarioError {
-    /// It is not what a scenario looks like.
+    /// The text is not TOML, or does not have the structure of a scenario.
     #[error("{0}")]
     Syntax(String),
-    /// It reads well, but makes no sense.
+    /// The scenario parses, but is invalid.
     #[error("line {line}: {reason}")]
     Nonsense {
-        /// Where, from 1.
+        /// The one-based line number.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the problem.
         reason: String,
     },
     /// There is no such layer.
     #[error("there is no layer {layer:?}; there are: {known}")]
     UnknownLayer {
-        /// What the scenario says.
+        /// The layer that the scenario names.
         layer: String,
-        /// Those that there are.
+        /// The available layers.
         known: String,
     },
     /// There is no such bug to plant.
@@ -220,9 +219,9 @@ pub enum ScenarioError {
     UnknownBug {
         /// The layer.
         layer: String,
-        /// What was asked for.
+        /// The requested bug.
         bug: String,
-        /// Those that there are.
+        /// The available bugs.
         known: String,
     },
     /// The run would have fewer nodes than the `min_nodes` of the scenario.
@@ -235,12 +234,12 @@ pub enum ScenarioError {
     },
 }
 
-/// What a layer knows, by which a scenario is checked.
+/// The names and capabilities of a layer, against which scenarios are validated.
 #[derive(Clone, Copy, Debug)]
 pub struct Vocabulary {
-    /// Figures for bounds, each with what it means.
+    /// The figures that bounds can use, each with a description.
     pub figures: &'static [(&'static str, &'static str)],
-    /// Behaviours of byzantine nodes, each with what it means.
+    /// The byzantine behaviours, each with a description.
     pub behaviours: &'static [(&'static str, &'static str)],
     /// Whether nodes have disks: see [`Trial::persist`](crate::Trial::persist).
     pub uses_disks: bool,
@@ -254,50 +253,50 @@ impl Vocabulary {
 /// Figures that every layer has. Those of links are missing if nodes only exchange datagrams.
 pub const FIGURES: &[(&str, &str)] = &crate::figure_info::common_vocabulary();
 
-/// A scenario with everything drawn that it left to the seed. All times are in microseconds since
-/// the start.
+/// A scenario whose random parameters have been drawn from the seed. All times are in microseconds
+/// since the start.
 #[derive(Clone, Debug)]
 pub struct Plan<W> {
-    /// What the network is like.
+    /// The properties of the network.
     pub network: Network,
-    /// Nodes that start at the beginning.
+    /// The initial number of nodes.
     pub nodes: u32,
-    /// Over which time they start.
+    /// The period over which the initial nodes start.
     pub starts_within: u64,
-    /// How often invariants are looked at.
+    /// The interval between checks of the invariants.
     pub check: u64,
     /// The phases, in order.
     pub phases: Vec<PlannedPhase<W>>,
     /// The faults of all phases, by number.
     pub faults: Vec<PlannedFault>,
-    /// What was drawn, by the place in the scenario.
+    /// The values drawn from the seed, by their location in the scenario.
     pub drawn: BTreeMap<String, String>,
 }
 
-/// A phase with everything drawn that it left to the seed.
+/// A phase whose random parameters have been drawn from the seed.
 #[derive(Clone, Debug)]
 pub struct PlannedPhase<W> {
     /// Its name.
     pub name: String,
-    /// When it begins.
+    /// The start time.
     pub from: u64,
-    /// When it ends.
+    /// The end time.
     pub to: u64,
-    /// Nodes that join, evenly over the phase.
+    /// The number of nodes that join, evenly spaced over the phase.
     pub joins: u64,
-    /// The share of the nodes that counts from here on, if not all do.
+    /// The fraction of the nodes that checks consider from this phase on, if not all.
     pub core: Option<f64>,
-    /// What users do.
+    /// The operations of users.
     pub workload: Option<W>,
-    /// What must hold at its end.
+    /// The bounds that must hold at the end of the phase.
     pub hold: Vec<Bound>,
     /// The numbers of its faults.
     pub faults: std::ops::Range<usize>,
 }
 
 impl<W> PlannedPhase<W> {
-    /// What it came to, and which of its bounds are broken. Bounds of figures that cannot be
-    /// measured where it ran are left out: those for which `is_judged` says no.
+    /// Checks the bounds against `figures`, and returns the phase's outcome and failures. Skips the
+    /// figures for which `is_judged` returns `false`, because the testbed cannot measure them.
     #[must_use]
     pub fn judge(
         &self,
@@ -340,10 +339,10 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     /// Nodes at the most.
     const MAX_NODES: u32 = 1_000_000;
 
-    /// Reads a scenario of a layer with this vocabulary.
+    /// Parses a scenario, and validates it against a layer's vocabulary.
     ///
     /// # Errors
-    /// It is not what a scenario looks like, or names what is not there; told with the line.
+    /// Fails if the text is malformed or uses an unknown name. The error contains the line.
     pub fn read(source: &str, vocabulary: Vocabulary) -> Result<Self, ScenarioError> {
         let scenario: Self = toml::from_str(source).map_err(|error| {
             let syntax = || ScenarioError::Syntax(error.to_string().trim_end().into());
@@ -440,14 +439,14 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
         }
     }
 
-    /// How long it lasts with this seed.
+    /// Returns the duration of the scenario with this seed.
     #[must_use]
     pub fn lasts(&self, seed: u64) -> Span {
         let phases = self.phases.iter().enumerate();
         Span(phases.map(|(n, it)| it.lasts.draw(seed, &format!("phase.{}.lasts", n + 1)).0).sum())
     }
 
-    /// What this seed makes of it.
+    /// Draws the random parameters from `seed`. `nodes` overrides the initial number of nodes.
     #[must_use]
     pub fn plan(&self, seed: u64, nodes: Option<u32>, vocabulary: Vocabulary) -> Plan<W> {
         let mut drawn = BTreeMap::new();

@@ -34,28 +34,28 @@ pub trait Testbed<L: Trial> {
         number: usize,
     ) -> Result<(), Self::Error>;
 
-    /// Lets time pass until `at`, and handles what nodes report meanwhile.
+    /// Advances time to `at`, and handles the events that nodes emit meanwhile.
     ///
     /// # Errors
     /// An invariant is violated, or the run cannot continue.
     fn run_until(&mut self, at: Duration) -> Result<(), Stop<Self::Error>>;
 
-    /// One more node joins.
+    /// Adds one node to the network.
     ///
     /// # Errors
     /// The run cannot continue.
     fn join(&mut self) -> Result<(), Self::Error>;
 
-    /// Users act once.
+    /// Performs one user operation.
     fn act(&mut self, workload: &L::Workload, rng: &mut Xoshiro256PlusPlus);
 
-    /// A fault begins. Returns when it wants to be called, and for which node if for one.
+    /// Starts a fault. Returns the calls that it schedules.
     ///
     /// # Errors
     /// The run cannot continue.
     fn begin_fault(&mut self, fault: &PlannedFault) -> Result<Vec<Tick>, Self::Error>;
 
-    /// It is time for something that a fault has scheduled. Returns its next call.
+    /// Performs a call that a fault has scheduled. Returns the fault's next call, if any.
     ///
     /// # Errors
     /// The run cannot continue.
@@ -65,7 +65,7 @@ pub trait Testbed<L: Trial> {
         node: Option<NodeIndex>,
     ) -> Result<Option<Tick>, Self::Error>;
 
-    /// A fault ends, and its effects with it.
+    /// Ends a fault and its effects.
     ///
     /// # Errors
     /// The run cannot continue.
@@ -77,7 +77,7 @@ pub trait Testbed<L: Trial> {
     /// An invariant is violated.
     fn check(&mut self) -> Result<(), Stop<Self::Error>>;
 
-    /// The number of separate parts of the network.
+    /// Returns the number of connected components.
     fn components(&self) -> usize;
 
     /// Values for the charts of the report: a name, a unit and a value each. `interval` is the time since
@@ -104,7 +104,7 @@ pub trait Testbed<L: Trial> {
     fn faults(&mut self) -> BTreeMap<usize, FaultOutcome>;
 }
 
-/// A call that a fault has scheduled: when, and for which node if for one.
+/// A call that a fault has scheduled: its time, and its node if it concerns one.
 pub type Tick = (Duration, Option<NodeIndex>);
 
 /// Why a run ends early.

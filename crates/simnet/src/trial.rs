@@ -20,10 +20,10 @@ use crate::tamper::Tamper;
 use crate::tracer::Content;
 use crate::world::World;
 
-/// A protocol under test: how its nodes start, what their users do, and what must hold.
+/// A protocol under test: how its nodes start, its workload, and its invariants.
 ///
-/// A trial observes the network from outside. It judges by what really happened, never by what a node
-/// believes. Only [`new`](Self::new) and [`start`](Self::start) are required.
+/// A trial observes the network from outside, and checks the actual state rather than a node's view
+/// of it. Only [`new`](Self::new) and [`start`](Self::start) are required.
 ///
 /// ```
 /// use rs2p_machine::{Input, Machine, Output, Time};
@@ -72,7 +72,7 @@ use crate::world::World;
 /// # Ok::<(), rs2p_simnet::ScenarioError>(())
 /// ```
 pub trait Trial: Sized {
-    /// A node.
+    /// The state machine of a node.
     type Machine: Machine;
     /// Options of the nodes in a scenario: the table `[options]`. `()` for none. `docs/simulation.md`
     /// contains an example.
@@ -105,13 +105,13 @@ pub trait Trial: Sized {
     /// even if the scenario says that nodes keep their state.
     fn start(&mut self, init: NodeInit<Self::Machine>) -> Self::Machine;
 
-    /// The planted bug, if it is one that changes the inputs or outputs of this node. Other bugs can be
+    /// Returns the planted bug, if it changes the inputs or outputs of this node. Other bugs can be
     /// planted in [`start`](Self::start).
     fn bug(&mut self, _node: NodeIndex) -> Option<Box<dyn Tamper<Self::Machine> + Send>> {
         None
     }
 
-    /// What makes a node byzantine: `does` is one of the behaviours of the vocabulary.
+    /// Returns the wrapper that makes a node byzantine. `does` is a behaviour of the vocabulary.
     fn behaviour(
         &mut self,
         _does: &str,
@@ -123,7 +123,7 @@ pub trait Trial: Sized {
     /// Called when a phase begins.
     fn begin(&mut self, _world: &World<Self::Machine>) {}
 
-    /// How often users [act](Self::act); `None` for never.
+    /// Returns how often users [act](Self::act), or `None` for never.
     fn pace(_workload: &Self::Workload) -> Option<Pace> {
         None
     }
@@ -174,7 +174,7 @@ pub trait Trial: Sized {
     ) {
     }
 
-    /// Called when a phase ends: the figures of the vocabulary for this phase, by name.
+    /// Returns the figures of the vocabulary by name. Called when a phase ends.
     fn measure(&mut self, _world: &World<Self::Machine>) -> BTreeMap<&'static str, f64> {
         BTreeMap::new()
     }
@@ -197,7 +197,7 @@ pub trait Trial: Sized {
         None
     }
 
-    /// Values at this moment for the charts of the report: a name, a unit and a value each.
+    /// Returns the current values for the report's charts, each as name, unit and value.
     fn sample(&mut self, _world: &World<Self::Machine>) -> Vec<(&'static str, &'static str, f64)> {
         Vec::new()
     }
@@ -207,8 +207,8 @@ pub trait Trial: Sized {
         Vec::new()
     }
 
-    /// Where the report draws a node on a circle, from 0 to 1: such as by its id. By default nodes are
-    /// spread evenly.
+    /// Returns a node's position on the report's circle, from 0 to 1, for example derived from its
+    /// id. By default, nodes are spread evenly.
     fn position(&self, node: NodeIndex) -> f64 {
         const GOLDEN_RATIO: f64 = 1.618_033_988_749_895;
         (f64::from(node.0) * GOLDEN_RATIO).fract()
