@@ -1,5 +1,6 @@
 //! The async handle to a node of a replicated dictionary.
 
+mod error;
 mod transfer;
 
 use std::fmt;
@@ -13,9 +14,8 @@ use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
 use rs2p_mesh::{Context, Handle, MeshError, MeshSocket, SendError};
 #[cfg(feature = "net")]
-use rs2p_store::{FollowError, Follower, StoreError};
+use rs2p_store::{Follower, StoreError};
 use rs2p_wire::Value;
-use thiserror::Error;
 #[cfg(feature = "net")]
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -27,6 +27,8 @@ use crate::options::WriteOptions;
 use crate::replica::Replica;
 use crate::status::SyncStatus;
 use crate::write::Edit;
+
+pub use self::error::SyncError;
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
 /// the last one is dropped.
@@ -583,43 +585,5 @@ impl fmt::Debug for SyncSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (id, address) = (self.id(), self.address());
         f.debug_struct("SyncSocket").field("id", &id).field("address", &address).finish()
-    }
-}
-
-/// Why a write did not happen, or is not on the disk.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum SyncError {
-    /// It was refused.
-    #[error(transparent)]
-    Write(#[from] WriteError),
-    /// The write was made and sent to the others, but the file cannot be written now. The node keeps
-    /// the write in memory, and writes it when the disk works again.
-    #[cfg(feature = "net")]
-    #[error("the write was made, and will be saved as soon as possible: {0}")]
-    NotSaved(Arc<StoreError>),
-    /// The node was closed while its file could not be written.
-    #[cfg(feature = "net")]
-    #[error("{0}")]
-    Unsaved(Arc<StoreError>),
-    /// A backup needs a store, and the node has none.
-    #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
-    NoStore,
-    /// A backup has failed. The node's store is unchanged.
-    #[cfg(feature = "net")]
-    #[error("the backup has failed: {0}")]
-    Backup(Arc<StoreError>),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
-}
-
-#[cfg(feature = "net")]
-impl From<FollowError> for SyncError {
-    fn from(error: FollowError) -> Self {
-        match error {
-            FollowError::Stopped(stopped) => Self::Stopped(stopped),
-            FollowError::Store(error) => Self::NotSaved(error),
-        }
     }
 }
