@@ -24,11 +24,12 @@ fn a_node_stops_at_any_moment_while_its_reader_is_slow() {
         runtime.block_on(async {
             for round in 0..ROUNDS {
                 stop_while_congested(&flood, round % 30).await;
+                done.send(()).unwrap();
             }
         });
-        done.send(()).unwrap();
     });
-    outcome.recv_timeout(SOON).unwrap();
+    // The deadline detects a round that hangs, not a slow machine.
+    (0..ROUNDS).for_each(|_| outcome.recv_timeout(SOON).unwrap());
 }
 
 /// Otherwise the thread would wait for itself, hence again a thread apart.

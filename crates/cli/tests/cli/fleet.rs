@@ -94,11 +94,9 @@ impl Fleet {
         });
         let services: Vec<_> = services.collect();
         if !services.iter().all(|service| service.has_own_disk) {
-            writeln!(
-                std::io::stderr(),
-                "skipped the full disks of the fleet: only root can mount one"
-            )
-            .unwrap();
+            // The test harness would hide what `eprintln!` prints.
+            let note = b"skipped the full disks of the fleet: only root can mount one\n";
+            std::io::stderr().write_all(note).unwrap();
         }
         let start = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let (keys, counts) = (BTreeMap::new(), BTreeMap::new());

@@ -190,11 +190,8 @@ fn commands_and_paths_of_a_node_that_shares_are_completed() {
     terminal.wait("> ");
     terminal.press("unsh\t");
     terminal.wait("unshare ");
-    terminal.press("\x03");
-    // The old line can be drawn once more, with its prompt.
-    terminal.wait("\n");
-    terminal.wait("> ");
-    terminal.press("share holi\t");
+    // Ctrl-U clears the line. After Ctrl-C, keys can be lost until the next prompt.
+    terminal.press("\x15share holi\t");
     terminal.wait("share holiday/");
     terminal.press("\r");
     terminal.wait("1 file, 4 B, shared as");
