@@ -48,6 +48,8 @@ struct KadNode {
     events: AsyncMutex<EventStream<DhtEvent>>,
     /// Whether it was output that the node is in a network, and it has not been isolated since.
     joined: AsyncMutex<bool>,
+    /// The number of contacts, if the node had joined before anything listened to its events.
+    joined_early: AsyncMutex<Option<usize>>,
     /// What becomes of the router's port, until that is over.
     forwarding: AsyncMutex<Option<PortMappingChanges>>,
     store: Option<PathBuf>,
@@ -99,12 +101,24 @@ impl KadNode {
         let events = node.machine().subscribe(config, wanted, |_| 128).map_err(Failure::failed)?;
         let (share, share_hidden) = (share.clone(), *share_hidden);
         let forwarding = node.port_mapping().map(PortMapping::changes).into();
-        let joined = AsyncMutex::new(false);
+        let contacts = node.status().map_err(Failure::failed)?.contacts;
+        let joined = AsyncMutex::new(contacts > 0);
+        let joined_early = AsyncMutex::new((contacts > 0).then_some(contacts));
         if logs_notices {
             notice::log(&notice::at_start(Output::event("ready"), &node.shares()));
         }
         let events = events.into();
-        Ok(Self { node, events, joined, forwarding, store, share, share_hidden, logs_notices })
+        Ok(Self {
+            node,
+            events,
+            joined,
+            joined_early,
+            forwarding,
+            store,
+            share,
+            share_hidden,
+            logs_notices,
+        })
     }
 }
 
@@ -199,6 +213,9 @@ impl Layer for KadNode {
     }
 
     async fn next_event(&self) -> Option<Output> {
+        if let Some(contacts) = self.joined_early.lock().await.take() {
+            return Some(render::joined(contacts));
+        }
         let mut events = self.events.lock().await;
         let mut forwarding = self.forwarding.lock().await;
         let mut joined = self.joined.lock().await;

@@ -5,14 +5,17 @@ use rs2p_bytestag::{DhtEvent, PortMappingState, ValueId};
 use super::nodes::nodes;
 use crate::session::{Output, Style};
 
+/// The event that the node is in a network.
+pub(super) fn joined(contacts: usize) -> Output {
+    let text = format!("in a network; {} known", nodes(contacts));
+    Output::event("joined").field("contacts", contacts).line([(Style::Good, text)])
+}
+
 /// What an event of the DHT is output as, if at all. People are not output of each value that comes and
 /// goes: a single file is many.
 pub(super) fn event(event: &DhtEvent) -> Option<Output> {
     match event {
-        DhtEvent::Joined { result: Ok(contacts), .. } => {
-            let text = format!("in a network; {} known", nodes(*contacts));
-            Some(Output::event("joined").field("contacts", *contacts).line([(Style::Good, text)]))
-        }
+        DhtEvent::Joined { result: Ok(contacts), .. } => Some(joined(*contacts)),
         DhtEvent::Isolated { tried } => {
             let text = "no other node answers; this node goes on trying".to_owned();
             Some(Output::event("isolated").field("tried", *tried).line([(Style::Bad, text)]))
