@@ -1,4 +1,4 @@
-//! Errors of frames and messages, separated by who is at fault.
+//! Errors of frames and messages, separated by the side that caused them.
 
 use thiserror::Error;
 

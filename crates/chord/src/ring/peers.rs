@@ -257,8 +257,8 @@ impl Peers {
     pub(crate) fn on_disconnected(&mut self, now: Time, id: NodeId) {
         let Some(peer) = self.peers.remove(&id) else { return };
         self.has_changed = true;
-        // A node that is full, or refuses this one, closes the link after the handshake, whoever has
-        // dialled it.
+        // A node that is full, or refuses this one, closes the link after the handshake. Either
+        // side can have dialled.
         if peer.is_member.is_none() || peer.is_dialled && now.since(peer.since) < SHORT_LINK {
             self.note_unreachable(now, id);
         }

@@ -111,7 +111,7 @@ pub(super) fn status_lines(
     output
 }
 
-/// Who has access to the network, for programs and people.
+/// Adds the network key and the revocations to the status, as fields and as lines.
 pub(super) fn access(
     output: Output,
     key: Option<&NetworkKey>,
