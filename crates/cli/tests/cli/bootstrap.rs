@@ -1,10 +1,8 @@
 //! Nodes that find each other by way of seeds.
 
-use std::net::TcpListener;
-
 use serde_json::{Value, json};
 
-use crate::node::{Node, output};
+use crate::node::{Node, output, reserved_address};
 
 #[test]
 fn nodes_of_every_layer_find_their_own_kind_and_nobody_else() {
@@ -61,16 +59,19 @@ fn who_has_gone_without_a_word_is_passed_over_and_struck_out() {
     gone.kill();
     let mut node = Node::start(&["--bootstrap", &seed.address]);
     assert_eq!(node.ask("peers")["peers"], json!([]));
-    // The node registers in the background.
-    let is_there = |items: &Value| items["items"][0][1][&node.id].is_array();
-    let items = (0..1_000).map(|_| seed.ask("items")).find(is_there).unwrap();
-    let entries = &items["items"][0][1];
-    assert_eq!(entries[&id], Value::Null, "{items}");
+    // In the background, the node registers, and then removes the other entry.
+    let mut entries = Value::Null;
+    let is_done = (0..3_000).any(|_| {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        entries = seed.ask("items")["items"][0][1].clone();
+        entries[&node.id].is_array() && entries[&id].is_null()
+    });
+    assert!(is_done, "{entries}");
 }
 
 #[test]
 fn with_fail_fast_a_node_that_reaches_no_seed_ends_with_status_3() {
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let free = reserved_address().to_string();
     let failed = output(&["mesh", "--fail-fast", "--json", "--bootstrap", &free]);
     assert_eq!(failed.status.code(), Some(3));
     let error = String::from_utf8(failed.stderr).unwrap();

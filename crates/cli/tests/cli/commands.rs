@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
-use super::node::Node;
+use super::node::{Node, reserved_address};
 
 #[test]
 fn connect_answers_with_the_peer_once_the_handshake_is_done() {
@@ -100,7 +100,7 @@ fn a_command_that_fails_says_why_and_the_node_goes_on() {
 #[test]
 fn an_address_where_nobody_listens_is_told_so() {
     let mut node = Node::start(&[]);
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = reserved_address();
     let error = text(&node.ask(&format!("connect {free}"))["error"]);
     assert!(error.contains(&free.to_string()) && error.contains("nobody listens"), "{error}");
 }

@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{Node, output, rs2p};
+use crate::node::{Node, output, reserved_address, rs2p};
 
 /// Runs a command of the same user: its exit status and what it prints.
 fn run(node: &Node, args: &[&str]) -> (Option<i32>, String, String) {
@@ -251,8 +251,7 @@ fn a_client_speaks_json_lines_over_the_socket() {
 
 #[test]
 fn nodes_that_name_each_other_form_a_network_whoever_starts_first() {
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let ports = [free(), free(), free()].map(|address| address.to_string());
+    let ports = [(); 3].map(|()| reserved_address().to_string());
     for layer in ["mesh", "sync", "chord"] {
         let start = |own: usize| {
             let mut args = vec!["--listen", &*ports[own]];

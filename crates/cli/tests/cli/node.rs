@@ -30,6 +30,16 @@ pub(crate) fn rs2p(directory: &TempDir, args: &[&str]) -> Command {
     command
 }
 
+/// An address at which nobody listens, unless a node is told to. The system gives its port to no other test.
+pub(crate) fn reserved_address() -> std::net::SocketAddr {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    std::mem::forget(socket);
+    address
+}
+
 /// Runs the program to its end.
 pub(crate) fn output(args: &[&str]) -> Output {
     rs2p(&TempDir::new().unwrap(), args).stdin(Stdio::null()).output().unwrap()

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::node::{Node, output, rs2p};
+use super::node::{Node, output, reserved_address, rs2p};
 
 #[test]
 fn quit_ends_with_status_0() {
@@ -136,7 +136,7 @@ fn an_address_of_another_machine_is_told_with_what_to_do() {
 
 #[test]
 fn with_fail_fast_a_node_that_reaches_nobody_ends_with_status_3() {
-    let free = || TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let free = || reserved_address().to_string();
     let (one, two) = (free(), free());
     let failed = output(&["mesh", "--fail-fast", "--json", "--connect", &one, "--connect", &two]);
     assert_eq!(failed.status.code(), Some(3));
@@ -156,7 +156,7 @@ fn with_fail_fast_a_node_that_reaches_nobody_ends_with_status_3() {
 #[test]
 fn one_node_reached_is_enough() {
     let one = Node::start(&[]);
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let free = reserved_address().to_string();
     let mut two = Node::start(&["--connect", &free, "--connect", &one.address]);
     assert_eq!(two.event("connect")["peer"], one.id);
     assert_eq!(two.event("unreachable")["command"], format!("--connect {free}"));

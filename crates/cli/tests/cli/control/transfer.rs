@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, Node, rs2p};
+use crate::node::{DEADLINE, Node, reserved_address, rs2p};
 
 /// A network key, and room for files.
 struct Network {
@@ -245,7 +245,7 @@ fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
 
 #[test]
 fn a_node_that_has_not_reached_its_network_exports_and_imports_nothing() {
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = reserved_address();
     // Each command waits for the network first.
     std::thread::scope(|scope| {
         for (layer, args, cause) in [
