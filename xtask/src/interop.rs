@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
+use crate::light_tests::cargo_test;
 use crate::step::Step;
 use crate::test::Report;
 use crate::workspace::Workspace;
@@ -25,7 +26,8 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let mut report = Report::default();
-    if install_peers(&workspace.root, &mut report)? {
+    if has_tools(&workspace.root, &mut report)? {
+        install_peers(&workspace.root)?;
         run_tests(workspace, args.filter.as_deref(), &mut report);
     }
     report.finish()
@@ -34,12 +36,9 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
 /// Runs all tests, or those with `filter` in their name.
 pub(crate) fn run_tests(workspace: &Workspace, filter: Option<&str>, report: &mut Report) {
     // A few at a time: a test starts up to five processes, and has deadlines to keep.
-    let line = format!(
-        "cargo test {} --test interop -- --ignored --test-threads=3",
-        workspace.selection()
-    );
+    let line = format!("{} --test interop -- --ignored --test-threads=3", workspace.selection());
     let step = |name, more: &str| {
-        Step::new(name, &format!("{line} {more}")).env("RS2P_INTEROP_PEERS", HOME)
+        cargo_test(name, &format!("{line} {more}")).env("RS2P_INTEROP_PEERS", HOME)
     };
     let skips = UNSTEADY.map(|name| format!("--skip {name}")).join(" ");
     report.run(&filter.into_iter().fold(step("interop", &skips), Step::arg), &workspace.root);
@@ -51,11 +50,11 @@ pub(crate) fn run_tests(workspace: &Workspace, filter: Option<&str>, report: &mu
     }
 }
 
-/// Installs the legacy peers. Returns `false`, with a note, if a tool for that is missing.
+/// Whether the tools that install the legacy peers are present. If not, it adds a note.
 ///
 /// # Errors
-/// The installation fails, or a tool is missing in CI.
-pub(crate) fn install_peers(root: &Path, report: &mut Report) -> Result<bool, Box<dyn Error>> {
+/// A tool is missing in CI.
+pub(crate) fn has_tools(root: &Path, report: &mut Report) -> Result<bool, Box<dyn Error>> {
     let missing: Vec<_> = NEEDED.iter().filter(|tool| !tool.is_here(root)).collect();
     if let Some(tool) = missing.first() {
         let names: Vec<_> = missing.iter().map(|tool| tool.name).collect();
@@ -66,6 +65,14 @@ pub(crate) fn install_peers(root: &Path, report: &mut Report) -> Result<bool, Bo
         report.note(format!("skipped all tests with py2p, js2p and Bytestag: {what}"));
         return Ok(false);
     }
+    Ok(true)
+}
+
+/// Installs the legacy peers.
+///
+/// # Errors
+/// The installation fails.
+pub(crate) fn install_peers(root: &Path) -> Result<(), Box<dyn Error>> {
     // py2p's SSL needs a Python older than 3.12.
     install_python(root, "py", "py2p", "requirements.txt")?;
     install(root, "js", "package.json", |home| {
@@ -74,8 +81,7 @@ pub(crate) fn install_peers(root: &Path, report: &mut Report) -> Result<bool, Bo
         let line = format!("npm install --ignore-scripts {quiet} --prefix {home}");
         vec![Step::new("interop: js2p", &line)]
     })?;
-    install_python(root, "bytestag", "Bytestag", "bytestag.txt")?;
-    Ok(true)
+    install_python(root, "bytestag", "Bytestag", "bytestag.txt")
 }
 
 /// Installs what `pins` says in a Python environment of its own.

@@ -12,6 +12,7 @@ mod dist;
 mod docs;
 mod fuzz;
 mod interop;
+mod light_tests;
 mod man;
 mod nat;
 mod simnet;
@@ -59,7 +60,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    if let Some(status) = api::run_as_rustdoc() {
+    if let Some(status) = light_tests::run_as_compiler().or_else(api::run_as_rustdoc) {
         return status;
     }
     // Wrong usage ends here, with exit status 2.

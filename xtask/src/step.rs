@@ -47,6 +47,14 @@ impl Step {
         self
     }
 
+    /// Gives it the lowest priority, where the system has `nice`.
+    pub(crate) fn in_background(mut self) -> Self {
+        if cfg!(unix) {
+            self.words.splice(..0, ["nice", "-n", "19"].map(str::to_owned));
+        }
+        self
+    }
+
     /// Runs it in `root`, says what runs and how long it took.
     ///
     /// # Errors

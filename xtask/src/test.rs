@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::Path;
-use std::thread::{self, available_parallelism};
+use std::thread::{self, ScopedJoinHandle, available_parallelism};
+use std::time::Duration;
 
 use crate::interop;
+use crate::light_tests::cargo_test;
 use crate::step::{Step, StepError};
 use crate::workspace::Workspace;
 
@@ -23,25 +25,62 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
     let (root, selection) = (&workspace.root, &workspace.selection());
     let mut report = Report::default();
     // Before the build, so that a missing tool shows at once.
-    let has_peers = interop::install_peers(root, &mut report)?;
-    Step::new("build", &format!("cargo test {selection} --no-run")).run(root)?;
+    let has_peers = interop::has_tools(root, &mut report)?;
+    let build = cargo_test("build", &format!("{selection} --no-run"));
+    if has_peers {
+        build_beside_interop(build, workspace, &mut report)?;
+    } else {
+        build.run(root)?;
+    }
 
     let step =
         |name, targets: &str| test_step(name, &format!("{selection} --no-fail-fast {targets}"));
-    // Tests of the program mostly wait, and the others mostly compute.
+    let simulated = SIMULATED.map(|name| format!("--test {name}")).join(" ");
+    // Simulations have no deadlines, so they take the processor time that the other tests leave.
+    let background = [step("scenarios", &simulated).in_background()];
+    // Tests of the program mostly wait, and those of the libraries mostly compute.
     let waiting =
         [step("program", "--test cli"), step("real processes", "--test real -- --ignored")];
     let computing = [step("libraries", &other_targets(workspace)), step("doc tests", "--doc")];
     thread::scope(|scope| {
-        let other = scope.spawn(|| Report::of(&waiting, root));
+        let background = scope.spawn(|| Report::of(&background, root));
+        let waiting = scope.spawn(|| Report::of(&waiting, root));
         report.add(Report::of(&computing, root));
-        report.add(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        report.add(join(waiting));
+        report.add(join(background));
     });
-    // Alone, because legacy peers fail under load.
-    if has_peers {
-        interop::run_tests(workspace, None, &mut report);
-    }
     report.finish()
+}
+
+/// Runs the tests with legacy peers during the build. They mostly wait, but fail under load, so the build
+/// has the lowest priority meanwhile.
+fn build_beside_interop(
+    build: Step,
+    workspace: &Workspace,
+    report: &mut Report,
+) -> Result<(), Box<dyn Error>> {
+    /// Time for the tests to pass Cargo's lock. If the build gets it first, they only start later.
+    const HEAD_START: Duration = Duration::from_secs(2);
+    let root = &workspace.root;
+    let first = format!("{} --test interop --no-run", workspace.selection());
+    thread::scope(|scope| {
+        let first = scope.spawn(|| cargo_test("build for interop", &first).run(root));
+        interop::install_peers(root)?;
+        join(first)?;
+        let rest = scope.spawn(|| {
+            thread::sleep(HEAD_START);
+            build.in_background().run(root)
+        });
+        interop::run_tests(workspace, None, report);
+        Ok(join(rest)?)
+    })
+}
+
+/// The test programs that run scenarios in the simulator.
+const SIMULATED: [&str; 3] = ["byzantine", "chaos", "scenarios"];
+
+fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// What has failed, and what has not run.
@@ -101,17 +140,18 @@ impl Report {
 fn test_step(name: &str, arguments: &str) -> Step {
     // Property tests take the same inputs each time: new ones are for whoever runs `cargo test`, and
     // must not fail somebody else's change.
-    let step = Step::new(name, &format!("cargo test {arguments}")).env("PROPTEST_RNG_SEED", "1");
+    let step = cargo_test(name, arguments).env("PROPTEST_RNG_SEED", "1");
     // Tests on real sockets wait most of the time.
     let is_small = available_parallelism().is_ok_and(|cores| cores.get() < 4);
     if is_small { step.env("RUST_TEST_THREADS", "4") } else { step }
 }
 
-/// Selects what `cargo test` runs, without the doc tests and the tests of the program.
+/// Selects what `cargo test` runs, without the doc tests, the scenarios and the tests of the program.
 fn other_targets(workspace: &Workspace) -> String {
     let packages = workspace.packages.iter().filter(|package| package.name != "rs2p-nat");
     let targets = packages.flat_map(|package| &package.targets).filter(|target| target.test);
-    let named = targets.filter(|it| ["test", "example"].contains(&&*it.kind) && it.name != "cli");
+    let named = targets.filter(|it| ["test", "example"].contains(&&*it.kind));
+    let named = named.filter(|it| it.name != "cli" && !SIMULATED.contains(&&*it.name));
     let named: BTreeSet<_> = named.map(|it| format!(" --{} {}", it.kind, it.name)).collect();
     "--lib --bins".to_owned() + &named.into_iter().collect::<String>()
 }
@@ -131,7 +171,7 @@ mod tests {
     #[test]
     fn every_kind_of_target_is_selected() {
         let targets = other_targets(&Workspace::load().unwrap());
-        for target in ["--lib", "--bins", "--test scenarios", "--example sync"] {
+        for target in ["--lib", "--bins", "--test mesh", "--example sync"] {
             assert!(targets.contains(target), "{target}: {targets}");
         }
     }
