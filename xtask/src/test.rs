@@ -136,7 +136,7 @@ impl Report {
     }
 }
 
-/// Plain `cargo test`, so that a fresh machine needs nothing else.
+/// Uses Cargo's own test runner, so that a fresh machine needs nothing else.
 fn test_step(name: &str, arguments: &str) -> Step {
     // Property tests take the same inputs each time: new ones are for whoever runs `cargo test`, and
     // must not fail somebody else's change.

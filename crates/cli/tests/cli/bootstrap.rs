@@ -59,7 +59,8 @@ fn who_has_gone_without_a_word_is_passed_over_and_struck_out() {
     gone.kill();
     let mut node = Node::start(&["--bootstrap", &seed.address]);
     assert_eq!(node.ask("peers")["peers"], json!([]));
-    // In the background, the node registers, and then removes the other entry.
+    // In the background, the node registers, and then removes the other entry. Chord reports no
+    // changes, so this polls.
     let mut entries = Value::Null;
     let is_done = (0..3_000).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(10));
