@@ -186,10 +186,14 @@ mod tests {
         // The node may have hung up already.
         let _ = garbage.write_all(&[0xff; 100_000]);
 
-        // All are killed at once.
+        // All are killed at once. A setting is on the disk of its writer, who answers only after
+        // `set` has returned. The copies of the others may not be written yet.
+        assert_eq!(three.get("colour"), "\"red\"");
         [one, two, three].into_iter().for_each(Process::kill);
-        let mut one = Process::start(&file("one"), &[]);
-        assert_eq!((one.get("colour"), one.get("limits/cpu")), ("\"red\"".into(), "\"2\"".into()));
-        one.kill();
+        let mut three = Process::start(&file("three"), &[]);
+        assert_eq!(three.get("colour"), "\"red\"");
+        let mut two = Process::start(&file("two"), &[&three.address]);
+        assert_eq!((two.get("colour"), two.get("limits/cpu")), ("\"red\"".into(), "\"2\"".into()));
+        [two, three].into_iter().for_each(Process::kill);
     }
 }
