@@ -27,7 +27,11 @@ const HEAVY: [&str; 11] = [
 
 /// `cargo test` with these arguments. Cargo keeps its results apart from those of a plain `cargo test`.
 pub(crate) fn cargo_test(name: &str, arguments: &str) -> Step {
-    let step = Step::new(name, &format!("cargo test {arguments}"));
+    let mut step = Step::new(name, &format!("cargo test {arguments}"));
+    if cfg!(target_os = "linux") {
+        // The compiler takes a tenth less time when its allocator, jemalloc, uses huge pages.
+        step = step.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     match env::current_exe() {
         Ok(program) => step.env("RUSTC_WORKSPACE_WRAPPER", program.to_string_lossy()),
         Err(_) => step,

@@ -37,7 +37,8 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
         |name, targets: &str| test_step(name, &format!("{selection} --no-fail-fast {targets}"));
     let simulated = SIMULATED.map(|name| format!("--test {name}")).join(" ");
     // Simulations have no deadlines, so they take the processor time that the other tests leave.
-    let background = [step("scenarios", &simulated).in_background()];
+    let scenarios = step("scenarios", &simulated).env("GLIBC_TUNABLES", HUGE_PAGES);
+    let background = [scenarios.in_background()];
     // Tests of the program mostly wait, and those of the libraries mostly compute.
     let waiting =
         [step("program", "--test cli"), step("real processes", "--test real -- --ignored")];
@@ -78,6 +79,9 @@ fn build_beside_interop(
 
 /// The test programs that run scenarios in the simulator.
 const SIMULATED: [&str; 3] = ["byzantine", "chaos", "scenarios"];
+
+/// Makes the allocator of glibc use huge pages. Not for tests that measure their memory.
+const HUGE_PAGES: &str = "glibc.malloc.hugetlb=1";
 
 fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
