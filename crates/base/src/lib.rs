@@ -63,59 +63,47 @@
 //! Links over `net::Tcp` are not encrypted, and nodes do not authenticate each other. `net::Noise`
 //! does both. [`LinkConfig`] limits what a peer can send and how long it can stay silent.
 
-mod authentication;
+mod crypto;
 mod deprecated;
 mod endpoint;
-#[cfg(feature = "noise")]
-mod fingerprint;
-mod handshake;
-mod identity;
 mod ip_prefix;
 mod link;
-mod links;
-mod local_node;
 mod machine;
 mod max_map;
 #[cfg(feature = "plain")]
 pub mod net;
 mod network_id;
-#[cfg(feature = "noise")]
-mod network_key;
 mod node_id;
+mod vec_map;
+
+pub use crypto::authentication::Authentication;
+#[cfg(feature = "noise")]
+pub use crypto::fingerprint::Fingerprint;
+pub use crypto::identity::{Identity, Signature};
+#[cfg(feature = "noise")]
+pub use crypto::network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 #[cfg(feature = "noise")]
 #[doc(hidden)]
-pub mod noise;
-mod out_frame;
-mod revocation;
-mod vec_map;
-mod version;
-mod window;
-
-pub use authentication::Authentication;
+pub use crypto::noise;
+pub use crypto::revocation::RevocationList;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Highest, Protocol};
 pub use endpoint::{Endpoint, EndpointError};
-#[cfg(feature = "noise")]
-pub use fingerprint::Fingerprint;
-pub use handshake::{Capability, Handshake, HandshakeError};
-pub use identity::{Identity, Signature};
 pub use ip_prefix::IpPrefix;
 pub use link::QueueFull;
+pub use link::handshake::{Capability, Handshake, HandshakeError};
+pub use link::links::{LinkEvent, Links};
+pub use link::local_node::{LinkConfig, LocalNode};
+#[doc(hidden)]
+pub use link::out_frame::COMPRESS_FROM;
+pub use link::out_frame::{Fanout, OutFrame};
+pub use link::version::{ProtocolVersion, VersionMismatch};
 #[doc(hidden)]
 pub use link::{Link, LinkOutput};
-pub use links::{LinkEvent, Links};
-pub use local_node::{LinkConfig, LocalNode};
 pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
-#[cfg(feature = "noise")]
-pub use network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 pub use node_id::{NodeId, NodeIdError};
-#[doc(hidden)]
-pub use out_frame::COMPRESS_FROM;
-pub use out_frame::{Fanout, OutFrame};
-pub use revocation::RevocationList;
 pub use rs2p_machine::{Deadlines, DialId, LinkId, Machine, Origin, RequestId, Time};
 #[doc(hidden)]
 pub use vec_map::VecMap;
-pub use version::{ProtocolVersion, VersionMismatch};

@@ -11,9 +11,9 @@ use rs2p_wire::{
 use thiserror::Error;
 
 use crate::endpoint::Endpoint;
-use crate::handshake::HandshakeError;
-use crate::out_frame::OutFrame;
-use crate::version::VersionMismatch;
+use crate::link::handshake::HandshakeError;
+use crate::link::out_frame::OutFrame;
+use crate::link::version::VersionMismatch;
 
 /// An input from a driver to a state machine.
 pub type Input = rs2p_machine::Input<OutFrame>;

@@ -46,13 +46,7 @@
 
 mod address_book;
 mod backpressure;
-#[cfg(feature = "plain")]
-mod batch;
 mod broadcasts;
-#[cfg(feature = "plain")]
-mod builder;
-#[cfg(feature = "plain")]
-mod builder_options;
 mod config;
 mod context;
 mod custom_messages;
@@ -64,19 +58,15 @@ mod event;
 mod exchange;
 mod exclusion;
 mod gate;
-#[cfg(feature = "plain")]
-mod handle;
 mod handlers;
-#[cfg(feature = "plain")]
-mod inbox;
 mod init;
 mod isolation;
 mod known_peers;
-#[cfg(feature = "lan")]
-mod lan;
 mod machine;
 mod messages;
 mod mixing;
+#[cfg(feature = "plain")]
+mod net;
 mod network_time;
 mod node;
 mod peer_links;
@@ -91,16 +81,12 @@ mod second_link;
 mod seen;
 mod settle;
 mod signatures;
-#[cfg(feature = "plain")]
-mod socket;
 mod status;
 mod topics;
 #[cfg(feature = "serde")]
 mod typed;
 mod versions;
 
-#[cfg(feature = "plain")]
-pub use builder::{MeshBuilder, StartError};
 pub use config::MeshConfig;
 pub use context::Context;
 pub use custom_messages::PeerKind;
@@ -111,19 +97,21 @@ pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SendError};
 pub use event::{MeshEvent, PeerInfo, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
-#[cfg(feature = "plain")]
-pub use handle::Handle;
 pub use init::MeshInit;
 #[doc(hidden)]
 pub use known_peers::{KnownPeer, KnownPeersError};
 pub use machine::Mesh;
+#[cfg(feature = "plain")]
+pub use net::builder::{MeshBuilder, StartError};
+#[cfg(feature = "plain")]
+pub use net::handle::Handle;
+#[cfg(feature = "plain")]
+pub use net::socket::MeshSocket;
 pub use node::{MeshNode, NodeEvent};
 pub use protocol::Protocol;
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
 pub use scope::Scope;
-#[cfg(feature = "plain")]
-pub use socket::MeshSocket;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]

@@ -84,89 +84,52 @@
 //!
 //! `docs/simulation.md` describes scenarios, faults and the command line.
 
-mod addresses;
-mod catalog;
-mod clock;
-mod datagrams;
 mod deprecated;
-mod dials;
-mod disk;
-mod disks;
-mod evidence;
-mod explore;
+mod engine;
 mod fault;
-mod figure_info;
-mod hold;
-#[cfg(test)]
-mod idle;
-mod init;
-mod invariant;
-mod links;
-mod losses;
-mod memory;
-mod nemesis;
-mod network;
-mod outcome;
-mod pace;
-mod panics;
-mod partition;
-mod pieces;
 #[cfg(feature = "cli")]
 mod program;
 mod report;
-mod rules;
-mod run;
 mod scenario;
-mod schedule;
-mod shrink;
-mod sim;
-mod simulation;
-mod spread;
-mod streams;
-mod tamper;
+mod search;
 mod test_bench;
-mod time;
 mod trace;
-mod tracer;
-mod trial;
-mod wheel;
-mod world;
 
-pub use catalog::{BuiltIn, Catalog, LayerEntry, Layers, Summary};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::NewNode;
-pub use disk::{Disk, DiskError, WriteId};
-pub use evidence::Evidence;
-pub use explore::explore;
+pub use engine::disk::{Disk, DiskError, WriteId};
+pub use engine::init::NodeInit;
+pub use engine::network::{Datagrams, Latency, Network, NotSquare};
+pub use engine::partition::Partition;
+pub use engine::rules::{Effect, NodeSet, Rule, RuleId};
+pub use engine::sim::{Crash, NodeIndex, Sim};
+pub use engine::streams::{exponential, stream};
+pub use engine::tamper::{Fate, Tamper, Tampered};
 pub use fault::{Fault, FaultSpec, PlannedFault, Target, kinds as faults};
-pub use figure_info::{FigureInfo, FigureRole};
-pub use init::NodeInit;
-pub use invariant::{Broken, Violation, Watch};
-pub use losses::{Loss, LossReason, Queued};
-pub use network::{Datagrams, Latency, Network, NotSquare};
-pub use outcome::{
-    BoundOutcome, Distribution, Failure, FaultOutcome, Graph, GraphNode, Outcome, PhaseOutcome,
-    Series, Speed, TraceWindow,
-};
-pub use pace::Pace;
-pub use partition::Partition;
 #[cfg(feature = "cli")]
 pub use program::{Invocation, ProgramError, Runner, SimulatorOnly, main, main_with, side_by_side};
 pub use report::html as html_report;
 pub use rs2p_machine::{
     Deadlines, DialError, DialId, Disconnect, Input, LinkId, Machine, Origin, Output, Payload, Time,
 };
-pub use rules::{Effect, NodeSet, Rule, RuleId};
-pub use run::{Settings, planned_faults, run, trace};
+pub use scenario::catalog::{BuiltIn, Catalog, LayerEntry, Layers, Summary};
+pub use scenario::evidence::Evidence;
+pub use scenario::figure_info::{FigureInfo, FigureRole};
+pub use scenario::invariant::{Broken, Violation, Watch};
+pub use scenario::outcome::{
+    BoundOutcome, Distribution, Failure, FaultOutcome, Graph, GraphNode, Outcome, PhaseOutcome,
+    Series, Speed, TraceWindow,
+};
+pub use scenario::pace::Pace;
+pub use scenario::run::{Settings, planned_faults, run, trace};
+pub use scenario::schedule::{Played, Stop, Testbed, Tick, play};
+pub use scenario::spread::{Quantity, Span, Spread};
+pub use scenario::trial::Trial;
+pub use scenario::world::World;
 pub use scenario::{Bound, FIGURES, Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
-pub use schedule::{Played, Stop, Testbed, Tick, play};
-pub use shrink::shrink;
-pub use sim::{Crash, NodeIndex, Sim};
-pub use spread::{Quantity, Span, Spread};
-pub use streams::{exponential, stream};
-pub use tamper::{Fate, Tamper, Tampered};
+pub use search::explore::explore;
+pub use search::shrink::shrink;
 pub use test_bench::{SentDatagram, TestBench};
+pub use trace::losses::{Loss, LossReason, Queued};
+pub use trace::tracer::{Content, Step, TraceRecord};
 pub use trace::{Counts, Moment, TraceDigest, What};
-pub use tracer::{Content, Step, TraceRecord};
-pub use trial::Trial;
-pub use world::World;

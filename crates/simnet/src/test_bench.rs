@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_machine::{DialError, DialId, Input, LinkId, Machine, Origin, Output, Payload, Time};
 
-use crate::links::{AddressOf, CloseReasonOf};
+use crate::engine::links::{AddressOf, CloseReasonOf};
 
 /// Runs one [`Machine`] in virtual time. The test acts as its peers and its user.
 ///

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use rs2p_wire::{IdEncoding, Message, SubFlag};
 
 use super::{Link, LinkOutput};
-use crate::handshake::{Capability, Handshake};
+use crate::link::handshake::{Capability, Handshake};
+use crate::link::version::VersionMismatch;
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
-use crate::version::VersionMismatch;
 use rs2p_machine::Time;
 
 impl Link {

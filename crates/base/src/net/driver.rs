@@ -33,8 +33,8 @@ use super::transport::{Connection, Transport};
 use super::udp::{Batch, Udp};
 use super::write_link::Outbound;
 use crate::endpoint::Endpoint;
+use crate::link::out_frame::OutFrame;
 use crate::machine::{CloseReason, DialError, Input, Output};
-use crate::out_frame::OutFrame;
 use rs2p_machine::{DialId, LinkId, Machine, Origin, Time};
 use rs2p_wire::RawFrame;
 

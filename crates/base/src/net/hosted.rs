@@ -10,8 +10,8 @@ use rs2p_wire::RawFrame;
 use tokio::sync::oneshot;
 
 use super::events::{Offered, Subscriber};
+use crate::link::out_frame::OutFrame;
 use crate::machine::{Input, Output};
-use crate::out_frame::OutFrame;
 
 /// What the driver needs from a [`Hosted`] machine.
 pub(super) trait AnyHosted: Send + 'static {

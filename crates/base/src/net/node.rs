@@ -23,7 +23,7 @@ use super::receive;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use super::udp::Udp;
 use crate::endpoint::Endpoint;
-use crate::out_frame::OutFrame;
+use crate::link::out_frame::OutFrame;
 use rs2p_machine::Time;
 use rs2p_machine::{Machine, RequestId};
 

@@ -11,10 +11,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 
 use super::transport::{self, Connection, Incoming, Listener, Transport};
+use crate::crypto::identity::{Identity, Signature};
+use crate::crypto::network_key::NetworkKey;
+use crate::crypto::noise::{self, Dialling, MESSAGE, Session};
 use crate::endpoint::Endpoint;
-use crate::identity::{Identity, Signature};
-use crate::network_key::NetworkKey;
-use crate::noise::{self, Dialling, MESSAGE, Session};
 
 /// Encrypts the streams of another transport. Only nodes with the same [`NetworkKey`] can connect, and each
 /// proves its [`Identity`].

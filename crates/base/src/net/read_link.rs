@@ -22,7 +22,7 @@ use super::link_slots::Slot;
 use super::receive_memory::{ReceiveMemory, Reserved};
 use super::send_queue::SendQueue;
 use super::transport;
-use crate::authentication::Authentication;
+use crate::crypto::authentication::Authentication;
 use crate::machine::{CloseReason, Input};
 use crate::node_id::NodeId;
 use rs2p_machine::{LinkId, Time};

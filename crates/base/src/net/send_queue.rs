@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::out_frame::OutFrame;
+use crate::link::out_frame::OutFrame;
 
 /// Memory for frames that only one link sends, such as answers: a peer could request many of them and
 /// read none, on many links.

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 #[cfg(feature = "websocket")]
 use tokio_util::io::{CopyToBytes, SinkWriter, StreamReader};
 
+use crate::crypto::identity::Identity;
 use crate::endpoint::Endpoint;
-use crate::identity::Identity;
 use crate::node_id::NodeId;
 
 /// Opens byte streams. Implementations include TCP, an in-memory transport for tests, and wrappers

@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout};
 
 use super::driver::Driver;
 use super::send_queue::{Queued, SendQueue};
+use crate::link::out_frame::OutFrame;
 use crate::machine::{CloseReason, Input};
-use crate::out_frame::OutFrame;
 use rs2p_machine::LinkId;
 
 type Writer = Box<dyn AsyncWrite + Send + Unpin>;

@@ -5,7 +5,7 @@ use rand::seq::IndexedRandom as _;
 
 use super::options::Options;
 use super::{Fault, PlannedFault, Target};
-use crate::streams::stream;
+use crate::engine::streams::stream;
 
 pub(super) const NAME: &str = "chaos";
 

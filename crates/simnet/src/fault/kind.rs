@@ -8,10 +8,10 @@ use rs2p_machine::Machine;
 use super::chaos::Surroundings;
 use super::options::Options;
 use super::target::Target;
-use crate::nemesis::{Scene, Tick};
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::engine::sim::NodeIndex;
+use crate::fault::nemesis::{Scene, Tick};
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 /// A kind of fault, with the values of its options. Its `Display` names it in reports, followed by
 /// the nodes: `partition` "of 50 nodes".

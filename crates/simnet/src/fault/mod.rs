@@ -6,6 +6,7 @@
 mod chaos;
 mod kind;
 pub mod kinds;
+pub(crate) mod nemesis;
 mod options;
 mod spec;
 mod target;
@@ -15,10 +16,10 @@ use std::fmt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_machine::Machine;
 
-use crate::nemesis::{Scene, Tick};
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::engine::sim::NodeIndex;
+use crate::fault::nemesis::{Scene, Tick};
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 pub(crate) use chaos::Surroundings;
 use kind::Kind;

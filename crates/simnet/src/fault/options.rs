@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use toml::Table;
 
-use crate::sim::Crash;
-use crate::spread::{Quantity, Span, Spread};
+use crate::engine::sim::Crash;
+use crate::scenario::spread::{Quantity, Span, Spread};
 
 /// The table of a fault in a scenario. Each option is drawn when it is read, so that a kind reads
 /// and draws its options in one function.

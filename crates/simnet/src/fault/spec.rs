@@ -8,7 +8,7 @@ use toml::Table;
 use super::chaos::{self, Chaos, Surroundings};
 use super::options::Options;
 use super::{Fault, PlannedFault, Target};
-use crate::spread::Span;
+use crate::scenario::spread::Span;
 
 /// The definition of a fault in a scenario file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]

@@ -6,8 +6,8 @@ use std::fmt;
 use rand::seq::SliceRandom as _;
 
 use super::options::Options;
-use crate::sim::NodeIndex;
-use crate::streams::stream;
+use crate::engine::sim::NodeIndex;
+use crate::engine::streams::stream;
 
 /// The nodes that a fault affects, chosen among those that are up when it begins.
 #[derive(Clone, Debug, PartialEq)]

@@ -12,8 +12,8 @@ use super::error::ProgramError;
 use super::runner::Runner;
 use super::shard::Shard;
 use super::{launch, number_set};
-use crate::outcome::TraceWindow;
-use crate::run::Settings;
+use crate::scenario::outcome::TraceWindow;
+use crate::scenario::run::Settings;
 
 /// Run scenarios in the simulator: thousands of nodes in one process, in virtual time.
 ///

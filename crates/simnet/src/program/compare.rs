@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::figures;
-use crate::outcome::{BoundOutcome, Outcome, PhaseOutcome};
+use crate::scenario::outcome::{BoundOutcome, Outcome, PhaseOutcome};
 
 /// The difference between two sets of outcomes.
 #[derive(Debug, Default)]

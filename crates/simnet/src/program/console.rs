@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use super::error::ProgramError;
-use crate::outcome::Outcome;
+use crate::scenario::outcome::Outcome;
 
 /// Where text goes: with `--json`, standard output is for outcomes only.
 pub(super) struct Console {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::numbers;
-use crate::outcome::Outcome;
+use crate::scenario::outcome::Outcome;
 
 /// A column of the table.
 #[derive(Clone, Copy)]

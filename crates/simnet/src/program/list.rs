@@ -5,9 +5,9 @@ use std::fmt::{Display, Write as _};
 use super::console::Console;
 use super::error::ProgramError;
 use super::{numbers, plan};
-use crate::catalog::{Catalog, LayerEntry};
-use crate::figure_info::{self, FigureInfo};
 use crate::scenario::FIGURES;
+use crate::scenario::catalog::{Catalog, LayerEntry};
+use crate::scenario::figure_info::{self, FigureInfo};
 
 /// Prints the built-in scenarios, and the names that scenarios of each layer can use.
 pub(super) fn list(catalog: &Catalog) -> Result<bool, ProgramError> {

@@ -12,7 +12,7 @@ use super::results::Results;
 use super::shard::Shard;
 use super::store::{self, ShardFile};
 use super::{failures, numbers, table};
-use crate::catalog::Catalog;
+use crate::scenario::catalog::Catalog;
 
 /// Returns whether all shards are present and all runs passed.
 pub(super) fn run(catalog: &Catalog, args: &MergeArgs) -> Result<bool, ProgramError> {

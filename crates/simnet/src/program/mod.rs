@@ -36,8 +36,8 @@ use self::console::Console;
 use self::plan::Plan;
 use self::progress::{Lines, Progress};
 use self::results::Results;
-use crate::catalog::{Catalog, Layers};
-use crate::outcome::Outcome;
+use crate::scenario::catalog::{Catalog, Layers};
+use crate::scenario::outcome::Outcome;
 
 pub use self::error::ProgramError;
 pub use self::runner::{Invocation, Runner, SimulatorOnly};

@@ -1,10 +1,10 @@
 //! Turns a panic during a run into a failure of that run, with its seed.
 
-use crate::catalog::Catalog;
-use crate::outcome::{Failure, Graph, Outcome, Speed};
-use crate::panics::{self, Panic};
-use crate::run::Settings;
 use crate::scenario::ScenarioError;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::{Failure, Graph, Outcome, Speed};
+use crate::scenario::run::Settings;
+use crate::search::panics::{self, Panic};
 
 /// Runs a scenario, as [`Catalog::run`].
 ///

@@ -11,8 +11,8 @@ use super::error::ProgramError;
 use super::launch::{self, quoted};
 use super::number_set;
 use super::shard::Shard;
-use crate::catalog::{Catalog, Summary};
-use crate::run::Settings;
+use crate::scenario::catalog::{Catalog, Summary};
+use crate::scenario::run::Settings;
 
 /// All runs of a command: each scenario with each seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,8 +236,8 @@ pub(crate) mod tests {
     use super::super::args;
     use super::super::runner::SimulatorOnly;
     use super::*;
-    use crate::idle::{IdleTrial, Other};
-    use crate::trial::Trial as _;
+    use crate::engine::idle::{IdleTrial, Other};
+    use crate::scenario::trial::Trial as _;
 
     const EMPTY: Catalog = Catalog::empty();
 

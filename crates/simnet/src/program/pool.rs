@@ -7,9 +7,9 @@ use std::thread;
 use super::panics;
 use super::plan::{Job, Plan};
 use super::progress::Progress;
-use crate::catalog::Catalog;
-use crate::outcome::Outcome;
 use crate::scenario::ScenarioError;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::Outcome;
 
 /// The runs of a command.
 pub(super) struct Runs<'a> {

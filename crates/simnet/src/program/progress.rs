@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::numbers;
 use super::plan::Job;
-use crate::outcome::Outcome;
+use crate::scenario::outcome::Outcome;
 
 /// The progress of all runs, weighted by their estimated duration.
 pub(super) struct Progress {

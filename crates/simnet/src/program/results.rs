@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::Job;
-use crate::outcome::{Graph, Outcome};
+use crate::scenario::outcome::{Graph, Outcome};
 
 /// Outcomes by scenario and seed.
 ///
@@ -92,7 +92,7 @@ const WHOLE: usize = 10;
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::outcome::{BoundOutcome, Failure, PhaseOutcome, Series, Speed};
+    use crate::scenario::outcome::{BoundOutcome, Failure, PhaseOutcome, Series, Speed};
 
     /// A run with one phase, these figures, and one bound.
     pub(crate) fn outcome(

@@ -9,9 +9,9 @@ use super::plan::{self, Job};
 use super::progress::{Lines, Progress};
 use super::results::Results;
 use super::{launch, store};
-use crate::catalog::Catalog;
-use crate::outcome::Outcome;
-use crate::run::Settings;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::Outcome;
+use crate::scenario::run::Settings;
 
 /// Another way to run a scenario, such as with real processes, with its own options on the command
 /// line.

@@ -7,9 +7,9 @@ use super::error::ProgramError;
 use super::panics;
 use super::plan::{Job, Plan};
 use super::results::Results;
-use crate::catalog::Catalog;
-use crate::outcome::{Failure, Outcome};
-use crate::run::Settings;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::{Failure, Outcome};
+use crate::scenario::run::Settings;
 
 /// Shrinks the first failing run of each scenario, and describes the results.
 pub(super) fn run(
@@ -43,7 +43,7 @@ fn shrunk(
     let others = |kept: &[usize]| &all - &kept.iter().copied().collect();
     let rule = failed.failures.first().map_or("", |failure| failure.rule.as_str());
     let (mut runs, mut smallest) = (0, Failure::default());
-    let needed = crate::shrink::shrink(&planned, |kept| {
+    let needed = crate::search::shrink::shrink(&planned, |kept| {
         runs += 1;
         let settings = Settings { without: others(kept), ..settings.clone() };
         let failures = panics::run(catalog, source, &settings, &mut |_| ())
@@ -88,8 +88,8 @@ fn shrunk(
 mod tests {
     use super::super::plan::tests::plan;
     use super::*;
-    use crate::idle::IdleTrial;
-    use crate::trial::Trial as _;
+    use crate::engine::idle::IdleTrial;
+    use crate::scenario::trial::Trial as _;
 
     #[test]
     fn the_shrunk_run_is_described_with_the_commands_that_repeat_and_trace_it() {

@@ -2,8 +2,8 @@
 
 use super::figures;
 use super::table::{Cell, aligned, left, right};
-use crate::outcome::{Outcome, PhaseOutcome};
 use crate::scenario::Bound;
+use crate::scenario::outcome::{Outcome, PhaseOutcome};
 
 /// A table with the figures and bounds of two outcomes of one scenario, each with a heading: those that
 /// have bounds first, then those that both outcomes have. For the output of a

@@ -11,8 +11,8 @@ use super::error::ProgramError;
 use super::plan::Plan;
 use super::results::Results;
 use super::shard::Shard;
-use crate::catalog::Catalog;
-use crate::outcome::Outcome;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::Outcome;
 
 /// The results of a shard. `O` is an [`Outcome`], or a reference for writing.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

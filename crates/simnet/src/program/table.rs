@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::figures::{self, Column};
 use super::numbers;
 use super::results::Results;
-use crate::outcome::Outcome;
+use crate::scenario::outcome::Outcome;
 
 /// A row for each run, or one for each scenario with many seeds. `with_digest` adds the digests.
 pub(super) fn table(results: &Results, with_digest: bool) -> String {

@@ -7,8 +7,8 @@ use super::args::RunArgs;
 use super::console::Console;
 use super::error::ProgramError;
 use super::plan::Plan;
-use crate::catalog::Catalog;
-use crate::outcome::TraceWindow;
+use crate::scenario::catalog::Catalog;
+use crate::scenario::outcome::TraceWindow;
 
 /// Prints the trace, and then the failures. Returns whether there were none.
 pub(super) fn run(

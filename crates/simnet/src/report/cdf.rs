@@ -6,7 +6,7 @@ use super::axis::Axis;
 use super::figure::{ACROSS, FOOT, Figure, Frame, HEIGHT, Place, WIDTH};
 use super::number::{Scale, grouped, humane};
 use super::thin::thinned;
-use crate::outcome::Distribution;
+use crate::scenario::outcome::Distribution;
 
 /// A plot of a distribution.
 pub(super) struct Cdf<'a> {

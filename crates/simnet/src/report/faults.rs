@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use super::escape::Escaped;
 use super::number::grouped;
 use super::run::moment;
-use crate::outcome::PhaseOutcome;
+use crate::scenario::outcome::PhaseOutcome;
 
 /// A row for each fault, with the number that the command line and the plots use.
 pub(super) struct Faults<'a>(pub(super) &'a [PhaseOutcome]);

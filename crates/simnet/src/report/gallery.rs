@@ -8,7 +8,7 @@ use super::overview::Verdict;
 use super::page::Entry;
 use super::series::Line;
 use super::timeline::Timeline;
-use crate::outcome::Series;
+use crate::scenario::outcome::Series;
 
 /// A card for each run that has a section.
 pub(super) struct Gallery<'a>(pub(super) &'a [Entry<'a>]);

@@ -1,9 +1,9 @@
 //! Figures in words, with their units.
 
 use super::number::{humane, percent, plain};
-use crate::catalog::LayerEntry;
-use crate::figure_info;
-use crate::outcome::{Outcome, Series};
+use crate::scenario::catalog::LayerEntry;
+use crate::scenario::figure_info;
+use crate::scenario::outcome::{Outcome, Series};
 
 /// The descriptions of the figures of one layer.
 #[derive(Clone, Copy)]

@@ -6,7 +6,7 @@ use std::fmt::{self, Display};
 
 use super::figure::{Figure, Place};
 use super::number::grouped;
-use crate::outcome::{Graph, GraphNode};
+use crate::scenario::outcome::{Graph, GraphNode};
 
 /// A drawing of a network, with its key.
 pub(super) struct Ring<'a> {

@@ -24,8 +24,8 @@ mod tests;
 mod thin;
 mod timeline;
 
-use crate::catalog::LayerEntry;
-use crate::outcome::Outcome;
+use crate::scenario::catalog::LayerEntry;
+use crate::scenario::outcome::Outcome;
 
 /// Renders a report of runs: charts, bounds, figures, and the final network of each.
 ///

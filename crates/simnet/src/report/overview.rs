@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use super::escape::Escaped;
 use super::number::{grouped, humane};
 use super::page::Entry;
-use crate::outcome::{BoundOutcome, Outcome};
+use crate::scenario::outcome::{BoundOutcome, Outcome};
 
 /// A row for each run; those with a section lead there.
 pub(super) struct Overview<'a>(pub(super) &'a [Entry<'a>]);

@@ -8,8 +8,8 @@ use super::gallery::Gallery;
 use super::glossary::Glossary;
 use super::overview::Overview;
 use super::run::Run;
-use crate::catalog::LayerEntry;
-use crate::outcome::Outcome;
+use crate::scenario::catalog::LayerEntry;
+use crate::scenario::outcome::Outcome;
 
 /// A whole HTML document.
 pub(super) struct Page<'a> {

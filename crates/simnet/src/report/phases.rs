@@ -7,7 +7,7 @@ use super::escape::Escaped;
 use super::glossary::Glossary;
 use super::overview::bounded_figure;
 use super::run::moment;
-use crate::outcome::{BoundOutcome, PhaseOutcome};
+use crate::scenario::outcome::{BoundOutcome, PhaseOutcome};
 
 /// The phases and their bounds.
 pub(super) struct Bounds<'a>(pub(super) &'a [PhaseOutcome], pub(super) Glossary<'a>);

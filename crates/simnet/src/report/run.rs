@@ -12,7 +12,7 @@ use super::overview::{Verdict, memory, pace};
 use super::phases::{Bounds, Figures};
 use super::series::Line;
 use super::timeline::Timeline;
-use crate::outcome::{Distribution, Failure, Outcome};
+use crate::scenario::outcome::{Distribution, Failure, Outcome};
 
 /// All there is about a run.
 pub(super) struct Run<'a> {

@@ -8,7 +8,7 @@ use super::number::{Scale, humane, percent};
 use super::run::moment;
 use super::thin::thinned;
 use super::timeline::Timeline;
-use crate::outcome::Series;
+use crate::scenario::outcome::Series;
 
 /// A plot of a series.
 pub(super) struct Line<'a> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::html;
-use crate::outcome::{
+use crate::scenario::outcome::{
     BoundOutcome, Distribution, Failure, FaultOutcome, Graph, GraphNode, Outcome, PhaseOutcome,
     Series, Speed, TraceWindow,
 };

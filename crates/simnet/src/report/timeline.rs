@@ -8,7 +8,7 @@ use super::faults::span;
 use super::figure::{ACROSS, FOOT, HEIGHT, Place};
 use super::number::Scale;
 use super::run::moment;
-use crate::outcome::{FaultOutcome, Outcome};
+use crate::scenario::outcome::{FaultOutcome, Outcome};
 
 /// The time of a run, laid out once for all of its plots.
 pub(super) struct Timeline<'a> {

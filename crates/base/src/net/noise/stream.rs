@@ -11,7 +11,7 @@ use bytes::{Buf as _, BufMut as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::super::transport::Connection;
-use crate::noise::{HEADER, MAX_TEXT, Session, TAG};
+use crate::crypto::noise::{HEADER, MAX_TEXT, Session, TAG};
 
 /// Read at a time, unless a longer record has begun.
 const CHUNK: usize = 16 << 10;

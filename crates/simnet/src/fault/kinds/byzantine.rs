@@ -6,14 +6,14 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
 use rs2p_machine::Machine;
 
+use crate::engine::sim::NodeIndex;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::simulation::misbehave;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::scenario::simulation::misbehave;
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 /// Nodes misbehave in one of the ways that their layer defines.
 #[derive(Clone, Debug, PartialEq)]

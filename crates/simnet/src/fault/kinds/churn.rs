@@ -11,11 +11,11 @@ use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
 use super::crash::{random_crash, silent};
-use crate::nemesis::{Scene, Tick};
-use crate::sim::{self, NodeIndex};
-use crate::spread::Span;
-use crate::streams::exponential;
-use crate::trial::Trial;
+use crate::engine::sim::{self, NodeIndex};
+use crate::engine::streams::exponential;
+use crate::fault::nemesis::{Scene, Tick};
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
 
 /// Nodes repeatedly stop and restart, independently of each other.
 #[derive(Clone, Debug, PartialEq)]

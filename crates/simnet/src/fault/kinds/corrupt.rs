@@ -4,12 +4,12 @@ use std::fmt;
 
 use rand::rngs::Xoshiro256PlusPlus;
 
+use crate::engine::sim::{Crash, NodeIndex};
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::{Crash, NodeIndex};
-use crate::trial::Trial;
+use crate::scenario::trial::Trial;
 
 /// Nodes stop, and restart with part of their disk corrupted. Checksummed data, such as that of
 /// [`Disk::commit`](crate::Disk::commit), is then lost. In other values, one bit is flipped.

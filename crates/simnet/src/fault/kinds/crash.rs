@@ -9,9 +9,9 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::Scene;
-use crate::sim::{self, NodeIndex};
-use crate::trial::Trial;
+use crate::engine::sim::{self, NodeIndex};
+use crate::fault::nemesis::Scene;
+use crate::scenario::trial::Trial;
 
 /// Nodes stop, and restart when the fault ends.
 #[derive(Clone, Debug, PartialEq)]

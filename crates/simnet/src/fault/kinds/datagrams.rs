@@ -10,11 +10,11 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::Scene;
-use crate::network;
-use crate::rules::Effect;
-use crate::spread::Span;
-use crate::trial::Trial;
+use crate::engine::network;
+use crate::engine::rules::Effect;
+use crate::fault::nemesis::Scene;
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
 
 /// Datagrams from these nodes are lost, duplicated or delayed, in addition to the network's own
 /// datagram faults.

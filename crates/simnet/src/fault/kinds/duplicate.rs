@@ -4,13 +4,13 @@ use std::fmt;
 
 use rand::rngs::Xoshiro256PlusPlus;
 
+use crate::engine::sim::NodeIndex;
 use crate::fault::Target;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
+use crate::scenario::trial::Trial;
 
 /// A second node starts from a copy of a running node's disk, as when a virtual machine is cloned.
 /// It has the same identity at another address, and stops when the fault ends. Scenarios check only

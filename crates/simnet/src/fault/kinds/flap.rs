@@ -10,10 +10,10 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::{Scene, Tick};
-use crate::sim::NodeIndex;
-use crate::spread::Span;
-use crate::trial::Trial;
+use crate::engine::sim::NodeIndex;
+use crate::fault::nemesis::{Scene, Tick};
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
 
 /// One link of each node is reset repeatedly.
 #[derive(Clone, Debug, PartialEq)]

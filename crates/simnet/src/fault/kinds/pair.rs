@@ -9,11 +9,11 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
+use crate::engine::rules::{Effect, NodeSet};
+use crate::engine::sim::NodeIndex;
 use crate::fault::Target;
-use crate::nemesis::Scene;
-use crate::rules::{Effect, NodeSet};
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
+use crate::fault::nemesis::Scene;
+use crate::scenario::trial::Trial;
 
 /// Blocks messages between two nodes, which still reach all others. Each target node loses contact
 /// with one of its peers or, if the target is a list, with the other listed nodes.

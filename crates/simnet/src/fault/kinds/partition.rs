@@ -9,9 +9,9 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::Scene;
-use crate::rules::{Effect, NodeSet};
-use crate::trial::Trial;
+use crate::engine::rules::{Effect, NodeSet};
+use crate::fault::nemesis::Scene;
+use crate::scenario::trial::Trial;
 
 /// Blocks messages between these nodes and all others.
 #[derive(Clone, Debug, PartialEq)]

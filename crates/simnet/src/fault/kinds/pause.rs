@@ -5,13 +5,13 @@ use std::fmt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_machine::Machine;
 
+use crate::engine::sim::NodeIndex;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 /// Nodes process nothing for a while, as if their system had suspended them. Links stay open.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,14 +5,14 @@ use std::fmt;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_machine::Machine;
 
-use crate::disk::DiskFault;
+use crate::engine::disk::DiskFault;
+use crate::engine::sim::NodeIndex;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 /// Hosts lose power during their next write, and restart when the fault ends. [`Disk`](crate::Disk)
 /// describes which data survives.
@@ -45,7 +45,7 @@ impl Kind for Power {
         scene.count(hits);
         // A slow write can last beyond the fault, and nothing would restart the node then.
         if hits > 0 && scene.world.disks.get(node).take_power_failure(u64::MAX) {
-            scene.world.crash(node, crate::sim::Crash::Host);
+            scene.world.crash(node, crate::engine::sim::Crash::Host);
         }
         scene.restart(node, true);
     }

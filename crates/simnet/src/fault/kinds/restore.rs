@@ -4,13 +4,13 @@ use std::fmt;
 
 use rand::rngs::Xoshiro256PlusPlus;
 
+use crate::engine::sim::NodeIndex;
 use crate::fault::Target;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::trial::Trial;
+use crate::scenario::trial::Trial;
 
 /// Nodes restart from an old copy of their disk, as from a backup or a virtual machine snapshot.
 /// The copy is taken when the fault begins, and restored when it ends. The nodes lose the writes in

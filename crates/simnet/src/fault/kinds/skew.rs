@@ -9,10 +9,10 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::spread::Span;
-use crate::trial::Trial;
+use crate::engine::sim::NodeIndex;
+use crate::fault::nemesis::Scene;
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
 
 /// Clocks are set to a wrong time.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,14 +7,14 @@ use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_machine::Machine;
 
+use crate::engine::sim::NodeIndex;
 use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
+use crate::fault::nemesis::Scene;
 use crate::fault::options::Options;
-use crate::nemesis::Scene;
-use crate::sim::NodeIndex;
-use crate::spread::Span;
-use crate::trial::Trial;
-use crate::world::World;
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
+use crate::scenario::world::World;
 
 /// Nodes take time to process each input.
 #[derive(Clone, Debug, PartialEq)]

@@ -10,10 +10,10 @@ use crate::fault::chaos::Surroundings;
 use crate::fault::kind::Kind;
 use crate::fault::options::Options;
 
-use crate::nemesis::Scene;
-use crate::rules::Effect;
-use crate::spread::Span;
-use crate::trial::Trial;
+use crate::engine::rules::Effect;
+use crate::fault::nemesis::Scene;
+use crate::scenario::spread::Span;
+use crate::scenario::trial::Trial;
 
 /// Delays the messages that these nodes send, but not those that they receive.
 #[derive(Clone, Debug, PartialEq)]

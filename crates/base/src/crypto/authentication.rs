@@ -1,0 +1,55 @@
+//! Verifies the senders of messages.
+
+use std::sync::Arc;
+
+use rs2p_wire::{Limits, MainFlag, Message};
+
+use crate::crypto::identity::Signature;
+use crate::link::handshake::Handshake;
+use crate::machine::CloseReason;
+use crate::node_id::NodeId;
+
+/// Verifies that the messages on one link come from their claimed senders. Drivers call it for each
+/// message.
+#[derive(Clone, Debug)]
+pub struct Authentication {
+    /// The node at the other end, if the transport has proof of that.
+    peer: Option<NodeId>,
+    /// Broadcasts have to be signed for this context.
+    signed_for: Option<Arc<str>>,
+}
+
+impl Authentication {
+    /// Creates the check for a link. `peer` is the id that the transport has authenticated, if any.
+    /// If `signed_for` is given, broadcasts have to be [signed](Message::signature) for this
+    /// context, the protocol id.
+    #[must_use]
+    pub fn new(peer: Option<NodeId>, signed_for: Option<Arc<str>>) -> Self {
+        Self { peer, signed_for }
+    }
+
+    /// Checks a message.
+    ///
+    /// # Errors
+    /// [`CloseReason::Impersonation`], [`CloseReason::Unsigned`], or a handshake that cannot be read.
+    pub fn check(&self, message: &Message, limits: &Limits) -> Result<(), CloseReason> {
+        if message.kind() == MainFlag::Broadcast {
+            let Some(context) = &self.signed_for else { return Ok(()) };
+            return if is_signed(message, context) { Ok(()) } else { Err(CloseReason::Unsigned) };
+        }
+        let Some(peer) = self.peer else { return Ok(()) };
+        if message.sender() != peer.to_text().as_str().as_bytes() {
+            return Err(CloseReason::Impersonation);
+        }
+        if Handshake::is_in(message) && Handshake::decode(message, limits)?.id != peer {
+            return Err(CloseReason::Impersonation);
+        }
+        Ok(())
+    }
+}
+
+fn is_signed(message: &Message, context: &str) -> bool {
+    let Some((signed, signature)) = message.signature() else { return false };
+    let signer = Signature::from_bytes(signature).signer(context, signed);
+    signer.is_some_and(|signer| message.sender() == signer.to_text().as_str().as_bytes())
+}

@@ -1,0 +1,159 @@
+//! Versions of protocols: how a handshake announces them, and which of them work together.
+
+use std::fmt;
+use std::ops::Range;
+
+use crate::endpoint::Endpoint;
+use crate::link::handshake::{Capability, Handshake};
+use crate::node_id::NodeId;
+
+/// The versions of one protocol that a node speaks.
+///
+/// Two nodes that both run a protocol use the highest version that both speak. If there is none,
+/// their link is closed as [`OtherVersion`](crate::CloseReason::OtherVersion) before any message.
+/// Legacy peers have no versions, and are never refused for them.
+#[derive(Clone, Copy, Debug)]
+pub struct ProtocolVersion {
+    name: &'static str,
+    version: u8,
+    oldest: u8,
+    unannounced: fn(&Handshake) -> Option<u8>,
+}
+
+impl ProtocolVersion {
+    /// Numbers in the list of compression methods that announce a version. They fit into 32 bits, as
+    /// all numbers do with which legacy peers were tested.
+    const CODES: Range<u64> = 1 << 30..1 << 31;
+
+    /// Creates the range that contains only this version of the named protocol.
+    #[must_use]
+    pub const fn new(name: &'static str, version: u8) -> Self {
+        Self { name, version, oldest: version, unannounced: |_| Some(1) }
+    }
+
+    /// Extends the range down to version `oldest`.
+    #[must_use]
+    pub const fn since(mut self, oldest: u8) -> Self {
+        self.oldest = if oldest < self.version { oldest } else { self.version };
+        self
+    }
+
+    /// Finds the version of an rs2p peer that announces no versions at all; `None` if it does not run
+    /// the protocol. By default, such a peer has version 1.
+    #[must_use]
+    pub const fn if_unannounced(mut self, version: fn(&Handshake) -> Option<u8>) -> Self {
+        self.unannounced = version;
+        self
+    }
+
+    /// The name of the protocol.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// The highest version that the node speaks.
+    #[must_use]
+    pub const fn version(&self) -> u8 {
+        self.version
+    }
+
+    /// The lowest version that the node speaks.
+    #[must_use]
+    pub const fn oldest(&self) -> u8 {
+        self.oldest
+    }
+
+    /// The number that announces it in [`Handshake::methods`]: 14 bits from the name, the lowest
+    /// version, and the highest one.
+    #[must_use]
+    pub fn code(&self) -> u64 {
+        // FNV-1a.
+        let mix = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        let tag = self.name.bytes().fold(0x811c_9dc5, mix) >> 18;
+        let low = u32::from(u16::from_be_bytes([self.oldest, self.version]));
+        Self::CODES.start | u64::from(tag << 16 | low)
+    }
+
+    /// A peer's versions of this protocol; `None` if it does not run it, or is a legacy peer.
+    #[must_use]
+    pub fn of_peer(&self, peer: &Handshake) -> Option<Self> {
+        if !peer.can(Capability::RS2P) {
+            return None;
+        }
+        if !announces_versions(peer) {
+            return (self.unannounced)(peer).map(|it| Self { version: it, oldest: it, ..*self });
+        }
+        let tag = self.code() >> 16;
+        let announced = peer.methods.iter().filter(|code| **code >> 16 == tag).map(|code| {
+            let [.., oldest, version] = code.to_be_bytes();
+            Self { version, ..*self }.since(oldest)
+        });
+        // Two names can have the same tag.
+        announced.max_by_key(|theirs| self.common(theirs))
+    }
+
+    /// The version to use with a peer; `None` if it does not run the protocol, or is a legacy peer.
+    ///
+    /// # Errors
+    /// There is no version that both speak.
+    pub fn agree(&self, peer: &Handshake) -> Result<Option<u8>, Box<VersionMismatch>> {
+        let Some(theirs) = self.of_peer(peer) else { return Ok(None) };
+        self.common(&theirs).map(Some).ok_or_else(|| {
+            let release = if peer.instance.is_some() { "97e3e5a" } else { "0dac5b3" };
+            Box::new(VersionMismatch {
+                protocol: self.name,
+                ours: self.version,
+                theirs: theirs.version,
+                release: (!announces_versions(peer)).then_some(release),
+                node: peer.id,
+                address: peer.address.clone(),
+            })
+        })
+    }
+
+    fn common(&self, other: &Self) -> Option<u8> {
+        Some(self.version.min(other.version)).filter(|it| *it >= self.oldest.max(other.oldest))
+    }
+}
+
+/// Two nodes run the same protocol, but have no version in common. Upgrade the node with the lower
+/// version. They exchanged only handshakes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VersionMismatch {
+    /// The name of the protocol.
+    pub protocol: &'static str,
+    /// This node's version.
+    pub ours: u8,
+    /// The other node's version.
+    pub theirs: u8,
+    /// The other node's release of rs2p, if it is one that announces no versions.
+    pub release: Option<&'static str>,
+    /// The other node's id.
+    pub node: NodeId,
+    /// The other node's address, if known.
+    pub address: Option<Endpoint>,
+}
+
+impl fmt::Display for VersionMismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { protocol, ours, theirs, release, node, address } = self;
+        match address {
+            Some(address) => write!(f, "the node at {address}")?,
+            None => write!(f, "the node {node}")?,
+        }
+        write!(f, " speaks {protocol} version {theirs}")?;
+        if let Some(release) = release {
+            write!(f, " (rs2p {release})")?;
+        }
+        let older = if theirs < ours { "that" } else { "this" };
+        write!(f, ", and this node {protocol} version {ours}: upgrade {older} node")
+    }
+}
+
+impl std::error::Error for VersionMismatch {}
+
+fn announces_versions(peer: &Handshake) -> bool {
+    peer.methods.iter().any(|code| ProtocolVersion::CODES.contains(code))
+}

@@ -1,0 +1,164 @@
+//! The async handle to one protocol of a node.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_base::{CloseReason, RequestId};
+
+use crate::context::Context;
+use crate::error::{ConnectError, MeshError};
+use crate::net::socket::MeshSocket;
+use crate::node::{MeshNode, NodeEvent};
+use crate::protocol::Protocol;
+use crate::protocols::{AnyEvent, Protocols};
+
+/// Access to one protocol of a running node: see [`MeshSocket::protocol`]. Clones are handles to the
+/// same node.
+pub struct Handle<P> {
+    mesh: MeshSocket,
+    protocol: PhantomData<fn() -> P>,
+}
+
+impl<P: Protocol> Handle<P> {
+    /// Of a node that runs this protocol.
+    pub(crate) fn new(mesh: MeshSocket) -> Self {
+        Self { mesh, protocol: PhantomData }
+    }
+
+    /// The mesh that the protocol runs on.
+    #[must_use]
+    pub fn mesh(&self) -> &MeshSocket {
+        &self.mesh
+    }
+
+    /// Calls `act` with the protocol on this thread. The node is locked meanwhile, so `act` should
+    /// be short.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    ///
+    /// # Panics
+    /// `act` uses this node through a handle. This also stops the node.
+    pub fn with<R>(
+        &self,
+        act: impl FnOnce(&mut P, &mut Context<'_, P>) -> R,
+    ) -> Result<R, Stopped> {
+        let act = |node: &mut MeshNode<Protocols>, now| {
+            node.with(now, |protocols, cx| protocols.with(cx, act))
+        };
+        self.mesh.node().call(act)?.ok_or(Stopped)
+    }
+
+    /// Calls `look` with a shared reference to the protocol, on this thread.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn read<R>(&self, look: impl FnOnce(&P) -> R) -> Result<R, Stopped> {
+        self.mesh.node().read(|node| node.get::<P>().map(look))?.ok_or(Stopped)
+    }
+
+    /// Calls `attempt` until it returns a value: once immediately, and again whenever a send queue
+    /// drains. Use it for operations that fail while send queues are full. Cancel safe if `attempt`
+    /// is.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn retry_when_flushed<R>(
+        &self,
+        mut attempt: impl FnMut(&mut P, &mut Context<'_, P>) -> Option<R>,
+    ) -> Result<R, Stopped> {
+        let attempt = |node: &mut MeshNode<Protocols>, now| {
+            node.with(now, |protocols, cx| protocols.with(cx, &mut attempt)).flatten()
+        };
+        self.mesh.node().retry_when_flushed(attempt).await
+    }
+
+    /// Calls `look` until it returns a value: once immediately, and again after the node has
+    /// emitted events. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn wait_for<R>(&self, mut look: impl FnMut(&P) -> Option<R>) -> Result<R, Stopped> {
+        self.mesh.node().wait_for(|node, _| look(node.get::<P>()?)).await
+    }
+
+    /// Like [`wait_for`](Self::wait_for), for conditions that need peers: it fails if the node
+    /// cannot join because of its version. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has no peers, because the nodes that it dials speak [another
+    /// version](MeshError::version_mismatch); or it has stopped.
+    pub async fn try_wait_for<R>(
+        &self,
+        mut look: impl FnMut(&P) -> Option<R>,
+    ) -> Result<R, MeshError> {
+        let look = |node: &mut MeshNode<Protocols>, now| match look(node.get::<P>()?) {
+            Some(found) => Some(Ok(found)),
+            None => node.mesh().check_versions(now).err().map(Err),
+        };
+        let found = self.mesh.node().wait_for(look).await?;
+        found.map_err(|mismatch| ConnectError::Closed(CloseReason::OtherVersion(mismatch)).into())
+    }
+
+    /// Calls an operation that returns a [`RequestId`], and waits for the event that
+    /// [completes](Protocol::completes) it. If the future is dropped, the operation continues.
+    ///
+    /// # Errors
+    /// The node has stopped; or, as `Ok(Err(..))`, the operation failed to start.
+    pub async fn request<E>(
+        &self,
+        begin: impl FnOnce(&mut P, &mut Context<'_, P>) -> Result<RequestId, E>,
+    ) -> Result<Result<P::Event, E>, Stopped> {
+        let begin = |node: &mut MeshNode<Protocols>, now| {
+            let begun = node.with(now, |protocols, cx| protocols.with(cx, begin));
+            begun.ok_or(None)?.map_err(Some)
+        };
+        match self.mesh.node().request(begin)? {
+            Ok(event) => match event.await? {
+                NodeEvent::Protocol(event) => Ok(Ok(event.of::<P>().cloned().ok_or(Stopped)?)),
+                NodeEvent::Mesh(_) => Err(Stopped),
+            },
+            Err(Some(error)) => Ok(Err(error)),
+            Err(None) => Err(Stopped),
+        }
+    }
+
+    /// Subscribes to all future events of the protocol. A slow reader receives the number of events
+    /// that it missed.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn events(&self) -> Result<EventStream<P::Event>, Stopped> {
+        self.subscribe(StreamConfig::default(), |_| 0)
+    }
+
+    /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
+    /// of an event in bytes, and runs while the node is locked.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn subscribe(
+        &self,
+        config: StreamConfig,
+        weigh: impl Fn(&P::Event) -> usize + Send + 'static,
+    ) -> Result<EventStream<P::Event>, Stopped> {
+        let own = |event: &NodeEvent<AnyEvent>| match event {
+            NodeEvent::Protocol(event) => event.of::<P>().cloned(),
+            NodeEvent::Mesh(_) => None,
+        };
+        self.mesh.node().subscribe(config, own, weigh)
+    }
+}
+
+impl<P> Clone for Handle<P> {
+    fn clone(&self) -> Self {
+        Self { mesh: self.mesh.clone(), protocol: PhantomData }
+    }
+}
+
+impl<P> fmt::Debug for Handle<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handle").field("mesh", &self.mesh).finish()
+    }
+}

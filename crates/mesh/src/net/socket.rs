@@ -1,0 +1,544 @@
+//! The async handle to a mesh node.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use rs2p_base::net::{
+    Connection, EventStream, Node, RecvError, Stopped, StreamConfig, TrafficCount,
+};
+use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
+use rs2p_wire::{MainFlag, MessageId, SubFlag, Value};
+
+use crate::error::{MeshError, SendError};
+use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
+use crate::gate::{PeerMatch, Verdict};
+use crate::known_peers::KnownPeer;
+use crate::machine::Mesh;
+use crate::messages::payload;
+use crate::net::batch::Batch;
+use crate::net::builder::MeshBuilder;
+use crate::net::handle::Handle;
+use crate::net::inbox::{Inbox, mesh_event, weight};
+use crate::node::{MeshNode, NodeEvent};
+use crate::protocol::Protocol;
+use crate::protocols::{AnyEvent, Protocols};
+use crate::status::MeshStatus;
+
+/// What runs on the sockets.
+pub(crate) type Hosting = MeshNode<Protocols>;
+
+/// A running mesh node. Clones are handles to the same node; it stops when the last one is
+/// dropped.
+///
+/// ```
+/// use rs2p_mesh::MeshSocket;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let one = MeshSocket::builder().start().await?;
+/// let two = MeshSocket::builder().start().await?;
+/// two.connect(one.address().ok_or("it listens")?).await?;
+/// two.send(["hello".into()]).await?;
+/// let message = one.recv().await?;
+/// assert_eq!(message.packets()[0].as_str(), Some("hello"));
+/// one.reply(&message, ["hello yourself".into()]).await?;
+/// assert_eq!(two.recv().await?.packets()[0].as_str(), Some("hello yourself"));
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct MeshSocket {
+    node: Node<Hosting>,
+    inbox: Arc<Inbox>,
+    is_anyone_behind: Arc<AtomicBool>,
+    id: NodeId,
+    address: Option<SocketAddr>,
+    addresses: Arc<[SocketAddr]>,
+}
+
+impl MeshSocket {
+    /// The handle to a protocol of this node, if the node runs it.
+    #[must_use]
+    pub fn protocol<P: Protocol>(&self) -> Option<Handle<P>> {
+        let is_here = self.node.call(|node, _| node.get::<P>().is_some());
+        (is_here == Ok(true)).then(|| Handle::new(self.clone()))
+    }
+
+    /// Creates a builder for a node, which [`start`](MeshBuilder::start) starts.
+    #[must_use]
+    pub fn builder() -> MeshBuilder {
+        MeshBuilder::new()
+    }
+
+    pub(crate) fn new(
+        node: Node<Hosting>,
+        id: NodeId,
+        address: Option<SocketAddr>,
+        addresses: Vec<SocketAddr>,
+        inbox: StreamConfig,
+    ) -> Result<Self, Stopped> {
+        let (inbox, addresses) = (Arc::new(Inbox::new(&node, inbox)?), addresses.into());
+        Ok(Self { node, inbox, is_anyone_behind: Arc::default(), id, address, addresses })
+    }
+
+    /// Calls an operation of the mesh.
+    fn call<R>(&self, act: impl FnOnce(&mut Mesh, Time) -> R) -> Result<R, Stopped> {
+        self.node.call(|machine, now| machine.with_mesh(now, |mesh| act(mesh, now)))
+    }
+
+    /// Calls an operation of the mesh whose result comes as an event, and waits for that.
+    async fn request<E>(
+        &self,
+        begin: impl FnOnce(&mut Mesh, Time) -> Result<RequestId, E>,
+    ) -> Result<Result<MeshEvent, E>, Stopped> {
+        let begin = |machine: &mut Hosting, now| machine.with_mesh(now, |mesh| begin(mesh, now));
+        match self.node.request(begin)? {
+            Err(error) => Ok(Err(error)),
+            Ok(event) => Ok(Ok(mesh_event(&event.await?).cloned().ok_or(Stopped)?)),
+        }
+    }
+
+    /// The node's id.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// The first listening address, with its assigned port; `None` if the node does not listen.
+    #[must_use]
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    /// The address that the node advertises to peers; `None` if it cannot be dialled.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn advertised(&self) -> Result<Option<Endpoint>, Stopped> {
+        self.node.call(|node, _| node.mesh().local().advertised().cloned())
+    }
+
+    /// All listening addresses: those of [`MeshBuilder::listen`], then one for each
+    /// [`MeshBuilder::listen_over`].
+    #[must_use]
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Creates a link from a stream that was accepted elsewhere, such as a WebSocket of a web
+    /// server: see [`Node::accept`].
+    pub fn accept(&self, from: SocketAddr, connection: Connection) {
+        self.node.accept(from, connection);
+    }
+
+    /// Connects to a node and waits for its handshake. Cancel safe: if the future is dropped, the
+    /// attempt continues.
+    ///
+    /// # Errors
+    /// The address is invalid, the dial fails, or the node there does not become a peer, for
+    /// example because it belongs to another network.
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        let to = to.try_into().map_err(Into::into)?;
+        let connect = |mesh: &mut Mesh, now| Ok::<_, SendError>(mesh.connect(now, to));
+        match self.request(connect).await?? {
+            MeshEvent::ConnectResult { result, .. } => Ok(result?),
+            _ => Err(MeshError::Stopped(Stopped)),
+        }
+    }
+
+    /// Dials the [known peers](Mesh::known_peers) of an earlier run in the background.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn remember(&self, known: Vec<KnownPeer>) -> Result<(), MeshError> {
+        Ok(self.call(|mesh, now| mesh.remember(now, known))?)
+    }
+
+    /// Adds a seed, which the node dials in the background and keeps retrying. Unlike
+    /// [`MeshBuilder::seeds`], it lets the caller subscribe to events before the first dial.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn add_seed<T>(&self, address: T) -> Result<(), MeshError>
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        let address = address.try_into().map_err(Into::into)?;
+        Ok(self.call(|mesh, now| mesh.add_seed(now, address))?)
+    }
+
+    /// Waits until the node has this many peers. Seeds are dialled in the background, but `send`
+    /// needs a peer. It waits forever if there are too few nodes, so combine it with a timeout.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn joined(&self, peers: usize) -> Result<(), Stopped> {
+        let has_joined =
+            |machine: &mut Hosting, _| (machine.mesh().peer_count() >= peers).then_some(());
+        self.node.wait_for(has_joined).await
+    }
+
+    /// Disconnects a peer, and bans it for ten minutes: see [`Mesh::disconnect`]. Returns `false`
+    /// if it is not a peer.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn disconnect(&self, peer: NodeId) -> Result<bool, MeshError> {
+        Ok(self.call(|mesh, now| mesh.disconnect(now, peer))?)
+    }
+
+    /// Closes the link to a peer that is not needed. The peer can reconnect: see [`Mesh::release`].
+    /// Returns `false` if it is not a peer.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn release(&self, peer: NodeId) -> Result<bool, MeshError> {
+        Ok(self.call(|mesh, now| mesh.release(now, peer))?)
+    }
+
+    /// Disconnects a node or an IP address, and bans it for `duration`: see [`Mesh::ban`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn ban(&self, target: impl Into<PeerMatch>, duration: Duration) -> Result<(), MeshError> {
+        Ok(self.call(|mesh, now| mesh.ban(now, target, duration))?)
+    }
+
+    /// Lifts a ban. Returns `false` if there was none.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn unban(&self, target: impl Into<PeerMatch>) -> Result<bool, MeshError> {
+        Ok(self.call(|mesh, now| mesh.unban(now, target))?)
+    }
+
+    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. `accept` runs within the node,
+    /// so it must not use the node: that panics, and stops the node.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn accept_links_if(
+        &self,
+        accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
+    ) -> Result<(), MeshError> {
+        Ok(self.call(|mesh, _| mesh.accept_links_if(accept))?)
+    }
+
+    /// Decides which messages are relayed and delivered: see [`Mesh::classify_messages`]. `classify`
+    /// runs within the node, so it must not use the node: that panics, and stops the node.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn classify_messages(
+        &self,
+        classify: impl FnMut(&Received) -> Verdict + Send + 'static,
+    ) -> Result<(), MeshError> {
+        Ok(self.call(|mesh, _| mesh.classify_messages(classify))?)
+    }
+
+    /// Sends a message to every node of the network. It waits while the send queues of most peers
+    /// are full. Cancel safe: the message is sent completely or not at all.
+    ///
+    /// # Errors
+    /// There are no peers, or the message exceeds a limit.
+    pub async fn send(
+        &self,
+        packets: impl IntoIterator<Item = Value>,
+    ) -> Result<Receipt, MeshError> {
+        let send = |mesh: &mut Mesh, now, packets| {
+            let payload = payload(SubFlag::Broadcast, packets);
+            mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload)
+        };
+        self.when_there_is_room(packets, send).await
+    }
+
+    /// Broadcasts many messages in order, and waits like [`send`](Self::send). It locks the node
+    /// once for up to 64 messages, which saves time if several threads use the node. Returns the
+    /// number of messages.
+    ///
+    /// If the future is dropped, a prefix of the messages has been sent.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send), for the first message that cannot be sent. Those before it were sent.
+    pub async fn send_many<P>(
+        &self,
+        messages: impl IntoIterator<Item = P, IntoIter: Send>,
+    ) -> Result<usize, MeshError>
+    where
+        P: IntoIterator<Item = Value> + Send,
+    {
+        let mut batch = Batch::default();
+        let mut messages = messages.into_iter();
+        let mut sent = 0;
+        loop {
+            // The caller's iterator runs outside of the node.
+            batch.fill(&mut messages);
+            if batch.is_empty() {
+                return Ok(sent);
+            }
+            sent += batch.len();
+            while !batch.is_empty() {
+                self.let_others_run().await;
+                let attempt = |node: &mut Hosting, now| {
+                    let sent = node.with_mesh(now, |mesh| batch.send(mesh, now));
+                    self.is_anyone_behind.store(node.mesh().is_anyone_behind, Ordering::Relaxed);
+                    sent
+                };
+                self.node.retry_when_flushed(attempt).await??;
+            }
+        }
+    }
+
+    /// Sends bytes to every node of the network, where [`Received::bytes`] returns them.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub async fn send_bytes(&self, bytes: impl Into<Vec<u8>>) -> Result<Receipt, MeshError> {
+        self.send([Value::Binary(bytes.into())]).await
+    }
+
+    /// Serializes a value with `serde`, and sends it to every node of the network, where
+    /// [`Received::parse`] returns it.
+    ///
+    /// # Errors
+    /// The type cannot be represented in MessagePack; or as [`send`](Self::send).
+    #[cfg(feature = "serde")]
+    pub async fn send_as<T>(&self, value: &T) -> Result<Receipt, MeshError>
+    where
+        T: serde::Serialize + ?Sized,
+    {
+        let packet = crate::typed::to_packet(value)?;
+        self.send([packet]).await
+    }
+
+    /// As [`send`](Self::send), without waiting.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send); or the send queues of most peers are full, and nothing was sent.
+    pub fn try_send(&self, packets: impl IntoIterator<Item = Value>) -> Result<Receipt, MeshError> {
+        Ok(self.call(|mesh, now| mesh.broadcast(now, packets))??)
+    }
+
+    /// Sends a message to all peers, which do not relay it. It waits and cancels like
+    /// [`send`](Self::send).
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub async fn whisper(
+        &self,
+        packets: impl IntoIterator<Item = Value>,
+    ) -> Result<Receipt, MeshError> {
+        self.when_there_is_room(packets, |mesh, now, packets| mesh.whisper(now, packets)).await
+    }
+
+    /// A node does not wait for a few slow peers. But a task that sends without a pause can keep the tasks
+    /// of a link from running, and so make a peer slow that is not.
+    async fn let_others_run(&self) {
+        if self.is_anyone_behind.load(Ordering::Relaxed) {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn when_there_is_room<P: IntoIterator<Item = Value>>(
+        &self,
+        packets: P,
+        send: impl Fn(&mut Mesh, Time, P) -> Result<Receipt, SendError>,
+    ) -> Result<Receipt, MeshError> {
+        self.let_others_run().await;
+        let mut packets = Some(packets);
+        let attempt = |machine: &mut Hosting, now| match machine.mesh().check_room() {
+            Err(SendError::QueueFull(_)) => None,
+            Err(error) => Some(Err(error)),
+            Ok(()) => {
+                let packets = packets.take()?;
+                let receipt = machine.with_mesh(now, |mesh| send(mesh, now, packets));
+                self.is_anyone_behind.store(machine.mesh().is_anyone_behind, Ordering::Relaxed);
+                Some(receipt)
+            }
+        };
+        Ok(self.node.retry_when_flushed(attempt).await??)
+    }
+
+    /// Sends a reply to the author of a message, and connects to it first if it is not a peer.
+    /// Returns when the reply is queued on the link. Cancel safe: if the future is dropped while
+    /// the node looks for the author, the reply is still sent.
+    ///
+    /// # Errors
+    /// The author is not found in time, or has no valid id; or as [`send_to`](Self::send_to).
+    pub async fn reply(
+        &self,
+        to: &Received,
+        packets: impl IntoIterator<Item = Value>,
+    ) -> Result<MessageId, MeshError> {
+        let author = to.sender_id().ok_or(SendError::NoSender)?;
+        self.send_to(author, packets).await
+    }
+
+    /// Whispers to one node, and connects to it first if it is not a peer. It waits while that
+    /// node's send queue is full. Otherwise it waits and cancels like [`reply`](Self::reply).
+    ///
+    /// # Errors
+    /// The node is not found in time, there are no peers, too many messages wait for an address, or
+    /// the message exceeds a limit.
+    pub async fn send_to(
+        &self,
+        to: NodeId,
+        packets: impl IntoIterator<Item = Value>,
+    ) -> Result<MessageId, MeshError> {
+        let mut packets = Some(packets);
+        loop {
+            let room = |machine: &mut Hosting, _| machine.mesh().has_room_for(to).then_some(());
+            self.node.retry_when_flushed(room).await?;
+            // Somebody else may have taken the room by now.
+            let begin = |mesh: &mut Mesh, now| {
+                let packets = packets.take_if(|_| mesh.has_room_for(to)).ok_or(None)?;
+                mesh.send_to(now, to, packets).map_err(Some)
+            };
+            match self.request(begin).await? {
+                Ok(MeshEvent::Delivered { result, .. }) => return Ok(result?),
+                Ok(_) => return Err(MeshError::Stopped(Stopped)),
+                Err(Some(error)) => return Err(error.into()),
+                Err(None) => {}
+            }
+        }
+    }
+
+    /// Waits for the next message that no handler accepted. Cancel safe: dropping the future loses
+    /// no message. Clones of the handle share one inbox, so only one of them receives each message.
+    ///
+    /// A full inbox applies back-pressure to peers. If the application reads nothing for
+    /// [`NetConfig::backpressure_timeout`], the inbox drops its oldest messages and counts them.
+    /// Before the first call, it keeps the latest messages, at most 1 MiB, without back-pressure.
+    ///
+    /// [`NetConfig::backpressure_timeout`]: rs2p_base::net::NetConfig::backpressure_timeout
+    ///
+    /// # Errors
+    /// Messages were dropped because they were not read in time, or the node has stopped.
+    pub async fn recv(&self) -> Result<Received, RecvError> {
+        self.inbox.recv().await
+    }
+
+    /// Waits for a message, and returns it with the other queued messages, at most `limit` in
+    /// total.
+    ///
+    /// # Errors
+    /// As [`recv`](Self::recv).
+    pub async fn recv_many(&self, limit: usize) -> Result<Vec<Received>, RecvError> {
+        self.inbox.recv_many(limit).await
+    }
+
+    /// Subscribes to all future events, including application messages. It omits `Custom` and
+    /// `Taken`.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn events(&self) -> Result<EventStream<MeshEvent>, MeshError> {
+        let weigh = |event: &MeshEvent| match event {
+            MeshEvent::Message(received) | MeshEvent::Custom(received) => {
+                received.message().body().len()
+            }
+            _ => 0,
+        };
+        let known = |event: &NodeEvent<AnyEvent>| match mesh_event(event)? {
+            // Nobody is above to claim it.
+            MeshEvent::Custom(_) | MeshEvent::Taken { .. } => None,
+            event => Some(event.clone()),
+        };
+        Ok(self.node.subscribe(StreamConfig::default(), known, weigh)?)
+    }
+
+    /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
+    /// several handlers, the first that accepts a message gets it.
+    ///
+    /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
+    /// it falls behind, peers wait, as for [`recv`](Self::recv). `takes` runs within the node, so
+    /// it should be short, and must not use the node: that panics, and stops the node.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn on_message<F>(
+        &self,
+        takes: impl Fn(&Received) -> bool + Send + 'static,
+        mut act: impl FnMut(Self, Received) -> F + Send + 'static,
+    ) -> Result<(), MeshError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let handler = self.call(|mesh, _| mesh.request_id())?;
+        let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
+            Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
+                Some(message.clone())
+            }
+            _ => None,
+        };
+        let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
+        let mut messages = self.node.subscribe(config, taken, weight)?;
+        self.call(|mesh, _| mesh.forward_messages(handler, takes))?;
+        let Self { node, inbox, is_anyone_behind, id, address, addresses } = self.clone();
+        let node = node.downgrade();
+        self.node.runtime().spawn(async move {
+            loop {
+                let message = match messages.recv().await {
+                    Ok(message) => message,
+                    Err(RecvError::Lagged(missed)) => {
+                        tracing::warn!(missed, "a handler was too slow for its messages");
+                        continue;
+                    }
+                    Err(RecvError::Closed) => return,
+                };
+                let Some(node) = node.upgrade() else { return };
+                let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
+                let addresses = addresses.clone();
+                act(Self { node, inbox, is_anyone_behind, id, address, addresses }, message).await;
+            }
+        });
+        Ok(())
+    }
+
+    /// The peers, ordered by id.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn peers(&self) -> Result<Vec<PeerInfo>, MeshError> {
+        Ok(self.call(|mesh, _| mesh.peers().collect())?)
+    }
+
+    /// Requests the peers list from all peers.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn request_peers(&self) -> Result<(), MeshError> {
+        Ok(self.call(|mesh, now| mesh.request_peers(now))?)
+    }
+
+    /// A snapshot of the node's state and of its traffic counters.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn status(&self) -> Result<(MeshStatus, TrafficCount), MeshError> {
+        let status = self.call(|mesh, now| mesh.status(now))?;
+        Ok((status, self.node.traffic()))
+    }
+
+    /// The underlying driver handle, for operations that this type does not offer.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn node(&self) -> &Node<Hosting> {
+        &self.node
+    }
+
+    /// Stops the node after it has written its queued messages, within
+    /// [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
+    /// background.
+    ///
+    /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
+    pub async fn close(&self) {
+        self.node.shutdown().await;
+    }
+}
