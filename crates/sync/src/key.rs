@@ -1,7 +1,7 @@
 //! Keys, and their order in comparisons.
 
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
+use rs2p_wire::Sha256;
 
 /// A key. Most are short, and take no memory on the heap. Clones of others share theirs.
 pub(crate) type Key = hipstr::HipByt<'static>;

@@ -6,7 +6,7 @@
 
 use std::cmp::Ordering;
 
-use sha2::{Digest as _, Sha256};
+use rs2p_wire::Sha256;
 
 use crate::key::Key;
 

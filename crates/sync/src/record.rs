@@ -3,8 +3,7 @@
 use std::cmp::Ordering;
 
 use rs2p_base::Signature;
-use rs2p_wire::RawValue;
-use sha2::{Digest as _, Sha256};
+use rs2p_wire::{RawValue, Sha256};
 
 use crate::merkle::Hash;
 use crate::shares::Source;

@@ -64,6 +64,8 @@ pub use codec::{CodecError, FrameCodec};
 pub use compression::Compression;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Encoded, IdForm};
+#[doc(hidden)]
+pub use digest::Sha256;
 pub use elements::{Element, Elements};
 pub use error::{EncodeError, FrameError, MessageError};
 pub use flags::{MainFlag, RESERVED, SubFlag};
