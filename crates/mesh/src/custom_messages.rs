@@ -154,7 +154,10 @@ impl Mesh {
         writer: MessageWriter,
     ) -> Result<(), SendError> {
         let limits = self.local().config().limits;
-        let message = writer.finish(&limits)?;
+        let message = match self.links.get(link).is_some_and(Link::omits_digests) {
+            true => writer.finish_without_digest(&limits)?,
+            false => writer.finish(&limits)?,
+        };
         if self.links.get(link).is_some_and(|link| !link.is_rs2p()) {
             message.validate(&limits).map_err(SendError::Unreadable)?;
         }

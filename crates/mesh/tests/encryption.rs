@@ -14,6 +14,7 @@ use rs2p_base::net::{
 };
 use rs2p_base::{CloseReason, Endpoint, Identity, NetworkId, NetworkKey, NodeId, RevocationList};
 use rs2p_mesh::{Mesh, MeshError, MeshEvent, MeshInit, MeshSocket, Revocations, StartError, Value};
+use rs2p_wire::SubFlag;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -278,6 +279,38 @@ async fn signed_broadcasts_are_relayed_and_equal_ones_remain_distinct() {
         ids.insert(received.id());
     }
     assert_eq!(ids.len(), 3);
+}
+
+#[tokio::test]
+async fn a_whisper_lacks_its_digest_only_for_a_peer_that_has_announced_that() {
+    let network = Memory::new();
+    let node = start(network.clone(), Some(key("1"))).await;
+    let new = start(network.clone(), Some(key("1"))).await;
+    connect(&new, &node).await.unwrap();
+    // It announces no capability, like a node of 97e3e5a.
+    let identity = Identity::generate().unwrap();
+    let transport = Noise::new(network, key("1"), identity.clone());
+    let old =
+        impostor(transport, identity.id(), NetworkId::new("mesh", "noise"), Some(identity)).await;
+    let mut events = old.events().unwrap();
+    old.call(|mesh, now| mesh.connect(now, node.address().unwrap().into())).unwrap();
+    timeout(SOON, node.joined(2)).await.unwrap().unwrap();
+
+    for peer in node.peers().unwrap() {
+        let whisper = |mesh: &mut Mesh, now| {
+            let mut writer = mesh.begin_whisper(now, peer.link, 1, 1).unwrap();
+            writer.unsigned(SubFlag::Whisper.into());
+            mesh.finish_whisper(now, peer.link, writer).unwrap();
+        };
+        node.node().call(|node, now| node.with_mesh(now, |mesh| whisper(mesh, now))).unwrap();
+    }
+    let received = timeout(SOON, new.recv()).await.unwrap().unwrap();
+    assert!(!received.message().frame().has_digest());
+    loop {
+        if let MeshEvent::Message(received) = timeout(SOON, events.recv()).await.unwrap().unwrap() {
+            break assert!(received.message().frame().has_digest());
+        }
+    }
 }
 
 #[tokio::test]

@@ -13,6 +13,9 @@ pub(crate) const LENGTH: usize = 4;
 /// Bytes before the body of a plain frame.
 pub(crate) const FRAME_HEAD: usize = LENGTH + DIGEST;
 
+/// Replaces the digest on links that authenticate their data.
+const OMITTED: [u8; DIGEST] = [0; DIGEST];
+
 /// A verified, uncompressed frame: `length | SHA-256(body) | body`.
 ///
 /// A frame that arrived compressed is stored decompressed, with its method and its length on the
@@ -48,9 +51,27 @@ impl Frame {
     #[must_use]
     #[inline]
     pub fn id(&self) -> MessageId {
+        if !self.has_digest() {
+            return digest(self.body()).into();
+        }
         let mut digest = [0; DIGEST];
         digest.copy_from_slice(&self.plain[LENGTH..FRAME_HEAD]);
         digest.into()
+    }
+
+    /// Whether [`plain`](Self::plain) contains the digest. Only a frame for one peer on an encrypted
+    /// link can lack it.
+    #[must_use]
+    #[inline]
+    pub fn has_digest(&self) -> bool {
+        self.plain[LENGTH..FRAME_HEAD] != OMITTED
+    }
+
+    /// A copy that contains the digest.
+    pub(crate) fn with_digest(&self) -> Self {
+        let mut plain = self.plain.to_vec();
+        plain[LENGTH..FRAME_HEAD].copy_from_slice(self.id().as_bytes());
+        Self { plain: plain.into(), ..*self }
     }
 
     /// The encoded message.
@@ -117,6 +138,7 @@ impl From<Frame> for Bytes {
 pub struct RawFrame {
     /// Length header included.
     bytes: Bytes,
+    needs_digest: bool,
 }
 
 impl RawFrame {
@@ -129,7 +151,13 @@ impl RawFrame {
     #[inline(always)]
     pub fn split_from(buffer: &mut BytesMut, limits: &Limits) -> Result<Option<Self>, FrameError> {
         let total = announced(buffer, limits)?;
-        Ok(total.map(|total| Self { bytes: buffer.split_to(total).freeze() }))
+        Ok(total.map(|total| Self { bytes: buffer.split_to(total).freeze(), needs_digest: true }))
+    }
+
+    /// Marks a frame whose link has authenticated it. It may then omit its digest.
+    #[doc(hidden)]
+    pub fn authenticate(&mut self) {
+        self.needs_digest = false;
     }
 
     /// The total length of the frame at the front of `buffer`, including its header; `None` if the
@@ -213,7 +241,7 @@ impl RawFrame {
     /// Whether nothing marks it as compressed, and its digest is good as it stands.
     fn is_plain_at_sight(&self) -> bool {
         let data = &self.bytes[LENGTH..];
-        Compression::sniff(data).is_none() && is_good(data)
+        Compression::sniff(data).is_none() && is_good(data, self.needs_digest)
     }
 
     /// Like [`verify`](Self::verify), for a frame that [`into_plain`](Self::into_plain) has
@@ -225,7 +253,7 @@ impl RawFrame {
         let data = &self.bytes[LENGTH..];
         let signature = Compression::sniff(data);
         let decompress = |method| match methods.contains(&method) {
-            true => decompress(data, method, limits),
+            true => decompress(data, method, limits, self.needs_digest),
             false => Ok(None),
         };
         let marked = signature.map_or(Ok(None), decompress);
@@ -233,7 +261,7 @@ impl RawFrame {
             return Ok(frame);
         }
         // The mark may be a plain digest's chance beginning; a digest without one has been judged.
-        if signature.is_some() && is_good(data) {
+        if signature.is_some() && is_good(data, self.needs_digest) {
             return Ok(Frame::trusted(self.bytes));
         }
         let unmarked = decompress(Compression::Snappy);
@@ -263,10 +291,13 @@ fn decompress(
     data: &[u8],
     method: Compression,
     limits: &Limits,
+    needs_digest: bool,
 ) -> Result<Option<Frame>, FrameError> {
     let mut plain = Vec::with_capacity(LENGTH + 2 * data.len());
     plain.put_bytes(0, LENGTH);
-    if !method.decompress(data, limits.decompressed, &mut plain)? || !is_good(&plain[LENGTH..]) {
+    if !method.decompress(data, limits.decompressed, &mut plain)?
+        || !is_good(&plain[LENGTH..], needs_digest)
+    {
         return Ok(None);
     }
     let length = (plain.len() - LENGTH) as u32;
@@ -277,19 +308,52 @@ fn decompress(
     Ok(Some(Frame { plain, wire_len, compression: Some(method) }))
 }
 
-fn is_good(data: &[u8]) -> bool {
-    data.split_first_chunk().is_some_and(|(claimed, body)| digest(body) == *claimed)
+fn is_good(data: &[u8], needs_digest: bool) -> bool {
+    let Some((claimed, body)) = data.split_first_chunk() else { return false };
+    (!needs_digest && *claimed == OMITTED) || digest(body) == *claimed
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{IdEncoding, MainFlag, Message, Value};
+    use crate::{IdEncoding, MainFlag, Message, MessageWriter, Value};
 
     fn message() -> Message {
         let payload = [Value::from(0), Value::from("x".repeat(300))];
         let limits = Limits::default();
         Message::encode(MainFlag::Broadcast, IdEncoding::Bin, "1", 9, &payload, &limits).unwrap()
+    }
+
+    #[test]
+    fn only_an_authenticated_frame_may_omit_its_digest() {
+        let limits = Limits::default();
+        let write = || {
+            let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "1", 9, 1);
+            writer.text(&"x".repeat(300));
+            writer
+        };
+        let full = write().finish(&limits).unwrap();
+        let short = write().finish_without_digest(&limits).unwrap();
+        assert!(full.frame().has_digest() && !short.frame().has_digest());
+        assert_eq!(short.clone().with_digest().frame().plain(), full.frame().plain());
+        let compressed = Compression::AVAILABLE.iter().map(|it| short.frame().compressed(*it));
+        for bytes in compressed.chain([short.frame().plain().clone()]) {
+            let mut raw = RawFrame::split_from(&mut bytes.into(), &limits).unwrap().unwrap();
+            let refused = raw.clone().verify(Compression::AVAILABLE, &limits);
+            assert!(matches!(refused, Err(FrameError::Digest { .. })));
+            raw.authenticate();
+            assert_eq!(raw.verify(Compression::AVAILABLE, &limits).unwrap().id(), full.id());
+        }
+    }
+
+    #[test]
+    fn an_authenticated_frame_with_a_wrong_digest_is_refused() {
+        let mut bytes = BytesMut::from(message().frame().plain().clone());
+        bytes[FRAME_HEAD - 1] ^= 1;
+        let limits = Limits::default();
+        let mut raw = RawFrame::split_from(&mut bytes, &limits).unwrap().unwrap();
+        raw.authenticate();
+        assert!(matches!(raw.verify(&[], &limits), Err(FrameError::Digest { .. })));
     }
 
     #[test]

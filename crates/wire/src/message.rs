@@ -170,6 +170,17 @@ impl Message {
         Self { frame: self.frame.detach(), ..self }
     }
 
+    /// The same message in a frame that [has its digest](Frame::has_digest), as any link accepts it.
+    #[must_use]
+    #[inline]
+    pub fn with_digest(self) -> Self {
+        if self.frame.has_digest() {
+            self
+        } else {
+            Self { frame: self.frame.with_digest(), ..self }
+        }
+    }
+
     /// The message id: the SHA-256 of [`body`](Self::body).
     #[must_use]
     #[inline]

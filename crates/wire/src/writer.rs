@@ -196,6 +196,19 @@ impl MessageWriter {
     /// # Panics
     /// The payload does not have the declared number of elements.
     pub fn finish(self, limits: &Limits) -> Result<Message, EncodeError> {
+        self.check(limits)?;
+        Ok(self.seal())
+    }
+
+    /// As [`finish`](Self::finish), without hashing: for a link that omits digests.
+    #[doc(hidden)]
+    pub fn finish_without_digest(self, limits: &Limits) -> Result<Message, EncodeError> {
+        self.check(limits)?;
+        assert_eq!(self.missing, 0, "a payload is written as long as it was said to be");
+        Ok(Message::sealed(self.pieces.frame_without_digest(), self.head))
+    }
+
+    fn check(&self, limits: &Limits) -> Result<(), EncodeError> {
         if self.deepest > limits.nesting() {
             return Err(EncodeError::TooDeep { limit: limits.nesting() });
         }
@@ -204,7 +217,7 @@ impl MessageWriter {
         if length > limit as usize {
             return Err(EncodeError::TooLong { length, limit });
         }
-        Ok(self.seal())
+        Ok(())
     }
 
     /// The message, which is known to be within the limits.
@@ -249,12 +262,17 @@ impl Pieces {
     }
 
     /// The frame, once all of it is written.
-    pub(crate) fn frame(self) -> Frame {
+    pub(crate) fn frame(mut self) -> Frame {
+        let (head, body) = self.0.split_at_mut(FRAME_HEAD);
+        head[LENGTH..].copy_from_slice(&digest(body));
+        self.frame_without_digest()
+    }
+
+    /// The frame, with the bytes that are in the place of the digest: zeros, unless it was written.
+    fn frame_without_digest(self) -> Frame {
         let mut buffer = self.0;
         let length = (buffer.len() - LENGTH) as u32;
-        let (head, body) = buffer.split_at_mut(FRAME_HEAD);
-        head[..LENGTH].copy_from_slice(&length.to_be_bytes());
-        head[LENGTH..].copy_from_slice(&digest(body));
+        buffer[..LENGTH].copy_from_slice(&length.to_be_bytes());
         debug_assert_eq!(FRAME_HEAD, LENGTH + DIGEST);
         Frame::trusted(buffer.into_boxed_slice().into())
     }

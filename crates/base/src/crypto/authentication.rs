@@ -25,7 +25,13 @@ impl Authentication {
     /// context, the protocol id.
     #[must_use]
     pub fn new(peer: Option<NodeId>, signed_for: Option<Arc<str>>) -> Self {
-        Self { peer, signed_for }
+        Self { peer, signed_for, last_batch: Arc::default() }
+    }
+
+    /// Whether the transport has authenticated the peer, and so all data from it.
+    #[cfg(feature = "plain")]
+    pub(crate) fn has_peer(&self) -> bool {
+        self.peer.is_some()
     }
 
     /// Checks a message.

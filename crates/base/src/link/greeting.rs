@@ -12,6 +12,13 @@ use crate::node_id::NodeId;
 use rs2p_machine::Time;
 
 impl Link {
+    /// Whether both nodes have announced [`Capability::NO_DIGEST`].
+    #[must_use]
+    pub fn omits_digests(&self) -> bool {
+        self.local.can(Capability::NO_DIGEST)
+            && self.peer.as_ref().is_some_and(|peer| peer.can(Capability::NO_DIGEST))
+    }
+
     pub(super) fn on_handshake(&mut self, now: Time, message: &Message) {
         let mut handshake = match Handshake::decode(message, &self.local.config().limits) {
             Ok(handshake) => handshake,

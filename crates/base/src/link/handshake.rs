@@ -26,6 +26,10 @@ impl Capability {
     /// and several frames in one write.
     pub const RS2P: Self = Self(0);
 
+    /// All links of the node authenticate their data, so a frame for it alone needs no digest.
+    /// Nodes with a network key announce it.
+    pub const NO_DIGEST: Self = Self(3);
+
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;
 

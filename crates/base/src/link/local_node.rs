@@ -136,6 +136,10 @@ impl LocalNode {
         self
     }
 
+    pub(crate) fn can(&self, capability: Capability) -> bool {
+        self.capabilities.contains(&capability)
+    }
+
     /// Announces the version of a protocol from the next handshake on, and refuses peers that do not
     /// speak it. Only the first 32 protocols of a node have versions.
     #[must_use]

@@ -304,6 +304,7 @@ impl Link {
     /// `None` if the send window of a py2p peer is full: the link then emits the frame later, as
     /// [`LinkOutput::Send`].
     pub fn frame(&mut self, now: Time, fanout: &mut Fanout) -> Option<OutFrame> {
+        fanout.add_digest();
         if self.repeats() {
             self.keep_to_repeat(fanout.message());
         }
@@ -335,6 +336,9 @@ impl Link {
     pub(crate) fn last_frame(&mut self, now: Time, mut fanout: Fanout) -> Option<OutFrame> {
         if !self.is_rs2p() || self.repeats() || self.has_window {
             return self.frame(now, &mut fanout);
+        }
+        if !fanout.message().frame().has_digest() && !self.omits_digests() {
+            fanout.add_digest();
         }
         let frame = fanout.into_frame(self.compression);
         self.queue(now, frame.weight());

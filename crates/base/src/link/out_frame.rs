@@ -112,6 +112,14 @@ impl Fanout {
         &self.message
     }
 
+    /// Makes its frames valid on any link.
+    #[inline]
+    pub(crate) fn add_digest(&mut self) {
+        if !self.message.frame().has_digest() {
+            *self = Self::new(self.message.clone().with_digest());
+        }
+    }
+
     /// Its frame for links that use `method`.
     pub fn frame(&mut self, method: Option<Compression>) -> OutFrame {
         let Some(method) = method.filter(|_| self.message.body().len() >= COMPRESS_FROM) else {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
-use rs2p_wire::{Compression, Frame, FrameError, Limits, Message, RawFrame};
+use rs2p_wire::{Compression, Frame, FrameError, Limits, MainFlag, Message, RawFrame};
 use tokio::io::AsyncRead;
 use tokio::task::coop::consume_budget;
 use tokio::task::yield_now;
@@ -269,7 +269,10 @@ impl Inbound {
         let any = !frames.is_empty();
         let mut inputs = Vec::with_capacity(frames.len());
         let mut bytes = 0;
-        for frame in frames {
+        for mut frame in frames {
+            if self.authentication.has_peer() {
+                frame.authenticate();
+            }
             let verified = match frame.into_plain() {
                 Ok(frame) => Ok(frame),
                 Err(frame) => Box::pin(self.decompress(frame)).await,
@@ -331,6 +334,9 @@ impl Inbound {
         let input = match Message::parse(frame).and_then(|message| message.into_validated(limits)) {
             Ok(message) => {
                 self.authentication.check(&message, limits)?;
+                // The id of a broadcast is needed several times: compute it once, outside the lock.
+                let is_whisper = message.kind() == MainFlag::Whisper;
+                let message = if is_whisper { message } else { message.with_digest() };
                 Input::Message { link, message }
             }
             Err(error) => {

@@ -306,6 +306,9 @@ impl MeshBuilder {
                 let revocations = Revocations::with_lists(key.admin(), lists);
                 self.protocols = self.protocols.and(revocations);
             }
+            if self.has_key() {
+                self.mesh.capabilities.push(rs2p_base::Capability::NO_DIGEST);
+            }
             let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
                 #[cfg(feature = "net")]
                 if let Some(key) = &self.key {
