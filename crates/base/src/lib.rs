@@ -77,6 +77,8 @@ mod node_id;
 mod vec_map;
 
 pub use crypto::authentication::Authentication;
+#[doc(hidden)]
+pub use crypto::batch::{MAX_BATCH, sign_batch};
 #[cfg(feature = "noise")]
 pub use crypto::fingerprint::Fingerprint;
 pub use crypto::identity::{Identity, Signature};

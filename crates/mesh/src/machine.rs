@@ -68,6 +68,7 @@ pub struct Mesh {
     pub(crate) relayed_above: Vec<SubFlag>,
     /// Signs this node's broadcasts.
     pub(crate) signer: Option<Box<Identity>>,
+    pub(crate) signs_batches: bool,
     /// What a layer above says to a peer before anything else.
     pub(crate) greeting: Vec<Value>,
     pub(crate) counts: MeshCounts,
@@ -227,6 +228,7 @@ impl Mesh {
             reached_from: None,
             next_request: 0,
             next_nonce: 0,
+            signs_batches: false,
         }
     }
 

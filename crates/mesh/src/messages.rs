@@ -140,6 +140,46 @@ impl Mesh {
         }
     }
 
+    /// Encodes broadcasts under one signature. `None` if they have to be sent one by one, which also
+    /// tells what is wrong with one of them.
+    #[cfg(feature = "plain")]
+    pub(crate) fn encode_batch<'a>(
+        &mut self,
+        now: Time,
+        payloads: impl ExactSizeIterator<Item = &'a [Value]>,
+    ) -> Option<Vec<Message>> {
+        if !self.signs_batches || self.signer.is_none() || payloads.len() < 2 {
+            return None;
+        }
+        self.update_clock_offset(now);
+        let limits = self.local().config().limits;
+        let encode =
+            |payload| self.encode(now, MainFlag::Broadcast, self.broadcast_encoding, payload).ok();
+        let mut messages: Vec<_> = payloads.map(encode).collect::<Option<_>>()?;
+        // The ids of all messages depend on each of them, so one nonce makes the batch distinct.
+        self.next_nonce += 1;
+        messages[0] = messages[0].with_nonce(self.next_nonce, &limits).ok()?;
+        let context = self.local().protocol_text();
+        let signed =
+            rs2p_base::sign_batch(self.signer.as_ref()?, context, &messages, &limits).ok()?;
+        signed.iter().all(|message| self.check_broadcast_size(message).is_ok()).then_some(signed)
+    }
+
+    /// Sends a message of [`encode_batch`](Self::encode_batch).
+    #[cfg(feature = "plain")]
+    pub(crate) fn broadcast_encoded(
+        &mut self,
+        now: Time,
+        message: Message,
+    ) -> Result<Receipt, SendError> {
+        self.check_room()?;
+        self.seen.insert(now, self.network_time(now).as_secs(), message.time(), &message.id());
+        let receipt = self.send_to_peers(now, message);
+        self.counts.sent += 1;
+        self.drain(now);
+        Ok(receipt)
+    }
+
     fn sign(&self, message: &Message) -> Result<Option<Message>, SendError> {
         let Some(identity) = &self.signer else { return Ok(None) };
         let local = self.local();

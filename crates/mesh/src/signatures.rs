@@ -13,6 +13,13 @@ impl Mesh {
         self.signer.is_some()
     }
 
+    /// Lets broadcasts that are sent together share one signature. All nodes of the network must be
+    /// able to verify that.
+    #[doc(hidden)]
+    pub fn allow_batch_signatures(&mut self) {
+        self.signs_batches = true;
+    }
+
     /// Signs a message as this node signs its broadcasts. Returns `None` in a network without
     /// signatures.
     #[must_use]

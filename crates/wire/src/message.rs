@@ -64,6 +64,11 @@ impl Message {
     pub const SIGNATURE: usize = 96;
     /// An extension of MessagePack with this length and the type 83.
     const SIGNATURE_HEAD: [u8; 3] = [0xc7, Self::SIGNATURE as u8, 83];
+    /// Length of the path from a message to the signature of its batch: an index and six hashes.
+    #[doc(hidden)]
+    pub const BATCH_PATH: usize = 1 + 6 * DIGEST;
+    const BATCH_PATH_HEAD: [u8; 3] = [0xc7, Self::BATCH_PATH as u8, 84];
+    const BATCH_SIGNATURE_HEAD: [u8; 3] = [0xc7, Self::SIGNATURE as u8, 85];
 
     /// Encodes a message in the shortest form, as py2p does, and hashes it.
     ///
@@ -133,16 +138,44 @@ impl Message {
         signature: &[u8; Self::SIGNATURE],
         limits: &Limits,
     ) -> Result<Self, EncodeError> {
+        self.followed_by(&[&Self::SIGNATURE_HEAD, signature], limits)
+    }
+
+    /// As [`with_signature`](Self::with_signature), for a signature that covers several messages.
+    #[doc(hidden)]
+    pub fn with_batch_signature(
+        &self,
+        path: &[u8; Self::BATCH_PATH],
+        signature: &[u8; Self::SIGNATURE],
+        limits: &Limits,
+    ) -> Result<Self, EncodeError> {
+        self.followed_by(
+            &[&Self::BATCH_PATH_HEAD, path, &Self::BATCH_SIGNATURE_HEAD, signature],
+            limits,
+        )
+    }
+
+    fn followed_by(&self, parts: &[&[u8]], limits: &Limits) -> Result<Self, EncodeError> {
         let plain = self.frame.plain();
-        let length = plain.len() - LENGTH + Self::SIGNATURE_HEAD.len() + signature.len();
+        let length = plain.len() - LENGTH + parts.iter().map(|part| part.len()).sum::<usize>();
         let limit = limits.frame.min(limits.decompressed);
         if length > limit as usize {
             return Err(EncodeError::TooLong { length, limit });
         }
         let mut pieces = Pieces::copied(length, &plain[LENGTH..]);
-        pieces.bytes(&Self::SIGNATURE_HEAD);
-        pieces.bytes(signature);
+        parts.iter().for_each(|part| pieces.bytes(part));
         Ok(Self { frame: pieces.frame(), head: self.head, is_validated: self.is_validated })
+    }
+
+    /// Returns the signed bytes, their path and the signature of their batch, which is not verified.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn batch_signature(
+        &self,
+    ) -> Option<(&[u8], &[u8; Self::BATCH_PATH], &[u8; Self::SIGNATURE])> {
+        let (rest, signature) = self.body().split_last_chunk()?;
+        let (rest, path) = rest.strip_suffix(&Self::BATCH_SIGNATURE_HEAD)?.split_last_chunk()?;
+        Some((rest.strip_suffix(&Self::BATCH_PATH_HEAD)?, path, signature))
     }
 
     /// Returns the signed bytes and the signature, which is not verified.

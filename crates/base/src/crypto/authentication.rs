@@ -1,9 +1,10 @@
 //! Verifies the senders of messages.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use rs2p_wire::{Limits, MainFlag, Message};
 
+use crate::crypto::batch::{Root, root_of};
 use crate::crypto::identity::Signature;
 use crate::link::handshake::Handshake;
 use crate::machine::CloseReason;
@@ -17,6 +18,15 @@ pub struct Authentication {
     peer: Option<NodeId>,
     /// Broadcasts have to be signed for this context.
     signed_for: Option<Arc<str>>,
+    /// The messages of a batch arrive one after the other, so its signature is verified once.
+    last_batch: Arc<Mutex<Option<VerifiedBatch>>>,
+}
+
+#[derive(Debug)]
+struct VerifiedBatch {
+    root: Root,
+    signature: Signature,
+    signer: String,
 }
 
 impl Authentication {
@@ -41,7 +51,8 @@ impl Authentication {
     pub fn check(&self, message: &Message, limits: &Limits) -> Result<(), CloseReason> {
         if message.kind() == MainFlag::Broadcast {
             let Some(context) = &self.signed_for else { return Ok(()) };
-            return if is_signed(message, context) { Ok(()) } else { Err(CloseReason::Unsigned) };
+            let is_valid = is_signed(message, context) || self.is_in_batch(message, context);
+            return if is_valid { Ok(()) } else { Err(CloseReason::Unsigned) };
         }
         let Some(peer) = self.peer else { return Ok(()) };
         if message.sender() != peer.to_text().as_str().as_bytes() {
@@ -51,6 +62,18 @@ impl Authentication {
             return Err(CloseReason::Impersonation);
         }
         Ok(())
+    }
+
+    fn is_in_batch(&self, message: &Message, context: &str) -> bool {
+        let Some((body, path, signature)) = message.batch_signature() else { return false };
+        let Some(root) = root_of(body, path) else { return false };
+        let signature = Signature::from_bytes(signature);
+        let mut last = self.last_batch.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_none_or(|last| last.root != root || last.signature != signature) {
+            let signer = signature.signer(context, &root);
+            *last = signer.map(|id| VerifiedBatch { root, signature, signer: id.to_string() });
+        }
+        last.as_ref().is_some_and(|last| message.sender() == last.signer.as_bytes())
     }
 }
 

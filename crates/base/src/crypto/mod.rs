@@ -1,6 +1,7 @@
 //! Identities, network keys, signatures and encrypted streams, without I/O.
 
 pub(crate) mod authentication;
+pub(crate) mod batch;
 #[cfg(feature = "noise")]
 pub(crate) mod fingerprint;
 pub(crate) mod identity;

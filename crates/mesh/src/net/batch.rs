@@ -47,9 +47,17 @@ impl Batch {
     /// Sends messages while the send queues have room. `None` if they have no room for any.
     pub(crate) fn send(&mut self, mesh: &mut Mesh, now: Time) -> Option<Result<(), SendError>> {
         let before = self.len();
+        // What finds no room is signed again later: by then, it could be too old for the receivers.
+        let payloads = self.payloads.iter().map(|payload| &self.packets[payload.clone()]);
+        let signed = mesh.check_room().ok().and_then(|()| mesh.encode_batch(now, payloads));
+        let mut signed = signed.unwrap_or_default().into_iter();
         while let Some(payload) = self.payloads.front() {
             let payload = &self.packets[payload.clone()];
-            match mesh.broadcast_payload(now, MainFlag::Broadcast, payload) {
+            let sent = match signed.next() {
+                Some(message) => mesh.broadcast_encoded(now, message),
+                None => mesh.broadcast_payload(now, MainFlag::Broadcast, payload),
+            };
+            match sent {
                 Ok(_) => self.payloads.pop_front(),
                 Err(SendError::QueueFull(_)) => break,
                 Err(error) => return Some(Err(error)),
@@ -60,6 +68,6 @@ impl Batch {
 }
 
 /// Other tasks wait for the node while it sends a batch.
-const MAX_MESSAGES: usize = 64;
+const MAX_MESSAGES: usize = rs2p_base::MAX_BATCH;
 /// A larger batch would leave the processor's cache before it is sent.
 const MAX_BYTES: usize = 32 << 10;
