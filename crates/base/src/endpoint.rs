@@ -1,5 +1,7 @@
 //! Addresses at which nodes can be dialled.
 
+mod convert;
+
 use std::cmp::Ordering;
 use std::convert::Infallible;
 use std::fmt;
@@ -9,6 +11,8 @@ use std::str::FromStr;
 
 use rs2p_wire::{Element, MessageWriter, Value};
 use thiserror::Error;
+
+pub use self::convert::{IntoEndpoint, IntoEndpoints, IntoListenAddress};
 
 /// A host and a port: the host is an IP address or a name to look up.
 ///

@@ -90,7 +90,7 @@ pub use crypto::noise;
 pub use crypto::revocation::RevocationList;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Highest, Protocol};
-pub use endpoint::{Endpoint, EndpointError};
+pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
 pub use ip_prefix::IpPrefix;
 pub use link::QueueFull;
 pub use link::handshake::{Capability, Handshake, HandshakeError};
