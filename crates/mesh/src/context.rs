@@ -1,130 +1,147 @@
-//! The interface between a protocol and its node.
+//! What the parts of a mesh node share.
 
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use rand::Rng;
-use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_wire::{MainFlag, Value};
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_base::{Deadlines, Fanout, LinkId, Links, LocalNode, NodeId, Output, RequestId, Time};
+use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, Value};
 
+use crate::config::Bounds;
 use crate::error::SendError;
-use crate::event::{PeerInfo, Receipt};
-use crate::machine::Mesh;
-use crate::protocol::{PROTOCOL, Protocol};
+use crate::event::MeshEvent;
+use crate::network_time::Clock;
+use crate::status::{MeshCounts, Problems};
 
-/// Gives a [`Protocol`] access to its node: time, peers, messages, timers and events.
-///
-/// Its messages are sent when the call of the protocol returns.
-pub struct Context<'a, P: Protocol> {
-    pub(crate) mesh: &'a mut Mesh,
-    pub(crate) now: Time,
-    pub(crate) host: &'a mut dyn Host<P>,
+/// The links, the options and the outputs of a node. It contains the state of no part.
+#[derive(Debug)]
+pub(crate) struct Cx {
+    pub(crate) bounds: Bounds,
+    pub(crate) links: Links,
+    pub(crate) clock: Clock,
+    pub(crate) rng: Xoshiro256PlusPlus,
+    pub(crate) counts: MeshCounts,
+    pub(crate) problems: Problems,
+    pub(crate) timers: Deadlines<Timer>,
+    pub(crate) output: VecDeque<Output<MeshEvent>>,
+    next_request: u64,
 }
 
-/// Where a protocol runs.
-pub(crate) trait Host<P: Protocol> {
-    fn emit(&mut self, event: P::Event);
-    fn set_timer(&mut self, timer: P::Timer, at: Option<Time>);
-    fn timer(&self, timer: P::Timer) -> Option<Time>;
+/// What the mesh itself waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// An address may be dialled again.
+    Dial,
+    /// There are too few links and nobody to dial: a peer may know somebody.
+    Ask,
+    /// A deferred message has waited long enough, or is to be asked for once more.
+    Deferred(RequestId),
+    /// It has to show whether this link, which is kept of two, works.
+    Settle(LinkId),
+    /// It is time to look for a peer that has fallen silent.
+    LostPeers,
+    /// Somebody new may take a peer's place.
+    Rewire,
+    /// This link has had time to deliver what was under way on it, and gives way to a new one.
+    Retire(LinkId),
+    /// The second link to a peer has had time to deliver what was under way on it.
+    DuplicateLink(LinkId),
+    /// A peer has had time to answer since this link came with its id.
+    SecondLink(LinkId),
+    /// The other node with this node's id has not been noticed for a while.
+    DuplicateGone,
+    /// The node has been without peers for a while, or has one again.
+    Isolation,
+    /// A peer whose send queue is full has had time to read something.
+    Stalled,
+    /// The peer of this link has had time to refuse this node.
+    Admission(LinkId),
 }
 
-impl<P: Protocol> Context<'_, P> {
-    /// The current time. It is constant during a call, and never decreases.
-    #[must_use]
-    pub fn now(&self) -> Time {
-        self.now
+impl Cx {
+    pub(crate) fn new(local: LocalNode, bounds: Bounds, rng: Xoshiro256PlusPlus) -> Self {
+        Self {
+            bounds,
+            links: Links::new(Arc::new(local)),
+            clock: Clock::default(),
+            rng,
+            counts: MeshCounts::default(),
+            problems: Problems::default(),
+            timers: Deadlines::new(),
+            output: VecDeque::new(),
+            next_request: 0,
+        }
     }
 
-    /// The network time, which compensates for a wrong local clock: see [`Mesh::network_time`].
-    #[must_use]
-    pub fn network_time(&self) -> Time {
-        self.mesh.network_time(self.now)
+    pub(crate) fn network_time(&self, now: Time) -> Time {
+        self.clock.network_time(now)
     }
 
-    /// The id of this node.
-    #[must_use]
-    pub fn id(&self) -> NodeId {
-        self.mesh.id()
+    pub(crate) fn local(&self) -> &Arc<LocalNode> {
+        self.links.local()
     }
 
-    /// A random number generator. In the simulator, it depends on the seed of the run only.
-    pub fn rng(&mut self) -> &mut impl Rng {
-        &mut self.mesh.rng
+    pub(crate) fn id(&self) -> NodeId {
+        self.local().id()
     }
 
-    /// The peers, ordered by id.
-    pub fn peers(&self) -> impl Iterator<Item = PeerInfo> {
-        self.mesh.peers()
+    pub(crate) fn request_id(&mut self) -> RequestId {
+        self.next_request += 1;
+        RequestId(self.next_request)
     }
 
-    /// The highest version of this protocol that both this node and a peer speak; `None` if the node is
-    /// no peer, or does not run the protocol.
-    #[must_use]
-    pub fn version_with(&self, peer: NodeId) -> Option<u8> {
-        let theirs = self.mesh.peer_versions(peer).into_iter().find(|it| it.name() == P::NAME)?;
-        Some(theirs.version().min(P::VERSION))
+    pub(crate) fn emit(&mut self, event: MeshEvent) {
+        self.output.push_back(Output::Event(event));
     }
 
-    /// The mesh itself, for what this context does not offer.
-    pub fn mesh(&mut self) -> &mut Mesh {
-        self.mesh
+    /// A message of this node's own.
+    pub(crate) fn encode(
+        &self,
+        now: Time,
+        kind: MainFlag,
+        encoding: IdEncoding,
+        payload: &[Value],
+    ) -> Result<Message, SendError> {
+        let local = self.local();
+        let (id, limits) = (local.id_text(), &local.config().limits);
+        let time = self.network_time(now).as_secs();
+        let message = Message::encode(kind, encoding, id, time, payload, limits)?;
+        if kind == MainFlag::Broadcast {
+            self.check_broadcast_size(&message)?;
+        }
+        // What may hold a map or a timestamp may hold one that makes py2p hang up on whoever hands
+        // it on.
+        let may_be_unreadable =
+            |value: &Value| matches!(value, Value::Map(_) | Value::Array(_) | Value::Ext(..));
+        if payload.iter().any(may_be_unreadable) {
+            message.validate(limits).map_err(SendError::Unreadable)?;
+        }
+        Ok(message)
     }
 
-    /// Sends a message to this protocol on all nodes of the network. Nodes without it relay the
-    /// message, py2p and js2p nodes included.
-    ///
-    /// # Errors
-    /// There are no peers, their send queues are full, or the message exceeds a limit. Nothing was
-    /// sent then: try again in [`Protocol::flush`].
-    pub fn broadcast(
-        &mut self,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<Receipt, SendError> {
-        self.mesh.broadcast_payload(self.now, MainFlag::Broadcast, &payload::<P>(packets))
+    pub(crate) fn check_broadcast_size(&self, message: &Message) -> Result<(), SendError> {
+        let (length, limit) = (message.body().len(), self.bounds.max_broadcast);
+        if length > limit { Err(SendError::BroadcastTooLarge { length, limit }) } else { Ok(()) }
     }
 
-    /// Sends a message to this protocol on one node, and connects to it first if it is no peer.
-    /// [`Protocol::on_delivered`] reports the result.
-    ///
-    /// # Errors
-    /// There are no peers, the receiver's send queue is full, too many messages wait for
-    /// connections, or the message exceeds a limit. Nothing was sent.
-    pub fn send_to(
-        &mut self,
-        to: NodeId,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<RequestId, SendError> {
-        self.mesh.send_payload(self.now, to, payload::<P>(packets))
+    /// Writes a message to peers of this node's own, whose payload has so many elements and takes
+    /// about so many bytes.
+    pub(crate) fn whisper_writer(
+        &self,
+        now: Time,
+        encoding: IdEncoding,
+        elements: usize,
+        bytes: usize,
+    ) -> MessageWriter {
+        let (id, time) = (self.local().id_text(), self.network_time(now).as_secs());
+        MessageWriter::with_room(bytes, MainFlag::Whisper, encoding, id, time, elements)
     }
 
-    /// Schedules a call of [`Protocol::on_timer`] after this time, at least one millisecond. It
-    /// replaces an earlier deadline of the same timer.
-    pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
-        let after = after.max(Duration::from_millis(1));
-        self.host.set_timer(timer, Some(self.now + after));
+    /// Sends one peer a message that has just been written, whatever waits before it.
+    pub(crate) fn send_written(&mut self, now: Time, link: LinkId, writer: MessageWriter) {
+        match writer.finish(&self.local().config().limits) {
+            Ok(message) => self.links.send(now, link, &mut Fanout::new(message)),
+            Err(error) => self.problems.note(now, error),
+        }
     }
-
-    /// Cancels a timer, if it is set.
-    pub fn cancel_timer(&mut self, timer: P::Timer) {
-        self.host.set_timer(timer, None);
-    }
-
-    /// When [`Protocol::on_timer`] will be called for this timer; `None` if it is not set.
-    #[must_use]
-    pub fn timer(&self, timer: P::Timer) -> Option<Time> {
-        self.host.timer(timer)
-    }
-
-    /// Reports an event to the application.
-    pub fn emit(&mut self, event: P::Event) {
-        self.host.emit(event);
-    }
-
-    /// Allocates an id for an operation that ends with an event: see [`Protocol::completes`].
-    pub fn request_id(&mut self) -> RequestId {
-        self.mesh.request_id()
-    }
-}
-
-fn payload<P: Protocol>(packets: impl IntoIterator<Item = Value>) -> Vec<Value> {
-    [PROTOCOL.into(), P::NAME.into()].into_iter().chain(packets).collect()
 }

@@ -2,7 +2,8 @@
 
 use rs2p_wire::IdEncoding;
 
-use crate::{Mesh, MeshInit};
+use crate::init::MeshInit;
+use crate::machine::Mesh;
 
 /// The former name of [`MeshInit`].
 #[deprecated(note = "renamed to `MeshInit`")]

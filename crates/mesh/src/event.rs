@@ -8,11 +8,10 @@ use bytes::Bytes;
 use rs2p_base::{
     CloseReason, Endpoint, Handshake, Link, LinkId, NodeId, RequestId, VersionMismatch,
 };
-use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};
+use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageId, SubFlag, Value};
 
-use crate::custom_messages::PeerKind;
 use crate::error::{ConnectError, DeliverError};
-use crate::protocol::PROTOCOL;
+use crate::messages::PROTOCOL;
 
 /// An event that a [`Mesh`](crate::Mesh) reports to the application or to the layer above.
 #[derive(Clone, Debug)]
@@ -131,6 +130,41 @@ impl PeerInfo {
     }
 }
 
+/// Which implementation a peer runs, as its handshake shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerKind {
+    /// rs2p.
+    Rs2p,
+    /// py2p, or another that writes ids as binary.
+    Py2p,
+    /// js2p, or another that writes ids as text.
+    Js2p,
+}
+
+impl PeerKind {
+    /// How a legacy node writes ids.
+    pub(crate) fn legacy_encoding(self) -> Option<IdEncoding> {
+        match self {
+            Self::Rs2p => None,
+            Self::Py2p => Some(IdEncoding::Bin),
+            Self::Js2p => Some(IdEncoding::Str),
+        }
+    }
+
+    pub(crate) fn of(link: &Link) -> Self {
+        match link.encoding() {
+            _ if link.is_rs2p() => Self::Rs2p,
+            IdEncoding::Str if is_js(link) => Self::Js2p,
+            _ => Self::Py2p,
+        }
+    }
+}
+
+/// Whether it leads to a js2p node.
+pub(crate) fn is_js(link: &Link) -> bool {
+    link.encoding() == IdEncoding::Str && !link.is_rs2p()
+}
+
 /// A received message. Cloning it copies no bytes.
 #[derive(Clone)]
 pub struct Received {
@@ -209,6 +243,16 @@ impl Received {
             Value::String(text) => Some(text.into_bytes().into()),
             _ => None,
         }
+    }
+
+    /// Deserializes the first packet, as created by [`to_packet`](crate::to_packet). Needs the feature
+    /// `serde`.
+    ///
+    /// # Errors
+    /// The message is empty, or its first packet does not match the type.
+    #[cfg(feature = "serde")]
+    pub fn parse<T: serde::de::DeserializeOwned>(&self) -> Result<T, crate::typed::ConvertError> {
+        crate::typed::from_first(self.packets())
     }
 
     /// Whether it belongs to the [protocol](crate::Protocol) of this name.

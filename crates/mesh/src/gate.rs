@@ -5,10 +5,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Endpoint, Link, LinkId, NodeId, Origin, Time, VecMap};
+use rs2p_base::{Endpoint, NodeId, Time, VecMap};
 
 use crate::event::{PeerInfo, Received};
-use crate::machine::Mesh;
 
 /// Nodes that a ban or an allow list applies to.
 ///
@@ -24,7 +23,7 @@ pub enum PeerMatch {
 
 impl PeerMatch {
     /// All addresses of one subscriber are equal.
-    fn normal(self) -> Self {
+    pub(crate) fn normal(self) -> Self {
         match self {
             Self::Ip(ip) => Self::Ip(match ip.to_canonical() {
                 IpAddr::V6(ip) if !ip.is_loopback() => {
@@ -36,7 +35,7 @@ impl PeerMatch {
         }
     }
 
-    fn of(address: &Endpoint) -> Option<Self> {
+    pub(crate) fn of(address: &Endpoint) -> Option<Self> {
         match address {
             Endpoint::Socket(address) => Some(Self::Ip(address.ip()).normal()),
             Endpoint::Name(..) => None,
@@ -63,7 +62,7 @@ pub enum Verdict {
     Accept,
     /// Drop it without a penalty.
     Ignore,
-    /// Drop it, and penalize the peer that delivered it: see [`Mesh::penalize`]. All nodes should
+    /// Drop it, and penalize the peer that delivered it: see [`Mesh::penalize`](crate::Mesh::penalize). All nodes should
     /// reject the same messages, because honest peers relay what they accept.
     Reject,
 }
@@ -84,7 +83,7 @@ pub(crate) struct Gate {
     bans: VecMap<PeerMatch, Ban>,
     allowed: Option<Vec<PeerMatch>>,
     /// Nodes that are never accepted again, neither as peers nor as authors.
-    pub(crate) revoked: BTreeSet<NodeId>,
+    revoked: BTreeSet<NodeId>,
     link_hook: Option<LinkHook>,
     message_hook: Option<MessageHook>,
 }
@@ -126,181 +125,76 @@ impl Gate {
         let mut bans = targets.into_iter().flatten().filter_map(|target| self.bans.get(&target));
         self.bans.is_empty() || !bans.any(|ban| ban.until > now)
     }
-}
-
-impl Mesh {
-    /// How long [`disconnect`](Self::disconnect) keeps a peer away.
-    pub(crate) const DISCONNECTED_FOR: Duration = Duration::from_secs(600);
-    /// How long a peer is kept away whose penalties have reached the limit.
-    const PENALIZED_FOR: Duration = Duration::from_secs(600);
-    /// The penalties at which a peer is disconnected.
-    const MAX_PENALTY: u32 = 100;
-    /// The penalty for a message that no node of this implementation sends.
-    const MALFORMED: u32 = 10;
-    /// The penalty for a [rejected](Verdict::Reject) message.
-    const REJECTED: u32 = 10;
-
-    /// Disconnects a node or an IP address, and neither accepts nor dials it for `duration`. A call
-    /// of [`connect`](Self::connect) that reaches it lifts the ban.
-    pub fn ban(&mut self, now: Time, target: impl Into<PeerMatch>, duration: Duration) {
-        let target = target.into().normal();
-        self.gate.ban(now, target, now + duration, false);
-        let is_its = |link: &&Link| {
-            let id = link.peer().map(|peer| PeerMatch::Id(peer.id));
-            id == Some(target) || PeerMatch::of(link.remote()) == Some(target)
-        };
-        let links: Vec<LinkId> = self.links.iter().filter(is_its).map(Link::id).collect();
-        links.into_iter().for_each(|link| self.refuse(now, link));
-        self.drain(now);
-    }
-
-    /// Replaces the set of nodes that this node refuses as peers and as authors of messages,
-    /// however they connect. Nodes on the lists of [`Revocations`](crate::Revocations) are refused
-    /// as well.
-    pub fn revoke(&mut self, now: Time, nodes: impl IntoIterator<Item = NodeId>) {
-        self.gate.revoked = nodes.into_iter().collect();
-        let is_revoked =
-            |link: &&Link| link.peer().is_some_and(|peer| self.gate.revoked.contains(&peer.id));
-        let links: Vec<LinkId> = self.links.iter().filter(is_revoked).map(Link::id).collect();
-        links.into_iter().for_each(|link| self.refuse(now, link));
-        self.drain(now);
-    }
 
     /// Lifts a ban. Returns `false` if there was none.
-    pub fn unban(&mut self, now: Time, target: impl Into<PeerMatch>) -> bool {
+    pub(crate) fn unban(&mut self, now: Time, target: impl Into<PeerMatch>) -> bool {
         let target = target.into().normal();
-        let was_banned = self.gate.is_banned(now, target);
-        self.gate.bans.remove(&target);
+        let was_banned = self.is_banned(now, target);
+        self.bans.remove(&target);
         was_banned
     }
 
-    /// The bans, and when each ends.
-    pub fn bans(&self, now: Time) -> impl Iterator<Item = (PeerMatch, Time)> {
-        let bans =
-            self.gate.bans.iter().filter(move |(_, ban)| ban.until > now && !ban.may_connect);
+    pub(crate) fn bans(&self, now: Time) -> impl Iterator<Item = (PeerMatch, Time)> {
+        let bans = self.bans.iter().filter(move |(_, ban)| ban.until > now && !ban.may_connect);
         bans.map(|(target, ban)| (*target, ban.until))
     }
 
-    /// Sets a hook that runs after each handshake, before the other node becomes a peer. If it
-    /// returns `false`, the link is closed.
-    pub fn accept_links_if(&mut self, accept: impl FnMut(&PeerInfo) -> bool + Send + 'static) {
-        self.gate.link_hook = Some(Box::new(accept));
+    pub(crate) fn accept_links_if(
+        &mut self,
+        accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
+    ) {
+        self.link_hook = Some(Box::new(accept));
     }
 
-    /// Sets a hook that classifies each received message before it is relayed and delivered. It
-    /// does not see the mesh's own control messages.
-    pub fn classify_messages(
+    pub(crate) fn classify_messages(
         &mut self,
         classify: impl FnMut(&Received) -> Verdict + Send + 'static,
     ) {
-        self.gate.message_hook = Some(Box::new(classify));
+        self.message_hook = Some(Box::new(classify));
     }
 
-    /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay
-    /// by one per second. At 100, the node disconnects the peer, and bans its address (on loopback,
-    /// its id) for ten minutes.
-    pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
-        let Some(entry) = self.peers.get_mut(&peer) else { return };
-        let link = entry.link;
-        if entry.penalty.add(now, points) < Self::MAX_PENALTY {
-            return;
-        }
-        tracing::info!(%peer, "disconnected for its messages");
-        let remote = self.links.get(link).and_then(|link| PeerMatch::of(link.remote()));
-        // Programs on this machine share its address.
-        let is_local = |target: &PeerMatch| matches!(target, PeerMatch::Ip(ip) if ip.is_loopback());
-        let target = remote.filter(|target| !is_local(target)).unwrap_or(PeerMatch::Id(peer));
-        self.gate.ban(now, target, now + Self::PENALIZED_FOR, false);
-        self.refuse(now, link);
+    pub(crate) fn revoked(&self) -> &BTreeSet<NodeId> {
+        &self.revoked
     }
 
-    /// A peer has sent something that is no message. rs2p nodes check what they relay, so it is the author;
-    /// legacy peers relay anything.
-    pub(crate) fn on_malformed(&mut self, now: Time, link: LinkId) {
-        self.counts.malformed += 1;
-        if self.links.get(link).is_some_and(Link::is_rs2p) {
-            self.penalize_link(now, link, Self::MALFORMED);
-        }
+    pub(crate) fn set_revoked(&mut self, nodes: BTreeSet<NodeId>) {
+        self.revoked = nodes;
     }
 
-    /// Another link can have the same id: that is not this peer's fault.
-    fn penalize_link(&mut self, now: Time, link: LinkId, points: u32) {
-        let id = self.links.get(link).and_then(|link| Some(link.peer()?.id));
-        if let Some(id) = id.filter(|id| self.link_to(*id) == Some(link)) {
-            self.penalize(now, id, points);
-        }
-    }
-
-    /// Closes the link of a node that must not be a peer.
-    pub(crate) fn refuse(&mut self, now: Time, link: LinkId) {
-        self.counts.refused += 1;
-        if let Some(id) = self.links.get(link).and_then(|link| Some(link.peer()?.id)) {
-            self.lose_peer(now, id, link, &CloseReason::Refused);
-        }
-        self.links.close(now, link, CloseReason::Refused);
-    }
-
-    /// A peer has opened a link: refuses it if its address is banned.
-    pub(crate) fn check_address(&mut self, now: Time, link: LinkId) {
-        let via = self.links.get(link).filter(|link| !link.origin().is_outgoing());
-        let target = via.and_then(|link| PeerMatch::of(link.remote()));
-        if target.is_some_and(|target| self.gate.is_banned(now, target)) {
-            self.refuse(now, link);
-        }
-    }
-
-    /// Whether the node at the other end of a link may become a peer.
-    pub(crate) fn may_be_peer(&mut self, now: Time, link: LinkId) -> bool {
-        let Some(info) = self.links.get(link).and_then(PeerInfo::of) else { return false };
-        if self.gate.revoked.contains(&info.id) {
+    /// Whether a node whose link comes from `remote` may become a peer. A link that the user has
+    /// requested lifts bans.
+    pub(crate) fn admits(
+        &mut self,
+        now: Time,
+        info: &PeerInfo,
+        remote: &Endpoint,
+        is_requested: bool,
+    ) -> bool {
+        if self.revoked.contains(&info.id) {
             return false;
         }
-        let remote = self.links.get(link).and_then(|link| PeerMatch::of(link.remote()));
-        let targets = [Some(PeerMatch::Id(info.id)), remote];
-        let dial = self.links.get(link).map(Link::origin);
-        if let Some(Origin::Dialled(dial)) = dial
-            && self.opening.get(&dial).is_some_and(|opening| !opening.calls.is_empty())
-        {
-            for target in targets.into_iter().flatten() {
-                self.gate.bans.remove(&target);
+        let id = PeerMatch::Id(info.id);
+        let mut targets = [Some(id), PeerMatch::of(remote)].into_iter().flatten();
+        if is_requested {
+            for target in targets.clone() {
+                self.bans.remove(&target);
             }
-        } else if !self.gate.is_banned(now, PeerMatch::Id(info.id)) {
+        } else if !self.is_banned(now, id) {
             // It has come back by itself.
-            self.gate.bans.remove(&PeerMatch::Id(info.id));
+            self.bans.remove(&id);
         }
-        let gate = &mut self.gate;
-        let mut targets = targets.into_iter().flatten();
-        let is_allowed = gate
+        let is_allowed = self
             .allowed
             .as_ref()
             .is_none_or(|allowed| targets.clone().any(|target| allowed.contains(&target)));
         is_allowed
-            && !targets.any(|target| gate.is_banned(now, target))
-            && gate.link_hook.as_mut().is_none_or(|accept| accept(&info))
+            && !targets.any(|target| self.is_banned(now, target))
+            && self.link_hook.as_mut().is_none_or(|accept| accept(info))
     }
 
-    /// Whether a message is to be relayed and delivered.
-    pub(crate) fn is_accepted(&mut self, now: Time, received: &Received) -> bool {
-        // A refused link can still deliver what came before its handshake, in any name.
-        let has_any = !self.gate.revoked.is_empty() || self.lists().next().is_some();
-        let is_revoked = |id| self.is_revoked(id);
-        if has_any
-            && (is_revoked(received.neighbour()) || received.sender_id().is_some_and(is_revoked))
-        {
-            self.counts.rejected += 1;
-            return false;
-        }
-        let Some(classify) = &mut self.gate.message_hook else { return true };
-        match classify(received) {
-            Verdict::Accept => true,
-            verdict => {
-                self.counts.rejected += 1;
-                if verdict == Verdict::Reject {
-                    self.penalize_link(now, received.link(), Self::REJECTED);
-                }
-                false
-            }
-        }
+    /// The application's decision about a message.
+    pub(crate) fn classify(&mut self, received: &Received) -> Verdict {
+        self.message_hook.as_mut().map_or(Verdict::Accept, |classify| classify(received))
     }
 }
 
@@ -322,7 +216,7 @@ impl Penalty {
         self.points.saturating_sub(seconds)
     }
 
-    fn add(&mut self, now: Time, points: u32) -> u32 {
+    pub(crate) fn add(&mut self, now: Time, points: u32) -> u32 {
         let left = self.get(now);
         // A part of a second counts next time.
         let at = if left == 0 {

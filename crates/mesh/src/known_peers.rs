@@ -1,13 +1,11 @@
 //! The peers that a node writes to disk, so that it finds its network again after a crash.
 
-use rs2p_base::{Endpoint, NodeId, Time};
+use rs2p_base::{Endpoint, NodeId};
 use thiserror::Error;
-
-use crate::machine::Mesh;
 
 /// A current or former peer and its address.
 ///
-/// A node that restarts passes its known peers to [`Mesh::remember`] and dials them, so it needs no
+/// A node that restarts passes its known peers to [`Mesh::remember`](crate::Mesh::remember) and dials them, so it needs no
 /// seeds. [`encode`](Self::encode) and [`decode`](Self::decode) convert a list to bytes and back.
 ///
 /// ```
@@ -90,36 +88,6 @@ pub enum KnownPeersError {
     /// The bytes are damaged, or are not such a list.
     #[error("not a list of known peers")]
     Malformed,
-}
-
-impl Mesh {
-    /// The peers to store for a restart, at most [`KnownPeer::LIMIT`]: the current ones, then the
-    /// most recent. Addresses that this node has dialled come before those that peers only
-    /// advertised.
-    ///
-    /// The list changes when a peer connects. An address that fails repeatedly is removed.
-    #[must_use]
-    pub fn known_peers(&self) -> Vec<KnownPeer> {
-        let known = self.book.past_peers(|id| self.peers.contains_key(&id));
-        let known = known.map(|(address, id)| KnownPeer { id, address: address.clone() });
-        known.take(KnownPeer::LIMIT).collect()
-    }
-
-    /// Restores the [known peers](Self::known_peers) of an earlier run, the most recent first. The
-    /// node dials them like listed addresses: while it has too few links, and until they have
-    /// failed too often.
-    pub fn remember(&mut self, now: Time, peers: impl IntoIterator<Item = KnownPeer>) {
-        for (place, peer) in (0..KnownPeer::LIMIT as u64).zip(peers) {
-            let KnownPeer { id, address } = peer;
-            if id != self.id() && Some(&address) != self.local().advertised() {
-                // All were peers before this life began; their order is all that counts.
-                let until = Time::from_millis(KnownPeer::LIMIT as u64 - place);
-                self.book.recall(now, &address, id, until);
-            }
-        }
-        self.dial_more(now);
-        self.drain(now);
-    }
 }
 
 #[cfg(test)]

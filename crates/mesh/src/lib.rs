@@ -44,58 +44,40 @@
 //! Legacy peers (py2p 0.7 and js2p 0.7) can join networks without a key. `docs/tutorial/mesh.md` is
 //! the tutorial, and `docs/protocol/mesh.md` describes the protocol.
 
-mod address_book;
-mod backpressure;
-mod broadcasts;
+mod broadcast;
 mod config;
 mod context;
-mod custom_messages;
-mod deferred;
 mod deprecated;
-mod duplicates;
 mod error;
 mod event;
-mod exchange;
-mod exclusion;
 mod gate;
-mod handlers;
 mod init;
-mod isolation;
 mod known_peers;
 mod machine;
+mod membership;
 mod messages;
-mod mixing;
 #[cfg(feature = "plain")]
 mod net;
 mod network_time;
 mod node;
-mod peer_links;
-mod peers;
 mod protocol;
 mod protocols;
-mod reach;
 mod revocations;
-mod routes;
 mod scope;
-mod second_link;
-mod seen;
-mod settle;
-mod signatures;
 mod status;
 mod topics;
 #[cfg(feature = "serde")]
 mod typed;
+mod unicast;
 mod versions;
 
 pub use config::MeshConfig;
-pub use context::Context;
-pub use custom_messages::PeerKind;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::Birth;
 #[cfg(feature = "plain")]
 pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SendError};
-pub use event::{MeshEvent, PeerInfo, Receipt, Received};
+pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
 pub use init::MeshInit;
 #[doc(hidden)]
@@ -108,7 +90,7 @@ pub use net::handle::Handle;
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;
 pub use node::{MeshNode, NodeEvent};
-pub use protocol::Protocol;
+pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
 pub use scope::Scope;

@@ -1,36 +1,33 @@
-//! The mesh as a state machine.
+//! The mesh as a state machine, which wires its three parts.
+//!
+//! [`Membership`] decides which nodes are peers, [`Broadcast`] handles messages for all nodes, and
+//! [`Unicast`] those for one node. Each owns its state, and receives the shared [`Cx`]. This file
+//! routes inputs, timers and messages to them, and its submodules contain the public operations.
 
-use std::collections::{BTreeMap, VecDeque};
+mod handlers;
+mod peers;
+mod sending;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{Rng, SeedableRng as _};
 use rs2p_base::{
-    CloseReason, Deadlines, DialId, Endpoint, Identity, Input, Link, LinkId, Links, LocalNode,
-    Machine, NetworkId, NodeId, OutFrame, Output, ProtocolVersion, RequestId, Time, VecMap,
+    CloseReason, Endpoint, Input, Link, LinkEvent, LinkId, LocalNode, Machine, NetworkId, NodeId,
+    OutFrame, Output, ProtocolVersion, RequestId, Time,
 };
-use rs2p_wire::{IdEncoding, MessageId, SubFlag, Value};
+use rs2p_wire::{MainFlag, Message, MessageId, SubFlag};
 
-use crate::address_book::AddressBook;
+use self::handlers::Handler;
+use crate::broadcast::{Broadcast, SeenCache, is_expected, on_stalled_due, relay};
 use crate::config::{Bounds, MeshConfig};
-use crate::deferred::Deferred;
-use crate::duplicates::Search;
-use crate::error::ConnectError;
-use crate::event::{MeshEvent, PeerInfo};
-use crate::exclusion::Exclusion;
+use crate::context::{Cx, Timer};
+use crate::event::{MeshEvent, Received};
 use crate::gate::Gate;
-use crate::handlers::Handler;
-use crate::isolation::Isolation;
-use crate::mixing::{LostPeers, Rewire};
-use crate::network_time::Clock;
-use crate::peers::{ASK_FIRST, Peer};
-use crate::routes::Routes;
-use crate::scope::Scope;
-use crate::second_link::SecondLinks;
-use crate::seen::SeenCache;
-use crate::status::{MeshCounts, MeshStatus, Problems};
-use crate::versions::IncompatibleNode;
+use crate::membership::Membership;
+use crate::messages::{DUPLICATE, check, is_about_the_mesh};
+use crate::status::MeshStatus;
+use crate::unicast::Unicast;
 
 /// A mesh node without I/O. It maintains links to peers, relays broadcasts, and delivers messages.
 ///
@@ -38,122 +35,20 @@ use crate::versions::IncompatibleNode;
 /// consume its [`MeshEvent`]s.
 #[derive(Debug)]
 pub struct Mesh {
-    /// Whether the send queue of a peer was full when this node last sent a broadcast.
-    pub(crate) is_anyone_behind: bool,
-    pub(crate) bounds: Bounds,
-    pub(crate) links: Links,
-    pub(crate) peers: VecMap<NodeId, Peer>,
-    pub(crate) book: AddressBook,
-    pub(crate) gate: Gate,
-    /// `None` in a network without an administrator.
-    pub(crate) exclusion: Option<Box<Exclusion>>,
-    /// Dials on their way and links without a handshake, by the dial that opened them.
-    pub(crate) opening: VecMap<DialId, Opening>,
-    /// Links that this node opened and that are beyond their handshake.
-    pub(crate) dialled: VecMap<LinkId, Dialled>,
-    /// When an address was last dialled, other than by hand.
-    pub(crate) last_dial: Option<Time>,
-    /// Whether there have never been links enough yet.
-    pub(crate) is_joining: bool,
-    pub(crate) lost_peers: LostPeers,
-    pub(crate) rewire: Rewire,
-    pub(crate) second_links: SecondLinks,
-    pub(crate) search: Option<Search>,
-    pub(crate) isolation: Isolation,
-    pub(crate) clock: Clock,
-    pub(crate) seen: SeenCache,
-    pub(crate) routes: Routes,
-    pub(crate) deferred: BTreeMap<RequestId, Deferred>,
-    pub(crate) handlers: Vec<Handler>,
-    pub(crate) relayed_above: Vec<SubFlag>,
-    /// Signs this node's broadcasts.
-    pub(crate) signer: Option<Box<Identity>>,
-    pub(crate) signs_batches: bool,
-    /// What a layer above says to a peer before anything else.
-    pub(crate) greeting: Vec<Value>,
-    pub(crate) counts: MeshCounts,
-    pub(crate) problems: Problems,
-    pub(crate) incompatible: Vec<IncompatibleNode>,
-    pub(crate) rng: Xoshiro256PlusPlus,
-    pub(crate) timers: Deadlines<Timer>,
-    pub(crate) output: VecDeque<Output<MeshEvent>>,
-    /// How long to wait until peers are asked for more nodes.
-    pub(crate) ask_wait: Duration,
+    cx: Cx,
+    membership: Membership,
+    broadcast: Broadcast,
+    unicast: Unicast,
+    handlers: Vec<Handler>,
     /// Whether a handler runs, which may call this node's operations.
-    pub(crate) in_handler: bool,
-    /// How broadcasts of this node's own write its id.
-    pub(crate) broadcast_encoding: IdEncoding,
-    pub(crate) started: Option<Time>,
-    /// The farthest place from which another node has connected.
-    pub(crate) reached_from: Option<Scope>,
-    next_request: u64,
-    pub(crate) next_nonce: u64,
-}
-
-/// What the mesh itself waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Timer {
-    /// An address may be dialled again.
-    Dial,
-    /// There are too few links and nobody to dial: a peer may know somebody.
-    Ask,
-    /// A deferred message has waited long enough, or is to be asked for once more.
-    Deferred(RequestId),
-    /// It has to show whether this link, which is kept of two, works.
-    Settle(LinkId),
-    /// It is time to look for a peer that has fallen silent.
-    LostPeers,
-    /// Somebody new may take a peer's place.
-    Rewire,
-    /// This link has had time to deliver what was under way on it, and gives way to a new one.
-    Retire(LinkId),
-    /// The second link to a peer has had time to deliver what was under way on it.
-    DuplicateLink(LinkId),
-    /// A peer has had time to answer since this link came with its id.
-    SecondLink(LinkId),
-    /// The other node with this node's id has not been noticed for a while.
-    DuplicateGone,
-    /// The node has been without peers for a while, or has one again.
-    Isolation,
-    /// A peer whose send queue is full has had time to read something.
-    Stalled,
-    /// The peer of this link has had time to refuse this node.
-    Admission(LinkId),
-}
-
-/// A link on its way to becoming a peer's.
-#[derive(Debug)]
-pub(crate) struct Opening {
-    pub(crate) to: Endpoint,
-    /// The node that it is meant for, if not for whoever is there.
-    pub(crate) node: Option<NodeId>,
-    /// Whether that is an rs2p node for sure.
-    pub(crate) is_strict: bool,
-    /// Calls that wait for it.
-    pub(crate) calls: Vec<Call>,
-}
-
-/// A call of `connect` or `connect_node`.
-#[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) request: RequestId,
-    /// The node that was asked for, if any.
-    pub(crate) node: Option<NodeId>,
-}
-
-/// Where a link led that this node opened.
-#[derive(Debug)]
-pub(crate) struct Dialled {
-    pub(crate) to: Endpoint,
-    /// When the handshake was done.
-    pub(crate) since: Time,
-    /// Whether the user wanted it.
-    pub(crate) by_hand: bool,
-    /// Whether it is about to give way to another.
-    pub(crate) is_retiring: bool,
+    in_handler: bool,
+    started: Option<Time>,
 }
 
 impl Mesh {
+    /// The version of the mesh's own messages. All releases speak it.
+    pub const VERSION: ProtocolVersion = ProtocolVersion::new("mesh", 1);
+
     /// Creates a node with this id in this network. It advertises `advertised` to peers, and
     /// derives all random choices from `seed`.
     #[must_use]
@@ -188,196 +83,38 @@ impl Mesh {
         }
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let secret = rng.next_u64();
-        let mut timers = Deadlines::new();
-        timers.set(Timer::Dial, (!config.seeds.is_empty()).then(Time::default));
+        let mut cx = Cx::new(local, bounds, rng);
+        cx.timers.set(Timer::Dial, (!config.seeds.is_empty()).then(Time::default));
+        let seen = SeenCache::new(config.max_seen, secret);
+        let gate = Gate::new(config.allowed);
         Self {
-            is_anyone_behind: false,
-            bounds,
-            links: Links::new(Arc::new(local)),
-            peers: VecMap::new(),
-            book: AddressBook::new(config.max_addresses, config.seeds),
-            gate: Gate::new(config.allowed),
-            exclusion: None,
-            opening: VecMap::new(),
-            dialled: VecMap::new(),
-            last_dial: None,
-            is_joining: true,
-            lost_peers: LostPeers::default(),
-            rewire: Rewire::default(),
-            second_links: SecondLinks::default(),
-            search: None,
-            isolation: Isolation::default(),
-            clock: Clock::default(),
-            seen: SeenCache::new(config.max_seen, secret),
-            routes: Routes::new(secret),
-            deferred: BTreeMap::new(),
+            cx,
+            membership: Membership::new(config.max_addresses, config.seeds, gate),
+            broadcast: Broadcast::new(seen, config.signer, config.relayed_above),
+            unicast: Unicast::new(secret),
             handlers: Vec::new(),
-            relayed_above: config.relayed_above,
-            signer: config.signer.map(Box::new),
-            greeting: Vec::new(),
-            counts: MeshCounts::default(),
-            problems: Problems::default(),
-            incompatible: Vec::new(),
-            rng,
-            timers,
-            output: VecDeque::new(),
-            ask_wait: ASK_FIRST,
             in_handler: false,
-            broadcast_encoding: IdEncoding::Bin,
             started: None,
-            reached_from: None,
-            next_request: 0,
-            next_nonce: 0,
-            signs_batches: false,
         }
     }
 
     /// This node's id, address and link options.
     #[must_use]
     pub fn local(&self) -> &Arc<LocalNode> {
-        self.links.local()
+        self.cx.local()
     }
 
     /// This node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.local().id()
+        self.cx.id()
     }
 
-    /// Connects to any node at an address. [`MeshEvent::ConnectResult`] reports the result. If the
-    /// link is lost, the node redials the address, and again accepts any node there.
-    pub fn connect(&mut self, now: Time, to: Endpoint) -> RequestId {
-        let request = self.request_id();
-        self.begin_connect(now, to, Call { request, node: None });
-        request
-    }
-
-    /// Connects to a specific node at an address. If another node is there, it does not become a
-    /// peer, and the call fails with [`OtherNode`](CloseReason::OtherNode). This keeps networks of
-    /// the same name from merging when an address is reused. [`MeshEvent::ConnectResult`] reports
-    /// the result.
-    pub fn connect_node(&mut self, now: Time, node: NodeId, at: Endpoint) -> RequestId {
-        let request = self.request_id();
-        let call = Call { request, node: Some(node) };
-        match self.link_to(node) {
-            Some(link) => {
-                self.keep_by_hand(link);
-                self.connect_done(vec![call], &Ok(node));
-            }
-            None => self.begin_connect(now, at, call),
-        }
-        request
-    }
-
-    fn begin_connect(&mut self, now: Time, to: Endpoint, call: Call) {
-        if let Some(reason) = self.exclusion_of(call.node) {
-            return self.connect_done(vec![call], &Err(ConnectError::Closed(reason)));
-        }
-        let is_there =
-            |peer: &Peer| self.links.get(peer.link).is_some_and(|link| self.leads_to(link, &to));
-        let connected = self.peers.iter().find(|(_, peer)| is_there(peer));
-        if let Some((id, link)) = connected.map(|(id, peer)| (*id, peer.link)) {
-            self.keep_by_hand(link);
-            self.connect_done(vec![call], &Ok(id));
-        } else if let Some(opening) = self.opening.values_mut().find(|opening| opening.to == to) {
-            opening.calls.push(call);
-        } else {
-            self.dial(to, call.node, vec![call]);
-        }
-        self.drain(now);
-    }
-
-    /// Adds a seed: see [`MeshConfig::seeds`].
-    pub fn add_seed(&mut self, now: Time, address: Endpoint) {
-        self.book.seed(address);
-        self.dial_more(now);
-        self.drain(now);
-    }
-
-    /// Disconnects a peer, and [bans](Self::ban) its id for ten minutes, so that it does not
-    /// reconnect immediately. Returns `false` if it is not a peer.
-    pub fn disconnect(&mut self, now: Time, peer: NodeId) -> bool {
-        self.part_from(now, peer, false)
-    }
-
-    /// Closes the link to a peer that is not needed. This node does not dial it automatically for
-    /// ten minutes, but the peer can reconnect. Returns `false` if it is not a peer.
-    pub fn release(&mut self, now: Time, peer: NodeId) -> bool {
-        self.part_from(now, peer, true)
-    }
-
-    fn part_from(&mut self, now: Time, peer: NodeId, may_return: bool) -> bool {
-        if !self.peers.contains_key(&peer) {
-            return false;
-        }
-        self.book.forget_node(peer);
-        self.gate.ban(now, peer.into(), now + Self::DISCONNECTED_FOR, may_return);
-        self.take_second_links(peer);
-        let is_its = |link: &&Link| link.peer().is_some_and(|it| it.id == peer);
-        let links: Vec<LinkId> = self.links.iter().filter(is_its).map(Link::id).collect();
-        for link in links {
-            self.lose_peer(now, peer, link, &CloseReason::Requested);
-            self.links.close(now, link, CloseReason::Requested);
-        }
-        self.drain(now);
-        true
-    }
-
-    /// The peers, ordered by id.
-    pub fn peers(&self) -> impl Iterator<Item = PeerInfo> {
-        self.peers.keys().filter_map(|id| self.peer(*id))
-    }
-
-    /// Advertises a new address to all peers, for example after a move to another network.
-    pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
-        if self.local().advertised() == advertised.as_ref() {
-            return;
-        }
-        let shown = advertised.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
-        tracing::info!(address = shown, "this node has another address now");
-        self.links.set_advertised(now, advertised);
-        self.drain(now);
-    }
-
-    /// The peer with this id, if it is connected.
+    /// The network time: this node's clock, or the median of its peers' clocks if that differs by
+    /// more than 20 s. It can go backwards.
     #[must_use]
-    pub fn peer(&self, id: NodeId) -> Option<PeerInfo> {
-        let peer = self.peers.get(&id)?;
-        let info = self.links.get(peer.link).and_then(PeerInfo::of)?;
-        Some(PeerInfo { penalty: peer.penalty.points(), ..info })
-    }
-
-    /// The link to a peer. It can change while the peer stays connected.
-    #[must_use]
-    pub fn link_to(&self, peer: NodeId) -> Option<LinkId> {
-        self.peers.get(&peer).map(|peer| peer.link)
-    }
-
-    /// The number of peers.
-    #[must_use]
-    pub fn peer_count(&self) -> usize {
-        self.peers.len()
-    }
-
-    /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
-    /// an untried address. Addresses other than seeds can be stale, so each counts only until its
-    /// first failure.
-    #[must_use]
-    pub fn expects_peers(&self) -> bool {
-        !self.opening.is_empty() || (self.peers.is_empty() && self.has_candidates())
-    }
-
-    /// The number of broadcast ids kept for duplicate suppression, at most
-    /// [`MeshConfig::max_seen`].
-    #[must_use]
-    pub fn seen_count(&self) -> usize {
-        self.seen.len()
-    }
-
-    /// The link with this id, before or after its handshake.
-    #[must_use]
-    pub fn link(&self, link: LinkId) -> Option<&Link> {
-        self.links.get(link)
+    pub fn network_time(&self, now: Time) -> Time {
+        self.cx.network_time(now)
     }
 
     /// A snapshot of the node's state and counters.
@@ -385,52 +122,168 @@ impl Mesh {
     pub fn status(&self, now: Time) -> MeshStatus {
         MeshStatus {
             uptime: self.started.map(|started| now.since(started)).unwrap_or_default(),
-            peers: self.peers.len(),
-            outgoing: self.outgoing_peers(),
-            opening: self.links.iter().filter(|link| link.peer().is_none()).count(),
-            dialling: self.links.dialling(),
-            addresses: self.book.len(),
-            deferred: self.deferred.len(),
-            seen: self.seen.len(),
-            clock_offset: self.clock.off,
+            peers: self.peer_count(),
+            outgoing: self.membership.peers().outgoing(),
+            opening: self.cx.links.iter().filter(|link| link.peer().is_none()).count(),
+            dialling: self.cx.links.dialling(),
+            addresses: self.membership.addresses(),
+            deferred: self.unicast.waiting(),
+            seen: self.seen_count(),
+            clock_offset: self.cx.clock.offset(),
             isolated_since: self.isolated_since(),
-            observed: self.observed(),
-            reached_from: self.reached_from,
+            observed: self.membership.observed(),
+            reached_from: self.membership.reached_from(),
             versions: self.local().versions().to_vec(),
             incompatible: self.incompatible_nodes(now).cloned().collect(),
             revoked: self.revoked().into_iter().collect(),
-            counts: self.counts,
-            recent_errors: self.problems.list(),
+            counts: self.cx.counts,
+            recent_errors: self.cx.problems.list(),
         }
-    }
-
-    pub(crate) fn tell(&mut self, event: MeshEvent) {
-        self.output.push_back(Output::Event(event));
     }
 
     /// Allocates a unique request id, for the mesh or for a layer above.
     pub fn request_id(&mut self) -> RequestId {
-        self.next_request += 1;
-        RequestId(self.next_request)
+        self.cx.request_id()
     }
 
-    /// Acts on what the links tell, and passes on what they want done.
-    pub(crate) fn drain(&mut self, now: Time) {
-        // What came behind the message that a handler is busy with is told when it is done.
+    pub(crate) fn rng(&mut self) -> &mut impl Rng {
+        &mut self.cx.rng
+    }
+
+    /// Handles the events of the links, and passes their other outputs on.
+    fn drain(&mut self, now: Time) {
+        // Later events wait until the handler has returned.
         if self.in_handler {
             return;
         }
-        while let Some(output) = self.links.poll_output() {
+        while let Some(output) = self.cx.links.poll_output() {
             match output.into_event() {
                 Ok(event) => self.on_link_event(now, event),
                 Err(output) => {
                     if let Output::Close { link, reason } = &output
-                        && let Some(peer) = self.links.get(*link).and_then(Link::peer)
+                        && let Some(peer) = self.cx.links.get(*link).and_then(Link::peer)
                     {
-                        self.lose_peer(now, peer.id, *link, reason);
+                        let id = peer.id;
+                        self.membership.lose_peer(&mut self.cx, now, id, *link, reason);
                     }
-                    self.output.push_back(output);
+                    self.cx.output.push_back(output);
                 }
+            }
+        }
+    }
+
+    fn on_link_event(&mut self, now: Time, event: LinkEvent) {
+        let Self { cx, membership, unicast, .. } = self;
+        match event {
+            LinkEvent::Established { link } => {
+                if let Some(peer) = membership.admit(cx, now, link) {
+                    unicast.send_deferred(cx, membership.peers(), now, peer);
+                    membership.on_admitted(cx, now, link);
+                }
+            }
+            LinkEvent::Message { link, message } => self.on_message_in(now, link, message),
+            LinkEvent::Malformed { link, error } => {
+                cx.problems.note(now, format_args!("{link}: {error}"));
+                membership.on_malformed(cx, now, link);
+            }
+            event => membership.on_link_ended(cx, now, event),
+        }
+    }
+
+    /// The path of a received message: it is checked, relayed, and passed to its receiver.
+    fn on_message_in(&mut self, now: Time, link: LinkId, message: Message) {
+        let Some(received) = self.accept(now, link, message) else { return };
+        if received.kind() == MainFlag::Broadcast {
+            self.relay(now, &received);
+        }
+        let Self { cx, membership, broadcast, unicast, .. } = self;
+        let message = received.message();
+        match message.sub_flag() {
+            Some(SubFlag::Peers) => membership.on_peers(cx, now, link, message),
+            Some(SubFlag::Request) if message.payload_len() == 2 => {
+                membership.on_list_request(cx, now, link, received.neighbour(), message);
+            }
+            Some(SubFlag::Request) => {
+                unicast.on_request(cx, membership.peers(), broadcast, now, &received)
+            }
+            Some(SubFlag::Response) => unicast.on_response(cx, membership, now, link, message),
+            Some(DUPLICATE) => membership.on_notified(cx, now, link, message),
+            Some(SubFlag::Broadcast | SubFlag::Whisper) => {
+                self.deliver(now, received, MeshEvent::Message)
+            }
+            _ => self.deliver(now, received, MeshEvent::Custom),
+        }
+    }
+
+    /// Drops a message that is expired, malformed, a duplicate, or rejected by the application.
+    fn accept(&mut self, now: Time, link: LinkId, message: Message) -> Option<Received> {
+        let Self { cx, membership, broadcast, .. } = self;
+        let limits = cx.local().config().limits;
+        let is_broadcast = message.kind() == MainFlag::Broadcast;
+        if cx.clock.disagrees_with(now, &message) {
+            cx.clock.update(now, || membership.peers().links(&cx.links), &mut cx.problems);
+        }
+        if is_broadcast && !is_expected(cx, now, &message) {
+            return None;
+        }
+        let neighbour = cx.links.get(link).and_then(Link::peer).cloned()?;
+        // Legacy peers disconnect a neighbour that relays a message that they cannot decode.
+        let message = match check(message, &limits) {
+            Ok(message) => message,
+            Err(error) => {
+                cx.problems.note(now, format_args!("{}: {error}", neighbour.id));
+                membership.on_malformed(cx, now, link);
+                return None;
+            }
+        };
+        if is_broadcast && !broadcast.admit(cx, membership.peers_mut(), now, neighbour.id, &message)
+        {
+            return None;
+        }
+        let received = Received { message, link, neighbour, limits };
+        (is_about_the_mesh(received.sub_flag()) || membership.is_accepted(cx, now, &received))
+            .then_some(received)
+    }
+
+    /// Passes a new broadcast on: to all other peers, or back to the node that requested it.
+    fn relay(&mut self, now: Time, received: &Received) {
+        let Self { cx, membership, broadcast, unicast, started, .. } = self;
+        let (peers, message) = (membership.peers(), received.message());
+        if message.sender() == cx.local().id_text().as_bytes() {
+            return unicast.on_own_broadcast(cx, peers, broadcast, now, message, *started);
+        }
+        match message.sub_flag() {
+            flag if broadcast.is_relayed_above(flag) => {}
+            Some(SubFlag::Response) => unicast.return_answer(cx, now, message),
+            _ => relay(cx, peers, now, message, received.neighbour()),
+        }
+    }
+
+    /// Passes a message to the first handler that takes it, or emits it as an event.
+    fn deliver(&mut self, now: Time, received: Received, event: impl Fn(Received) -> MeshEvent) {
+        self.cx.counts.delivered += 1;
+        if let Some(received) = self.run_handlers(now, received) {
+            self.cx.emit(event(received));
+        }
+    }
+
+    fn on_timer(&mut self, now: Time, timer: Timer) {
+        let Self { cx, membership, broadcast, unicast, .. } = self;
+        match timer {
+            Timer::Dial => membership.dial_more(cx, now),
+            Timer::Ask => membership.ask_for_more(cx, now),
+            Timer::Settle(link) => membership.on_settle_due(cx, now, link),
+            Timer::LostPeers => membership.redial_lost(cx, now),
+            Timer::Rewire => membership.begin_rewire(cx, now),
+            Timer::Retire(link) => cx.links.close(now, link, CloseReason::Replaced),
+            Timer::DuplicateLink(link) => cx.links.close(now, link, CloseReason::DuplicateLink),
+            Timer::SecondLink(link) => membership.on_second_link_due(cx, now, link),
+            Timer::DuplicateGone => membership.on_duplicate_gone(cx),
+            Timer::Isolation => membership.on_isolation_due(cx, now),
+            Timer::Admission(link) => membership.end_admission(cx, link, None),
+            Timer::Stalled => on_stalled_due(cx, membership.peers(), now),
+            Timer::Deferred(request) => {
+                unicast.on_deferred_due(cx, membership.peers(), broadcast, now, request)
             }
         }
     }
@@ -444,17 +297,19 @@ impl Machine for Mesh {
         self.started.get_or_insert(now);
         match input {
             Input::Message { link, message } => {
-                if let Some(message) = self.links.handle_message(now, link, message) {
+                if let Some(message) = self.cx.links.handle_message(now, link, message) {
                     self.on_message_in(now, link, message);
                 }
             }
-            Input::Flushed { link, bytes } => return self.links.handle_flushed(now, link, bytes),
-            Input::Heard { link } => return self.links.handle_heard(now, link),
-            Input::Opened { link, origin, remote } => {
-                self.links.handle_input(now, Input::Opened { link, origin, remote });
-                self.check_address(now, link);
+            Input::Flushed { link, bytes } => {
+                return self.cx.links.handle_flushed(now, link, bytes);
             }
-            input => self.links.handle_input(now, input),
+            Input::Heard { link } => return self.cx.links.handle_heard(now, link),
+            Input::Opened { link, origin, remote } => {
+                self.cx.links.handle_input(now, Input::Opened { link, origin, remote });
+                self.membership.check_address(&mut self.cx, now, link);
+            }
+            input => self.cx.links.handle_input(now, input),
         }
         self.drain(now);
     }
@@ -462,50 +317,35 @@ impl Machine for Mesh {
     fn handle_timeout(&mut self, now: Time) {
         self.started.get_or_insert(now);
         // A busy node reuses its queue, and an idle one returns the memory.
-        self.output.shrink_to_fit();
-        self.links.handle_timeout(now);
+        self.cx.output.shrink_to_fit();
+        self.cx.links.handle_timeout(now);
         self.drain(now);
-        self.seen.handle_timeout(now);
-        while let Some(timer) = self.timers.pop_due(now) {
-            match timer {
-                Timer::Dial => self.dial_more(now),
-                Timer::Ask => self.ask_for_more(now),
-                Timer::Settle(link) => self.on_settle_due(now, link),
-                Timer::LostPeers => self.redial_lost(now),
-                Timer::Rewire => self.begin_rewire(now),
-                Timer::Retire(link) => self.links.close(now, link, CloseReason::Replaced),
-                Timer::DuplicateLink(link) => {
-                    self.links.close(now, link, CloseReason::DuplicateLink)
-                }
-                Timer::Deferred(request) => self.on_deferred_due(now, request),
-                Timer::SecondLink(link) => self.on_second_link_due(now, link),
-                Timer::DuplicateGone => self.on_duplicate_gone(),
-                Timer::Isolation => self.on_isolation_due(now),
-                Timer::Admission(link) => self.end_admission(link, None),
-                Timer::Stalled => self.on_stalled_due(now),
-            }
+        self.broadcast.handle_timeout(now);
+        while let Some(timer) = self.cx.timers.pop_due(now) {
+            self.on_timer(now, timer);
             self.drain(now);
         }
     }
 
     #[inline]
     fn poll_output(&mut self) -> Option<Output<MeshEvent>> {
-        self.output.pop_front()
+        self.cx.output.pop_front()
     }
 
     #[inline]
     fn poll_timeout(&self) -> Option<Time> {
-        earliest(earliest(self.links.poll_timeout(), self.timers.next()), self.seen.poll_timeout())
+        let next = earliest(self.cx.links.poll_timeout(), self.cx.timers.next());
+        earliest(next, self.broadcast.seen().poll_timeout())
     }
 
     fn is_duplicate(&self, claimed: &MessageId) -> bool {
         // This also brings the entries for a batch of messages into the cache, side by side. Later, each
         // message would wait for its own.
-        self.seen.contains(claimed)
+        self.broadcast.seen().contains(claimed)
     }
 
     fn is_established(&self, link: LinkId) -> bool {
-        self.links.is_established(link)
+        self.cx.links.is_established(link)
     }
 
     fn completes(event: &MeshEvent) -> Option<RequestId> {

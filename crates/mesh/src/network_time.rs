@@ -18,9 +18,8 @@ use std::time::Duration;
 use rs2p_base::{Link, Time, VecMap};
 use rs2p_wire::Message;
 
-use crate::machine::Mesh;
 use crate::scope::Group;
-use crate::seen::SeenCache;
+use crate::status::Problems;
 
 /// Clocks that differ by less, in seconds, are left alone.
 const TOLERATED: u64 = 20;
@@ -32,62 +31,49 @@ const MAX_CORRECTION: u64 = 3_600 + TOLERATED;
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     /// By how many seconds most peers' clocks are ahead of it, if they are far off.
-    pub(crate) off: i64,
+    off: i64,
     /// The last difference that was reported, also if it is too large to follow.
     reported: i64,
     /// When that was last looked at.
     judged: Option<Time>,
 }
 
-impl Mesh {
-    /// The network time: this node's clock, or the median of its peers' clocks if that differs by
-    /// more than 20 s. It can go backwards.
-    #[must_use]
-    pub fn network_time(&self, now: Time) -> Time {
-        let off = self.clock.off.saturating_mul(1_000);
+impl Clock {
+    /// This node's clock, with the correction.
+    pub(crate) fn network_time(&self, now: Time) -> Time {
+        let off = self.off.saturating_mul(1_000);
         Time::from_millis(now.as_millis().saturating_add_signed(off))
     }
 
-    /// Looks at the clocks when a message is dated far from now, ahead or behind.
-    pub(crate) fn compare_clocks(&mut self, now: Time, message: &Message) {
-        let apart = message.time().abs_diff(self.network_time(now).as_secs());
-        if apart > TOLERATED {
-            self.update_clock_offset(now);
-        }
+    /// The correction in seconds.
+    pub(crate) fn offset(&self) -> i64 {
+        self.off
     }
 
-    /// Whether a broadcast is too old for the duplicate cache to recognise it.
-    pub(crate) fn is_expired(&self, now: Time, message: &Message) -> bool {
-        let written = Time::from_secs(message.time());
-        written + SeenCache::WINDOW < self.network_time(now).whole_secs()
-    }
-
-    /// By how many seconds the clocks of some peers are ahead of this node's, one for each group of addresses.
-    fn votes(&self, has_vote: impl Fn(&Link) -> bool) -> VecMap<Group, i64> {
-        let mut votes: VecMap<Group, i64> = VecMap::new();
-        let links = self.peers.values().filter_map(|peer| self.links.get(peer.link));
-        for link in links.filter(|link| has_vote(link)) {
-            let group = Group::of(link.remote());
-            if let Some(ahead) = link.clock_skew()
-                && votes.get(&group).is_none_or(|other| ahead.abs() < other.abs())
-            {
-                votes.insert(group, ahead);
-            }
-        }
-        votes
+    /// Whether a message is dated far from now, ahead or behind.
+    pub(crate) fn disagrees_with(&self, now: Time, message: &Message) -> bool {
+        message.time().abs_diff(self.network_time(now).as_secs()) > TOLERATED
     }
 
     /// Compares this node's clock with the median of those of its peers and itself, at most once in a few
     /// seconds.
-    pub(crate) fn update_clock_offset(&mut self, now: Time) {
-        if self.clock.judged.is_some_and(|judged| now.since(judged) < JUDGED_EVERY) {
+    pub(crate) fn update<'a, L: Iterator<Item = &'a Link>>(
+        &mut self,
+        now: Time,
+        peers: impl Fn() -> L,
+        problems: &mut Problems,
+    ) {
+        if self.judged.is_some_and(|judged| now.since(judged) < JUDGED_EVERY) {
             return;
         }
-        self.clock.judged = Some(now);
-        let all = self.votes(|_| true);
+        self.judged = Some(now);
+        let all = votes(peers());
         let do_all_object = do_all_object(&all);
-        let peers =
-            if do_all_object { all } else { self.votes(|link| link.origin().is_outgoing()) };
+        let peers = if do_all_object {
+            all
+        } else {
+            votes(peers().filter(|link| link.origin().is_outgoing()))
+        };
         let mut votes: Vec<i64> = peers.values().copied().chain([0]).collect();
         votes.sort_unstable();
         let (lower, upper) = (votes[(votes.len() - 1) / 2], votes[votes.len() / 2]);
@@ -100,10 +86,10 @@ impl Mesh {
         let is_followed =
             is_confirmed && difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
         let off = if is_followed { difference } else { 0 };
-        if difference.abs_diff(self.clock.reported) <= 2 && off.abs_diff(self.clock.off) <= 2 {
+        if difference.abs_diff(self.reported) <= 2 && off.abs_diff(self.off) <= 2 {
             return;
         }
-        (self.clock.reported, self.clock.off) = (difference, off);
+        (self.reported, self.off) = (difference, off);
         if difference != 0 {
             let which = if difference < 0 { "ahead of" } else { "behind" };
             let by = difference.unsigned_abs();
@@ -111,9 +97,23 @@ impl Mesh {
             let what = format_args!(
                 "this node's clock is {by} s {which} that of most peers{result}: set it"
             );
-            self.problems.note(now, what);
+            problems.note(now, what);
         }
     }
+}
+
+/// By how many seconds the clocks of some peers are ahead of this node's, one for each group of addresses.
+fn votes<'a>(links: impl Iterator<Item = &'a Link>) -> VecMap<Group, i64> {
+    let mut votes: VecMap<Group, i64> = VecMap::new();
+    for link in links {
+        let group = Group::of(link.remote());
+        if let Some(ahead) = link.clock_skew()
+            && votes.get(&group).is_none_or(|other| ahead.abs() < other.abs())
+        {
+            votes.insert(group, ahead);
+        }
+    }
+    votes
 }
 
 /// Returns whether three quarters of the peers, and at least two, agree on another time, and no peer agrees with

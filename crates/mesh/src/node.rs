@@ -7,11 +7,10 @@ use std::ops::{Deref, DerefMut};
 use rs2p_base::{Deadlines, Input, LinkId, Machine, NodeId, OutFrame, Output, RequestId, Time};
 use rs2p_wire::MessageId;
 
-use crate::context::{Context, Host};
 use crate::event::MeshEvent;
 use crate::init::MeshInit;
 use crate::machine::{Mesh, earliest};
-use crate::protocol::Protocol;
+use crate::protocol::{Context, Host, Protocol};
 
 /// A mesh node that runs a [`Protocol`]: a [`Machine`] for sockets and for the simulator.
 ///

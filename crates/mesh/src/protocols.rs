@@ -7,11 +7,10 @@ use std::sync::Arc;
 use rs2p_base::{Deadlines, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_wire::MessageId;
 
-use crate::context::{Context, Host};
 use crate::error::DeliverError;
 use crate::event::{MeshEvent, PeerInfo, Received};
 use crate::init::MeshInit;
-use crate::protocol::Protocol;
+use crate::protocol::{Context, Host, Protocol};
 
 /// Protocols that share a mesh, each of another type and name.
 ///

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use rs2p_base::{NodeId, RevocationList};
 use rs2p_wire::Value;
 
-use crate::context::Context;
 use crate::error::SendError;
 use crate::event::{PeerInfo, Received};
-use crate::protocol::Protocol;
+use crate::messages::REVOCATIONS;
+use crate::protocol::{Context, Protocol};
 
 /// Makes all nodes of a network refuse the nodes on any list that its administrator has signed. It
 /// is enough that one node has a list: each node sends the lists that it adopts to its peers.
@@ -113,24 +113,12 @@ impl Revocations {
     }
 }
 
-#[cfg(feature = "plain")]
-impl crate::MeshSocket {
-    /// The lists of revoked nodes, [encoded](Revocations::encode) for a store; `None` if the node does not run
-    /// [`Revocations`].
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn revocations(&self) -> Result<Option<Bytes>, crate::Stopped> {
-        self.node().read(|node| node.get::<Revocations>().map(Revocations::encode))
-    }
-}
-
 fn replaces(new: &RevocationList, old: &RevocationList) -> bool {
     new.number() >= old.number() && old.nodes().all(|node| new.contains(node))
 }
 
 impl Protocol for Revocations {
-    const NAME: &'static str = "revocations";
+    const NAME: &'static str = REVOCATIONS;
     type Event = RevocationList;
     type Timer = ();
 
@@ -159,7 +147,7 @@ impl Protocol for Revocations {
         }
         if self.lists.iter().filter(|known| !replaces(&list, known)).count() >= Self::MAX_LISTS {
             let now = cx.now();
-            return cx.mesh().on_too_many_lists(now);
+            return cx.mesh().on_too_many_lists(now, Self::MAX_LISTS);
         }
         cx.emit(list.clone());
         self.add(list);

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use rs2p_base::NodeId;
 use rs2p_wire::{MessageId, Value};
 
-use crate::context::Context;
 use crate::error::SendError;
 use crate::event::{Receipt, Received};
-use crate::protocol::Protocol;
+use crate::protocol::{Context, Protocol};
 
 /// Publishes messages on topics, and reports those on the topics that the application subscribes
 /// to.

@@ -5,8 +5,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::event::Received;
-
 /// A value cannot be converted to or from a message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{context}: {reason}")]
@@ -15,7 +13,7 @@ pub struct ConvertError {
     reason: String,
 }
 
-/// Serializes a value into a packet, which [`Received::parse`] can read.
+/// Serializes a value into a packet, which [`Received::parse`](crate::Received::parse) can read.
 ///
 /// # Errors
 /// The type cannot be represented in MessagePack.
@@ -37,14 +35,9 @@ fn parse<T: DeserializeOwned>(packet: Value, context: &'static str) -> Result<T,
         .map_err(|error| ConvertError { context, reason: error.to_string() })
 }
 
-impl Received {
-    /// Deserializes the first packet, as created by [`to_packet`]. Needs the feature `serde`.
-    ///
-    /// # Errors
-    /// The message is empty, or its first packet does not match the type.
-    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, ConvertError> {
-        let (context, reason) = ("the message has another form than expected", "it is empty");
-        let packet = self.packets().into_iter().next();
-        parse(packet.ok_or_else(|| ConvertError { context, reason: reason.to_owned() })?, context)
-    }
+/// Deserializes the first packet of a message.
+pub(crate) fn from_first<T: DeserializeOwned>(packets: Vec<Value>) -> Result<T, ConvertError> {
+    let (context, reason) = ("the message has another form than expected", "it is empty");
+    let packet = packets.into_iter().next();
+    parse(packet.ok_or_else(|| ConvertError { context, reason: reason.to_owned() })?, context)
 }

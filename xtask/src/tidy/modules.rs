@@ -5,7 +5,28 @@ use super::Finding;
 /// A module may use those in later rows, but not the others in its own row.
 type Layers = &'static [&'static [&'static str]];
 
-const CRATES: [(&str, Layers); 2] = [("crates/chord/src/", CHORD), ("crates/sync/src/", SYNC)];
+const CRATES: [(&str, Layers); 3] =
+    [("crates/chord/src/", CHORD), ("crates/mesh/src/", MESH), ("crates/sync/src/", SYNC)];
+
+const MESH: Layers = &[
+    &["deprecated"],
+    &["net"],
+    &["node", "protocols", "revocations", "topics"],
+    &["protocol"],
+    &["init"],
+    &["machine"],
+    &["unicast"],
+    &["broadcast"],
+    &["membership"],
+    // Types that the layers above share.
+    &["context"],
+    &["config", "network_time"],
+    &["gate", "status"],
+    &["event"],
+    &["error"],
+    &["known_peers", "messages", "typed", "versions"],
+    &["scope"],
+];
 
 const SYNC: Layers = &[
     &["deprecated"],
@@ -61,6 +82,8 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (line, number) in text.lines().take_while(|line| *line != "mod tests {").zip(1..) {
         let code = line.split("//").next().unwrap_or_default().replace(&relative_root, "crate::");
+        // An exported macro expands in other crates, which can only name public paths.
+        let code = code.replace("$crate::", "");
         for used in code.split("crate::").skip(1).map(first_name) {
             let what = match layer(used) {
                 Some(other) if other > own || used == module => continue,
@@ -101,7 +124,7 @@ mod tests {
     #[test]
     fn re_exports_groups_and_relative_paths_do_not_hide_a_dependency() {
         let text = "use crate::Chord;\nuse crate::{net, space};\nuse super::super::node::A;\n\
-                    use super::peers::B;";
+                    use super::peers::B;\n$crate::Chord";
         assert_eq!(lines("ring/member.rs", text), [1, 2, 3]);
     }
 }

@@ -6,11 +6,10 @@ use std::marker::PhantomData;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{CloseReason, RequestId};
 
-use crate::context::Context;
 use crate::error::{ConnectError, MeshError};
 use crate::net::socket::MeshSocket;
 use crate::node::{MeshNode, NodeEvent};
-use crate::protocol::Protocol;
+use crate::protocol::{Context, Protocol};
 use crate::protocols::{AnyEvent, Protocols};
 
 /// Access to one protocol of a running node: see [`MeshSocket::protocol`]. Clones are handles to the

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use rs2p_base::net::{
     Connection, EventStream, Node, RecvError, Stopped, StreamConfig, TrafficCount,
 };
@@ -24,6 +25,7 @@ use crate::net::inbox::{Inbox, mesh_event, weight};
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::Protocol;
 use crate::protocols::{AnyEvent, Protocols};
+use crate::revocations::Revocations;
 use crate::status::MeshStatus;
 
 /// What runs on the sockets.
@@ -98,6 +100,15 @@ impl MeshSocket {
             Err(error) => Ok(Err(error)),
             Ok(event) => Ok(Ok(mesh_event(&event.await?).cloned().ok_or(Stopped)?)),
         }
+    }
+
+    /// The lists of revoked nodes, [encoded](Revocations::encode) for a store; `None` if the node does not run
+    /// [`Revocations`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
+        self.node.read(|node| node.get::<Revocations>().map(Revocations::encode))
     }
 
     /// The node's id.
@@ -287,7 +298,7 @@ impl MeshSocket {
                 self.let_others_run().await;
                 let attempt = |node: &mut Hosting, now| {
                     let sent = node.with_mesh(now, |mesh| batch.send(mesh, now));
-                    self.is_anyone_behind.store(node.mesh().is_anyone_behind, Ordering::Relaxed);
+                    self.is_anyone_behind.store(node.mesh().is_anyone_behind(), Ordering::Relaxed);
                     sent
                 };
                 self.node.retry_when_flushed(attempt).await??;
@@ -358,7 +369,7 @@ impl MeshSocket {
             Ok(()) => {
                 let packets = packets.take()?;
                 let receipt = machine.with_mesh(now, |mesh| send(mesh, now, packets));
-                self.is_anyone_behind.store(machine.mesh().is_anyone_behind, Ordering::Relaxed);
+                self.is_anyone_behind.store(machine.mesh().is_anyone_behind(), Ordering::Relaxed);
                 Some(receipt)
             }
         };

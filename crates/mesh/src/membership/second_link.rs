@@ -14,15 +14,16 @@
 //!
 //! Legacy peers return no numbers. They are asked for their peers instead, and a second link waits until it
 //! is clear whether the first one works. Only if the two were dialled at the same moment, a rule decides: see
-//! [`choose_duplicate`](Mesh::choose_duplicate).
+//! [`choose_duplicate`](Membership::choose_duplicate).
 
 use std::time::Duration;
 
 use rand::Rng as _;
-use rs2p_base::{CloseReason, Endpoint, Link, LinkId, NodeId, Origin, Time, VecMap};
+use rs2p_base::{CloseReason, Endpoint, Link, LinkId, NodeId, Origin, Time};
 
-use crate::duplicates::DUPLICATE;
-use crate::machine::{Mesh, Timer};
+use super::{Membership, SecondLink};
+use crate::context::{Cx, Timer};
+use crate::messages::DUPLICATE;
 use crate::scope::is_same_ip;
 
 /// How long a first link has to show that it works.
@@ -30,29 +31,19 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 /// Links whose handshakes are completed within this time can be from dials that crossed.
 const CROSSED_WITHIN: Duration = Duration::from_secs(3);
 
-/// Links that wait until it is clear what becomes of them.
-#[derive(Debug, Default)]
-pub(crate) struct SecondLinks {
-    links: VecMap<LinkId, SecondLink>,
-    /// The id of the last node that was refused, which tries again and again.
-    refused: Option<NodeId>,
-}
-
-#[derive(Debug)]
-struct SecondLink {
-    id: NodeId,
-    since: Time,
-    /// The numbers sent on the first and on the second link, and where they have returned.
-    probes: [(u64, Option<LinkId>); 2],
-    /// Whether they were sent a second time.
-    is_repeated: bool,
-}
-
-impl Mesh {
+impl Membership {
     /// Whether a link has the id of a peer that has another one. It then waits.
-    pub(crate) fn is_second_link(&mut self, now: Time, id: NodeId, second: LinkId) -> bool {
-        let Some(first) = self.link_to(id).filter(|first| *first != second) else { return false };
-        let [one, other] = [first, second].map(|link| self.links.get(link));
+    pub(super) fn is_second_link(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        id: NodeId,
+        second: LinkId,
+    ) -> bool {
+        let Some(first) = self.peers.link_to(id).filter(|first| *first != second) else {
+            return false;
+        };
+        let [one, other] = [first, second].map(|link| cx.links.get(link));
         let (Some(one), Some(other)) = (one, other) else { return false };
         let are_rs2p = one.is_rs2p() && other.is_rs2p();
         let have_crossed = one.origin().is_outgoing() != other.origin().is_outgoing()
@@ -63,42 +54,49 @@ impl Mesh {
         }
         let waiting = SecondLink { id, since: now, probes: [(0, None); 2], is_repeated: false };
         self.second_links.links.insert(second, waiting);
-        self.timers.set(Timer::SecondLink(second), Some(now + ANSWERED_WITHIN));
+        cx.timers.set(Timer::SecondLink(second), Some(now + ANSWERED_WITHIN));
         if are_rs2p {
-            self.send_probes(now, first, second);
+            self.send_probes(cx, now, first, second);
         }
-        if self.links.get(first).is_some_and(Link::is_rs2p) {
-            self.links.ping(now, first);
+        if cx.links.get(first).is_some_and(Link::is_rs2p) {
+            cx.links.ping(now, first);
         } else {
-            self.request_peers_of(now, first);
+            cx.links.request_peers(now, first);
         }
         true
     }
 
-    fn send_probes(&mut self, now: Time, first: LinkId, second: LinkId) {
-        let numbers = [(); 2].map(|()| self.rng.next_u64());
+    fn send_probes(&mut self, cx: &mut Cx, now: Time, first: LinkId, second: LinkId) {
+        let numbers = [(); 2].map(|()| cx.rng.next_u64());
         if let Some(waiting) = self.second_links.links.get_mut(&second) {
             waiting.probes = numbers.map(|number| (number, None));
         }
-        self.send_probe(now, first, numbers[0], false);
-        self.send_probe(now, second, numbers[1], false);
+        self.send_probe(cx, now, first, numbers[0], false);
+        self.send_probe(cx, now, second, numbers[1], false);
     }
 
-    fn send_probe(&mut self, now: Time, link: LinkId, number: u64, is_answer: bool) {
-        let Some(encoding) = self.links.get(link).map(Link::encoding) else { return };
-        let mut writer = self.whisper_writer(now, encoding, 3, 12);
+    fn send_probe(&mut self, cx: &mut Cx, now: Time, link: LinkId, number: u64, is_answer: bool) {
+        let Some(encoding) = cx.links.get(link).map(Link::encoding) else { return };
+        let mut writer = cx.whisper_writer(now, encoding, 3, 12);
         writer.unsigned(DUPLICATE.into());
         writer.unsigned(number);
         writer.unsigned(is_answer.into());
-        self.tell_written(now, link, writer);
+        cx.send_written(now, link, writer);
     }
 
     /// A number has arrived: one of the peer's, or one that returns.
-    pub(crate) fn on_probe(&mut self, now: Time, link: LinkId, number: u64, is_answer: bool) {
+    pub(super) fn on_probe(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        link: LinkId,
+        number: u64,
+        is_answer: bool,
+    ) {
         if !is_answer {
-            let id = self.links.get(link).and_then(|link| Some(link.peer()?.id));
-            let used = id.and_then(|id| self.link_to(id)).unwrap_or(link);
-            return self.send_probe(now, used, number, true);
+            let id = cx.links.get(link).and_then(|link| Some(link.peer()?.id));
+            let used = id.and_then(|id| self.peers.link_to(id)).unwrap_or(link);
+            return self.send_probe(cx, now, used, number, true);
         }
         let is_its = |(_, it): &(_, &SecondLink)| it.probes.iter().any(|(own, _)| *own == number);
         let second = self.second_links.links.iter().find(is_its).map(|(second, _)| *second);
@@ -109,55 +107,62 @@ impl Mesh {
         }
         let (id, is_repeated) = (waiting.id, waiting.is_repeated);
         let [(_, Some(one)), (_, Some(other))] = waiting.probes else { return };
-        let Some(first) = self.link_to(id) else { return };
-        if one != other && !is_repeated && !self.has_other_instance(first, second) {
+        let Some(first) = self.peers.link_to(id) else { return };
+        if one != other && !is_repeated && !self.has_other_instance(cx, first, second) {
             // The node can have changed links between its answers.
             if let Some(waiting) = self.second_links.links.get_mut(&second) {
                 waiting.is_repeated = true;
             }
-            self.send_probes(now, first, second);
+            self.send_probes(cx, now, first, second);
         } else if one != other {
-            self.on_second_node(now, id, first, second);
-        } else if self.id() > id || one != second {
-            self.merge_links(now, id, first, second);
+            self.on_second_node(cx, now, id, first, second);
+        } else if cx.id() > id || one != second {
+            self.merge_links(cx, now, id, first, second);
         } else {
-            self.merge_links(now, id, second, first);
+            self.merge_links(cx, now, id, second, first);
         }
     }
 
     /// Whether the handshakes on two links are from different processes.
-    fn has_other_instance(&self, one: LinkId, other: LinkId) -> bool {
-        let instance = |link| self.links.get(link).and_then(|link| link.peer()?.instance);
+    fn has_other_instance(&self, cx: &Cx, one: LinkId, other: LinkId) -> bool {
+        let instance = |link| cx.links.get(link).and_then(|link| link.peer()?.instance);
         matches!((instance(one), instance(other)), (Some(one), Some(other)) if one != other)
     }
 
     /// Both links lead to the same node. It keeps being a peer, by this link.
-    fn merge_links(&mut self, now: Time, id: NodeId, kept: LinkId, other: LinkId) {
-        let second = if self.link_to(id) == Some(kept) { other } else { kept };
-        self.forget_second_link(second);
-        let calls = self.take_opening(now, second, kept);
-        let is_outgoing = self.links.get(kept).is_some_and(|link| link.origin().is_outgoing());
+    fn merge_links(&mut self, cx: &mut Cx, now: Time, id: NodeId, kept: LinkId, other: LinkId) {
+        let second = if self.peers.link_to(id) == Some(kept) { other } else { kept };
+        self.forget_second_link(cx, second);
+        let calls = self.take_opening(cx, now, second, kept);
+        let is_outgoing = cx.links.get(kept).is_some_and(|link| link.origin().is_outgoing());
         if let Some(peer) = self.peers.get_mut(&id) {
             (peer.link, peer.outgoing) = (kept, is_outgoing);
         }
-        self.drop_duplicate(now, other);
-        self.connect_done(calls, &Ok(id));
-        if let Some(Origin::Dialled(dial)) = self.links.get(second).map(Link::origin) {
-            self.finish_rewire(now, dial);
+        self.drop_duplicate(cx, now, other);
+        self.connect_done(cx, calls, &Ok(id));
+        if let Some(Origin::Dialled(dial)) = cx.links.get(second).map(Link::origin) {
+            self.finish_rewire(cx, now, dial);
         }
-        self.dial_more(now);
+        self.dial_more(cx, now);
     }
 
     /// Two nodes have the same id: one of them is refused, and both are notified.
-    fn on_second_node(&mut self, now: Time, id: NodeId, first: LinkId, second: LinkId) {
+    fn on_second_node(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        id: NodeId,
+        first: LinkId,
+        second: LinkId,
+    ) {
         let is_first_proven = self.dialled.contains_key(&first);
-        let (kept, refused) = if !is_first_proven && self.is_wanted_by_user(second) {
+        let (kept, refused) = if !is_first_proven && self.is_wanted_by_user(cx, second) {
             (second, first)
         } else {
-            self.forget_second_link(second);
+            self.forget_second_link(cx, second);
             (first, second)
         };
-        let [there, here] = [kept, refused].map(|link| self.address_of(link));
+        let [there, here] = [kept, refused].map(|link| self.address_of(cx, link));
         if self.second_links.refused.replace(id) != Some(id) {
             let place = |address: &Option<Endpoint>| {
                 address.as_ref().map_or_else(|| "an unknown address".into(), Endpoint::to_string)
@@ -165,39 +170,39 @@ impl Mesh {
             let (first, second) = (place(&there), place(&here));
             tracing::info!(%id, %first, %second, "refused a second node with the id of a peer");
         }
-        self.notify_duplicate(now, kept, here, false);
-        self.notify_duplicate(now, refused, there.clone(), true);
+        self.notify_duplicate(cx, now, kept, here, false);
+        self.notify_duplicate(cx, now, refused, there.clone(), true);
         let reason = CloseReason::DuplicateId { other: there };
         // If it was the peer, the other one takes its place now.
-        self.lose_peer(now, id, refused, &reason);
-        self.links.close(now, refused, reason);
+        self.lose_peer(cx, now, id, refused, &reason);
+        cx.links.close(now, refused, reason);
     }
 
     /// The first link has had time to show that it works.
-    pub(crate) fn on_second_link_due(&mut self, now: Time, second: LinkId) {
+    pub(crate) fn on_second_link_due(&mut self, cx: &mut Cx, now: Time, second: LinkId) {
         let Some(SecondLink { id, since, probes, .. }) = self.second_links.links.get(&second)
         else {
             return;
         };
         let (id, since, [(_, returned), _]) = (*id, *since, *probes);
-        let Some(first) = self.link_to(id) else { return };
-        let last_heard = self.links.get(first).map_or(since, Link::last_heard);
+        let Some(first) = self.peers.link_to(id) else { return };
+        let last_heard = cx.links.get(first).map_or(since, Link::last_heard);
         if returned.is_none() && last_heard <= since {
             let reason = CloseReason::Idle { seconds: now.since(last_heard).as_secs() };
-            self.lose_peer(now, id, first, &reason);
-            return self.links.close(now, first, reason);
+            self.lose_peer(cx, now, id, first, &reason);
+            return cx.links.close(now, first, reason);
         }
-        if self.is_wanted_by_user(second) && !self.dialled.contains_key(&first) {
-            self.lose_peer(now, id, first, &CloseReason::DuplicateLink);
-            return self.links.close(now, first, CloseReason::DuplicateLink);
+        if self.is_wanted_by_user(cx, second) && !self.dialled.contains_key(&first) {
+            self.lose_peer(cx, now, id, first, &CloseReason::DuplicateLink);
+            return cx.links.close(now, first, CloseReason::DuplicateLink);
         }
-        self.forget_second_link(second);
-        self.links.close(now, second, CloseReason::DuplicateLink);
+        self.forget_second_link(cx, second);
+        cx.links.close(now, second, CloseReason::DuplicateLink);
     }
 
     /// Whether the user has given the address to which this node has opened a link.
-    fn is_wanted_by_user(&self, link: LinkId) -> bool {
-        let Some(Origin::Dialled(dial)) = self.links.get(link).map(Link::origin) else {
+    fn is_wanted_by_user(&self, cx: &Cx, link: LinkId) -> bool {
+        let Some(Origin::Dialled(dial)) = cx.links.get(link).map(Link::origin) else {
             return false;
         };
         self.opening.get(&dial).is_some_and(|opening| {
@@ -207,27 +212,29 @@ impl Mesh {
     }
 
     /// The peer with this id is lost: a second link replaces the first one.
-    pub(crate) fn admit_second_links(&mut self, now: Time, id: NodeId) {
-        for link in self.take_second_links(id) {
-            self.on_established(now, link);
+    pub(super) fn admit_second_links(&mut self, cx: &mut Cx, now: Time, id: NodeId) {
+        for link in self.take_second_links(cx, id) {
+            if self.admit(cx, now, link).is_some() {
+                self.on_admitted(cx, now, link);
+            }
         }
     }
 
     /// A link has ended, or does not wait any longer.
-    pub(crate) fn forget_second_link(&mut self, link: LinkId) {
+    pub(super) fn forget_second_link(&mut self, cx: &mut Cx, link: LinkId) {
         if self.second_links.links.remove(&link).is_some() {
-            self.timers.set(Timer::SecondLink(link), None);
+            cx.timers.set(Timer::SecondLink(link), None);
         }
     }
 
-    pub(crate) fn take_second_links(&mut self, id: NodeId) -> Vec<LinkId> {
+    pub(super) fn take_second_links(&mut self, cx: &mut Cx, id: NodeId) -> Vec<LinkId> {
         let seconds = self.second_links.links.iter().filter(|(_, second)| second.id == id);
         let links: Vec<LinkId> = seconds.map(|(link, _)| *link).collect();
-        links.iter().for_each(|link| self.forget_second_link(*link));
+        links.iter().for_each(|link| self.forget_second_link(cx, *link));
         links
     }
 
-    fn address_of(&self, link: LinkId) -> Option<Endpoint> {
-        self.links.get(link)?.peer()?.address.clone()
+    fn address_of(&self, cx: &Cx, link: LinkId) -> Option<Endpoint> {
+        cx.links.get(link)?.peer()?.address.clone()
     }
 }

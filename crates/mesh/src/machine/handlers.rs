@@ -6,34 +6,10 @@ use std::fmt;
 use rs2p_base::RequestId;
 use rs2p_base::Time;
 
+use super::Mesh;
 #[cfg(feature = "plain")]
 use crate::event::MeshEvent;
 use crate::event::Received;
-use crate::machine::Mesh;
-
-type Predicate = Box<dyn Fn(&Received) -> bool + Send>;
-type Action = Box<dyn FnMut(&mut Mesh, Time, Received) + Send>;
-
-/// What to do with messages of some kind.
-pub(crate) struct Handler {
-    takes: Predicate,
-    act: Action,
-}
-
-impl Handler {
-    pub(crate) fn new(
-        takes: impl Fn(&Received) -> bool + Send + 'static,
-        act: impl FnMut(&mut Mesh, Time, Received) + Send + 'static,
-    ) -> Self {
-        Self { takes: Box::new(takes), act: Box::new(act) }
-    }
-}
-
-impl fmt::Debug for Handler {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Handler")
-    }
-}
 
 impl Mesh {
     /// Registers a handler. If `takes` accepts a message, only `act` receives it.
@@ -48,7 +24,7 @@ impl Mesh {
         takes: impl Fn(&Received) -> bool + Send + 'static,
         act: impl FnMut(&mut Self, Time, Received) + Send + 'static,
     ) {
-        self.handlers.push(Handler::new(takes, act));
+        self.handlers.push(Handler { takes: Box::new(takes), act: Box::new(act) });
     }
 
     /// Registers a handler that runs elsewhere: what it takes is reported as [`MeshEvent::Taken`].
@@ -59,12 +35,12 @@ impl Mesh {
         takes: impl Fn(&Received) -> bool + Send + 'static,
     ) {
         self.on_message(takes, move |mesh, _, message| {
-            mesh.tell(MeshEvent::Taken { handler, message });
+            mesh.cx.emit(MeshEvent::Taken { handler, message });
         });
     }
 
     /// Gives the message back when no handler takes it.
-    pub(crate) fn run_handlers(&mut self, now: Time, received: Received) -> Option<Received> {
+    pub(super) fn run_handlers(&mut self, now: Time, received: Received) -> Option<Received> {
         let Some(index) = self.handlers.iter().position(|handler| (handler.takes)(&received))
         else {
             return Some(received);
@@ -79,5 +55,20 @@ impl Mesh {
         handlers.append(&mut self.handlers);
         self.handlers = handlers;
         None
+    }
+}
+
+type Predicate = Box<dyn Fn(&Received) -> bool + Send>;
+type Action = Box<dyn FnMut(&mut Mesh, Time, Received) + Send>;
+
+/// What to do with messages of some kind.
+pub(super) struct Handler {
+    takes: Predicate,
+    act: Action,
+}
+
+impl fmt::Debug for Handler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Handler")
     }
 }

@@ -12,7 +12,7 @@ use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{Endpoint, NodeId, Time, VecMap};
 
-use crate::custom_messages::PeerKind;
+use crate::event::PeerKind;
 use crate::scope::Group;
 
 /// Addresses to dial, each with the time from which it may be tried again.

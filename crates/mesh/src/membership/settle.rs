@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use rs2p_base::{CloseReason, Link, LinkId, NodeId, Time};
 
-use crate::exchange::is_js;
-use crate::machine::{Mesh, Timer};
+use super::Membership;
+use crate::context::{Cx, Timer};
+use crate::event::is_js;
 
 /// How long the surplus link to an rs2p node is still listened to.
 const UNDER_WAY: Duration = Duration::from_secs(2);
@@ -19,44 +20,44 @@ const NOTICED: Duration = Duration::from_millis(250);
 /// How long a py2p node may take to answer: it is deaf for a second while it dials.
 const ANSWERED: Duration = Duration::from_secs(3);
 
-impl Mesh {
+impl Membership {
     /// Of two links to a peer, this one has to go.
-    pub(crate) fn drop_duplicate(&mut self, now: Time, surplus: LinkId) {
-        if self.links.get(surplus).is_some_and(Link::is_rs2p) {
-            self.timers.set(Timer::DuplicateLink(surplus), Some(now + UNDER_WAY));
+    pub(super) fn drop_duplicate(&mut self, cx: &mut Cx, now: Time, surplus: LinkId) {
+        if cx.links.get(surplus).is_some_and(Link::is_rs2p) {
+            cx.timers.set(Timer::DuplicateLink(surplus), Some(now + UNDER_WAY));
         } else {
-            self.links.close(now, surplus, CloseReason::DuplicateLink);
+            cx.links.close(now, surplus, CloseReason::DuplicateLink);
         }
     }
 
     /// One of two links to a peer is closed: sees to it that the one that is kept works.
-    pub(crate) fn settle(&mut self, now: Time, peer: NodeId) {
+    pub(super) fn settle(&mut self, cx: &mut Cx, now: Time, peer: NodeId) {
         let Some(kept) = self.peers.get(&peer).map(|peer| peer.link) else { return };
-        let Some(link) = self.links.get(kept).filter(|link| !link.is_rs2p()) else { return };
+        let Some(link) = cx.links.get(kept).filter(|link| !link.is_rs2p()) else { return };
         if is_js(link) {
-            self.links.repeat_handshake(now, kept);
+            cx.links.repeat_handshake(now, kept);
         }
-        self.timers.set(Timer::Settle(kept), Some(now + NOTICED));
+        cx.timers.set(Timer::Settle(kept), Some(now + NOTICED));
     }
 
-    pub(crate) fn on_settle_due(&mut self, now: Time, kept: LinkId) {
-        let Some(link) = self.links.get(kept) else { return };
+    pub(crate) fn on_settle_due(&mut self, cx: &mut Cx, now: Time, kept: LinkId) {
+        let Some(link) = cx.links.get(kept) else { return };
         let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(&peer.id)) else { return };
         let last_heard = link.last_heard();
         if is_js(link) {
-            self.links.repeat_handshake(now, kept);
+            cx.links.repeat_handshake(now, kept);
             return;
         }
         match peer.asked.take() {
             None => {
                 peer.asked = Some(now);
-                self.request_peers_of(now, kept);
-                self.timers.set(Timer::Settle(kept), Some(now + ANSWERED));
+                cx.links.request_peers(now, kept);
+                cx.timers.set(Timer::Settle(kept), Some(now + ANSWERED));
             }
             // It is dialled anew then.
             Some(asked) if last_heard < asked => {
                 let seconds = now.since(last_heard).as_secs();
-                self.links.close(now, kept, CloseReason::Idle { seconds });
+                cx.links.close(now, kept, CloseReason::Idle { seconds });
             }
             Some(_) => {}
         }

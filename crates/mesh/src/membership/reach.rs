@@ -5,14 +5,15 @@ use std::net::IpAddr;
 use rs2p_base::{Endpoint, LinkId};
 use rs2p_wire::{Message, MessageWriter};
 
-use crate::machine::Mesh;
+use super::Membership;
+use crate::context::Cx;
 use crate::scope::Scope;
 
-impl Mesh {
+impl Membership {
     /// Tells a peer that has dialled this node its address, behind a peers list: nodes behind routers do not
     /// know theirs. Other peers ignore what stands there.
-    pub(crate) fn write_observed(&self, link: LinkId, writer: &mut MessageWriter) {
-        let Some(via) = self.links.get(link) else { return };
+    pub(super) fn write_observed(&self, cx: &Cx, link: LinkId, writer: &mut MessageWriter) {
+        let Some(via) = cx.links.get(link) else { return };
         if via.is_rs2p()
             && !via.origin().is_outgoing()
             && matches!(via.remote(), Endpoint::Socket(_))
@@ -22,13 +23,13 @@ impl Mesh {
     }
 
     /// A peer that this node has dialled says at which address it sees this node.
-    pub(crate) fn read_observed(&mut self, link: LinkId, message: &Message) {
-        let trailer = message.trailer(&self.local().config().limits);
+    pub(super) fn read_observed(&mut self, cx: &Cx, link: LinkId, message: &Message) {
+        let trailer = message.trailer(&cx.local().config().limits);
         let Some(Endpoint::Socket(observed)) = trailer.as_ref().and_then(Endpoint::from_element)
         else {
             return;
         };
-        let Some(id) = self.links.get(link).and_then(|link| link.peer()).map(|peer| peer.id) else {
+        let Some(id) = cx.links.get(link).and_then(|link| link.peer()).map(|peer| peer.id) else {
             return;
         };
         if let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.outgoing) {
@@ -43,7 +44,7 @@ impl Mesh {
     }
 
     /// Another node has connected.
-    pub(crate) fn note_reached(&mut self, by: &Endpoint) {
+    pub(super) fn note_reached(&mut self, by: &Endpoint) {
         let Some(scope) = Scope::of_endpoint(by) else { return };
         self.reached_from = Some(self.reached_from.map_or(scope, |before| before.min(scope)));
     }

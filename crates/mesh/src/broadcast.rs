@@ -1,0 +1,222 @@
+//! Broadcast: sends, admits and relays messages for all nodes. See `docs/protocol/mesh.md`.
+
+mod admission;
+mod backpressure;
+#[cfg(feature = "plain")]
+mod batch;
+mod flood;
+mod seen;
+
+use rs2p_base::{Fanout, Identity, Link, NodeId, Time};
+use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, SubFlag, Value};
+
+pub(crate) use self::admission::is_expected;
+pub(crate) use self::backpressure::{check_room, on_stalled_due};
+use self::backpressure::{receivers, send_to_peers};
+pub(crate) use self::flood::{flood, flood_where, relay};
+use self::seen::Seen;
+pub(crate) use self::seen::SeenCache;
+use crate::context::Cx;
+use crate::error::SendError;
+use crate::event::{PeerKind, Receipt};
+use crate::membership::Peers;
+
+/// The broadcasts that a node has seen, and what it needs to send its own.
+#[derive(Debug)]
+pub(crate) struct Broadcast {
+    seen: SeenCache,
+    /// Signs this node's broadcasts.
+    signer: Option<Box<Identity>>,
+    /// Whether broadcasts that are sent together share one signature.
+    signs_batches: bool,
+    relayed_above: Vec<SubFlag>,
+    /// Distinguishes equal broadcasts of one second.
+    next_nonce: u64,
+    /// Whether the send queue of a peer was full when this node last sent a broadcast.
+    is_anyone_behind: bool,
+}
+
+impl Broadcast {
+    pub(crate) fn new(
+        seen: SeenCache,
+        signer: Option<Identity>,
+        relayed_above: Vec<SubFlag>,
+    ) -> Self {
+        Self {
+            seen,
+            signer: signer.map(Box::new),
+            signs_batches: false,
+            relayed_above,
+            next_nonce: 0,
+            is_anyone_behind: false,
+        }
+    }
+
+    /// Sends a payload to all peers, which do not relay it.
+    pub(crate) fn whisper(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        payload: &[Value],
+    ) -> Result<Receipt, SendError> {
+        check_room(cx, peers)?;
+        let mut forms: [Option<Fanout>; 2] = [None, None];
+        let mut receipt: Option<Receipt> = None;
+        let (receivers, skipped) = receivers(cx, peers, now);
+        for link in receivers {
+            let encoding = cx.links.get(link).map_or(IdEncoding::Bin, Link::encoding);
+            let slot = &mut forms[usize::from(encoding == IdEncoding::Str)];
+            let fanout = match slot {
+                Some(fanout) => fanout,
+                None => {
+                    let message = cx.encode(now, MainFlag::Whisper, encoding, payload)?;
+                    slot.insert(Fanout::new(message))
+                }
+            };
+            let id = fanout.message().id();
+            cx.links.send_by(now, link, fanout, &mut cx.output);
+            receipt.get_or_insert(Receipt { id, peers: 0, skipped: 0 }).peers += 1;
+        }
+        cx.counts.sent += 1;
+        receipt.map(|receipt| Receipt { skipped, ..receipt }).ok_or(SendError::NoPeers)
+    }
+
+    /// Sends a payload to all peers that are not far behind. The caller has checked for room.
+    pub(crate) fn send(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        kind: MainFlag,
+        payload: &[Value],
+    ) -> Result<Receipt, SendError> {
+        cx.clock.update(now, || peers.links(&cx.links), &mut cx.problems);
+        let message = self.encode_broadcast(cx, peers, now, kind, payload)?;
+        Ok(self.send_own(cx, peers, now, message))
+    }
+
+    fn send_own(&mut self, cx: &mut Cx, peers: &Peers, now: Time, message: Message) -> Receipt {
+        let (receipt, is_any_full) = send_to_peers(cx, peers, now, message);
+        self.is_anyone_behind = is_any_full;
+        cx.counts.sent += 1;
+        receipt
+    }
+
+    /// Sends a broadcast to the peers for which `may` returns `true`.
+    pub(crate) fn finish(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        writer: MessageWriter,
+        may: impl Fn(NodeId, PeerKind) -> bool,
+    ) -> Result<Message, SendError> {
+        let limits = cx.local().config().limits;
+        let message = writer.finish(&limits)?;
+        message.validate(&limits).map_err(SendError::Unreadable)?;
+        cx.check_broadcast_size(&message)?;
+        let message = self.distinct(cx, now, message)?;
+        flood_where(cx, peers, now, message.clone(), None, may);
+        cx.counts.sent += 1;
+        Ok(message)
+    }
+
+    /// A broadcast of this node's own, under an id that was not there before.
+    pub(crate) fn encode_broadcast(
+        &mut self,
+        cx: &Cx,
+        peers: &Peers,
+        now: Time,
+        kind: MainFlag,
+        payload: &[Value],
+    ) -> Result<Message, SendError> {
+        let message = cx.encode(now, kind, peers.broadcast_encoding(), payload)?;
+        if kind == MainFlag::Broadcast { self.distinct(cx, now, message) } else { Ok(message) }
+    }
+
+    /// The broadcast, under an id that was not there before, and signed if the network requires it.
+    pub(crate) fn distinct(
+        &mut self,
+        cx: &Cx,
+        now: Time,
+        mut message: Message,
+    ) -> Result<Message, SendError> {
+        let (clock, written) = (cx.network_time(now).as_secs(), message.time());
+        loop {
+            let signed = self.sign(cx, &message)?;
+            let distinct = signed.as_ref().unwrap_or(&message);
+            if self.seen.insert(now, clock, written, &distinct.id()) {
+                return Ok(signed.unwrap_or(message));
+            }
+            self.next_nonce += 1;
+            message = message.with_nonce(self.next_nonce, &cx.local().config().limits)?;
+        }
+    }
+
+    fn sign(&self, cx: &Cx, message: &Message) -> Result<Option<Message>, SendError> {
+        let Some(identity) = &self.signer else { return Ok(None) };
+        let local = cx.local();
+        let signature = identity.sign(local.protocol_text(), message.body());
+        Ok(Some(message.with_signature(&signature.to_bytes(), &local.config().limits)?))
+    }
+
+    /// Whether a broadcast of another node is new, and within the budget of the peer that it came from.
+    pub(crate) fn admit(
+        &mut self,
+        cx: &mut Cx,
+        peers: &mut Peers,
+        now: Time,
+        from: NodeId,
+        message: &Message,
+    ) -> bool {
+        let (clock, written, id) = (cx.network_time(now).as_secs(), message.time(), message.id());
+        match self.seen.look(now, clock, written, &id) {
+            Seen::Yes => {
+                cx.counts.duplicates += 1;
+                return false;
+            }
+            Seen::Maybe => {
+                cx.counts.expired += 1;
+                return false;
+            }
+            Seen::No => {}
+        }
+        // A node with a single peer relays nothing.
+        if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
+            cx.counts.over_rate += 1;
+            return false;
+        }
+        let is_new = self.seen.insert(now, clock, written, &id);
+        if is_new {
+            peers.count_news(from);
+        }
+        is_new
+    }
+
+    /// Whether the layer above relays messages with this sub-flag.
+    pub(crate) fn is_relayed_above(&self, flag: Option<SubFlag>) -> bool {
+        flag.is_some_and(|flag| self.relayed_above.contains(&flag))
+    }
+
+    pub(crate) fn allow_batch_signatures(&mut self) {
+        self.signs_batches = true;
+    }
+
+    pub(crate) fn signer(&self) -> Option<&Identity> {
+        self.signer.as_deref()
+    }
+
+    pub(crate) fn seen(&self) -> &SeenCache {
+        &self.seen
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Time) {
+        self.seen.handle_timeout(now);
+    }
+
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_anyone_behind(&self) -> bool {
+        self.is_anyone_behind
+    }
+}

@@ -1,0 +1,55 @@
+//! Drops broadcasts that are too old or too large: see `docs/protocol/mesh.md`.
+//!
+//! Each broadcast costs every node of the network. Age and size are therefore limited here,
+//! and not only by the limits of a link.
+
+use rs2p_base::Time;
+use rs2p_wire::{Message, SubFlag};
+
+use super::seen::SeenCache;
+use crate::context::Cx;
+use crate::messages::DUPLICATE;
+
+/// Whether a broadcast is worth a look at its payload.
+pub(crate) fn is_expected(cx: &mut Cx, now: Time, message: &Message) -> bool {
+    let is_oversized = message.body().len() > cx.bounds.max_broadcast || expands_too_far(message);
+    let reason = if is_oversized {
+        &mut cx.counts.oversized
+    } else if is_for_neighbours(message) {
+        &mut cx.counts.malformed
+    } else if is_expired(cx, now, message) {
+        &mut cx.counts.expired
+    } else {
+        return true;
+    };
+    *reason += 1;
+    false
+}
+
+/// Whether a broadcast is too old for the duplicate cache to recognise it.
+fn is_expired(cx: &Cx, now: Time, message: &Message) -> bool {
+    let written = Time::from_secs(message.time());
+    written + SeenCache::WINDOW < cx.network_time(now).whole_secs()
+}
+
+/// Whether a message of few bytes would cost the network many: other links can be without compression, so
+/// each relay would send its whole length.
+fn expands_too_far(message: &Message) -> bool {
+    let (plain, wire) = (message.frame().plain().len(), message.frame().wire_len());
+    plain > FREE_EXPANSION && plain / MAX_EXPANSION > wire
+}
+
+/// A broadcast can decompress to so many times its length on the wire.
+const MAX_EXPANSION: usize = 64;
+/// Broadcasts of up to so many bytes can decompress to any multiple of their length.
+const FREE_EXPANSION: usize = 64 << 10;
+
+/// Whether the message is meant for a direct peer only: a peers list, a request for one, or a
+/// probe. Legacy peers drop a neighbour that relays a list or such a request.
+fn is_for_neighbours(message: &Message) -> bool {
+    match message.sub_flag() {
+        Some(SubFlag::Peers | DUPLICATE) => true,
+        Some(SubFlag::Request) => message.payload_len() < 3,
+        _ => false,
+    }
+}

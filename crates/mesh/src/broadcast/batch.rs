@@ -1,0 +1,44 @@
+//! Broadcasts that share one signature.
+
+use rs2p_base::{Time, sign_batch};
+use rs2p_wire::{MainFlag, Message, Value};
+
+use super::Broadcast;
+use crate::context::Cx;
+use crate::event::Receipt;
+use crate::membership::Peers;
+
+impl Broadcast {
+    /// Encodes broadcasts under one signature. `None` if they have to be sent one by one, which also
+    /// tells what is wrong with one of them.
+    pub(crate) fn encode_batch<'a>(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        payloads: impl ExactSizeIterator<Item = &'a [Value]>,
+    ) -> Option<Vec<Message>> {
+        let signer = self.signer.as_ref().filter(|_| self.signs_batches && payloads.len() >= 2)?;
+        cx.clock.update(now, || peers.links(&cx.links), &mut cx.problems);
+        let (limits, encoding) = (cx.local().config().limits, peers.broadcast_encoding());
+        let encode = |payload| cx.encode(now, MainFlag::Broadcast, encoding, payload).ok();
+        let mut messages: Vec<_> = payloads.map(encode).collect::<Option<_>>()?;
+        // The ids of all messages depend on each of them, so one nonce makes the batch distinct.
+        self.next_nonce += 1;
+        messages[0] = messages[0].with_nonce(self.next_nonce, &limits).ok()?;
+        let signed = sign_batch(signer, cx.local().protocol_text(), &messages, &limits).ok()?;
+        signed.iter().all(|message| cx.check_broadcast_size(message).is_ok()).then_some(signed)
+    }
+
+    /// Sends a message of [`encode_batch`](Self::encode_batch). The caller has checked for room.
+    pub(crate) fn send_encoded(
+        &mut self,
+        cx: &mut Cx,
+        peers: &Peers,
+        now: Time,
+        message: Message,
+    ) -> Receipt {
+        self.seen.insert(now, cx.network_time(now).as_secs(), message.time(), &message.id());
+        self.send_own(cx, peers, now, message)
+    }
+}

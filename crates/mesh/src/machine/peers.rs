@@ -1,0 +1,284 @@
+//! The operations of a [`Mesh`] that concern its peers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::{
+    Endpoint, Link, LinkId, NodeId, ProtocolVersion, RequestId, RevocationList, Time,
+    VersionMismatch,
+};
+use rs2p_wire::Value;
+
+use super::Mesh;
+use crate::error::DuplicateId;
+use crate::event::{PeerInfo, Received};
+use crate::gate::{PeerMatch, Verdict};
+use crate::known_peers::KnownPeer;
+use crate::status::Condition;
+use crate::versions::IncompatibleNode;
+
+impl Mesh {
+    /// Connects to any node at an address. [`MeshEvent::ConnectResult`](crate::MeshEvent::ConnectResult) reports the result. If the
+    /// link is lost, the node redials the address, and again accepts any node there.
+    pub fn connect(&mut self, now: Time, to: Endpoint) -> RequestId {
+        let request = self.membership.connect(&mut self.cx, to, None);
+        self.drain(now);
+        request
+    }
+
+    /// Connects to a specific node at an address. If another node is there, it does not become a
+    /// peer, and the call fails with [`OtherNode`](crate::CloseReason::OtherNode). This keeps networks of
+    /// the same name from merging when an address is reused. [`MeshEvent::ConnectResult`](crate::MeshEvent::ConnectResult) reports
+    /// the result.
+    pub fn connect_node(&mut self, now: Time, node: NodeId, at: Endpoint) -> RequestId {
+        let request = self.membership.connect(&mut self.cx, at, Some(node));
+        self.drain(now);
+        request
+    }
+
+    /// Adds a seed: see [`MeshConfig::seeds`](crate::MeshConfig::seeds).
+    pub fn add_seed(&mut self, now: Time, address: Endpoint) {
+        self.membership.add_seed(&mut self.cx, now, address);
+        self.drain(now);
+    }
+
+    /// Disconnects a peer, and [bans](Self::ban) its id for ten minutes, so that it does not
+    /// reconnect immediately. Returns `false` if it is not a peer.
+    pub fn disconnect(&mut self, now: Time, peer: NodeId) -> bool {
+        let was_peer = self.membership.disconnect(&mut self.cx, now, peer, false);
+        self.drain(now);
+        was_peer
+    }
+
+    /// Closes the link to a peer that is not needed. This node does not dial it automatically for
+    /// ten minutes, but the peer can reconnect. Returns `false` if it is not a peer.
+    pub fn release(&mut self, now: Time, peer: NodeId) -> bool {
+        let was_peer = self.membership.disconnect(&mut self.cx, now, peer, true);
+        self.drain(now);
+        was_peer
+    }
+
+    /// The peers, ordered by id.
+    pub fn peers(&self) -> impl Iterator<Item = PeerInfo> {
+        self.membership.peers().keys().filter_map(|id| self.peer(*id))
+    }
+
+    /// Advertises a new address to all peers, for example after a move to another network.
+    pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
+        if self.local().advertised() == advertised.as_ref() {
+            return;
+        }
+        let shown = advertised.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
+        tracing::info!(address = shown, "this node has another address now");
+        self.cx.links.set_advertised(now, advertised);
+        self.drain(now);
+    }
+
+    /// The peer with this id, if it is connected.
+    #[must_use]
+    pub fn peer(&self, id: NodeId) -> Option<PeerInfo> {
+        self.membership.peers().info(&self.cx.links, id)
+    }
+
+    /// The link to a peer. It can change while the peer stays connected.
+    #[must_use]
+    pub fn link_to(&self, peer: NodeId) -> Option<LinkId> {
+        self.membership.peers().link_to(peer)
+    }
+
+    /// The number of peers.
+    #[must_use]
+    pub fn peer_count(&self) -> usize {
+        self.membership.peers().len()
+    }
+
+    /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
+    /// an untried address. Addresses other than seeds can be stale, so each counts only until its
+    /// first failure.
+    #[must_use]
+    pub fn expects_peers(&self) -> bool {
+        self.membership.expects_peers(&self.cx)
+    }
+
+    /// The link with this id, before or after its handshake.
+    #[must_use]
+    pub fn link(&self, link: LinkId) -> Option<&Link> {
+        self.cx.links.get(link)
+    }
+
+    /// Requests the peers list from all peers.
+    pub fn request_peers(&mut self, now: Time) {
+        self.membership.request_peers(&mut self.cx, now);
+        self.drain(now);
+    }
+
+    /// Adds an address that was received by multicast. Anyone can send one, so it is trusted as little as an entry
+    /// of a peers list.
+    #[cfg(feature = "lan")]
+    pub(crate) fn hear_of(&mut self, now: Time, node: &KnownPeer) {
+        self.membership.hear_of(&mut self.cx, now, node);
+        self.drain(now);
+    }
+
+    /// The peers to store for a restart, at most [`KnownPeer::LIMIT`]: the current ones, then the
+    /// most recent. Addresses that this node has dialled come before those that peers only
+    /// advertised.
+    ///
+    /// The list changes when a peer connects. An address that fails repeatedly is removed.
+    #[must_use]
+    pub fn known_peers(&self) -> Vec<KnownPeer> {
+        self.membership.known_peers()
+    }
+
+    /// Restores the [known peers](Self::known_peers) of an earlier run, the most recent first. The
+    /// node dials them like listed addresses: while it has too few links, and until they have
+    /// failed too often.
+    pub fn remember(&mut self, now: Time, peers: impl IntoIterator<Item = KnownPeer>) {
+        self.membership.remember(&mut self.cx, now, peers);
+        self.drain(now);
+    }
+
+    /// Fails while this node has no peers because they refuse it as a duplicate of another node's
+    /// id. It can then neither send nor receive, so a layer should not accept writes or report that
+    /// a key is absent.
+    ///
+    /// The condition ends when the other node has stopped and a peer has accepted this one.
+    ///
+    /// # Errors
+    /// Peers refuse this node for its id.
+    pub fn check_id(&self) -> Result<(), DuplicateId> {
+        self.membership.isolation().check_id()
+    }
+
+    /// Since when this node has been isolated: it has no peers, although it had some or has
+    /// addresses of other nodes. It is `None` until [`MeshEvent::Isolated`](crate::MeshEvent::Isolated) reports the isolation,
+    /// after five seconds.
+    #[must_use]
+    pub fn isolated_since(&self) -> Option<Time> {
+        self.membership.isolation().since()
+    }
+
+    /// Sets a payload, beginning with its sub-flag, that this node whispers to each new peer
+    /// between the handshake and the peers list. Some legacy peers need it before they read the
+    /// list. An empty payload disables the greeting.
+    pub fn set_greeting(&mut self, payload: Vec<Value>) {
+        self.membership.set_greeting(payload);
+    }
+
+    /// Sends the greeting to all current peers. Call it after the greeting has changed.
+    pub fn greet_all(&mut self, now: Time) {
+        self.membership.greet_all(&mut self.cx, now);
+        self.drain(now);
+    }
+
+    /// Disconnects a node or an IP address, and neither accepts nor dials it for `duration`. A call
+    /// of [`connect`](Self::connect) that reaches it lifts the ban.
+    pub fn ban(&mut self, now: Time, target: impl Into<PeerMatch>, duration: Duration) {
+        self.membership.ban(&mut self.cx, now, target.into(), duration);
+        self.drain(now);
+    }
+
+    /// Lifts a ban. Returns `false` if there was none.
+    pub fn unban(&mut self, now: Time, target: impl Into<PeerMatch>) -> bool {
+        self.membership.gate_mut().unban(now, target)
+    }
+
+    /// The bans, and when each ends.
+    pub fn bans(&self, now: Time) -> impl Iterator<Item = (PeerMatch, Time)> {
+        self.membership.gate().bans(now)
+    }
+
+    /// Sets a hook that runs after each handshake, before the other node becomes a peer. If it
+    /// returns `false`, the link is closed.
+    pub fn accept_links_if(&mut self, accept: impl FnMut(&PeerInfo) -> bool + Send + 'static) {
+        self.membership.gate_mut().accept_links_if(accept);
+    }
+
+    /// Sets a hook that classifies each received message before it is relayed and delivered. It
+    /// does not see the mesh's own control messages.
+    pub fn classify_messages(
+        &mut self,
+        classify: impl FnMut(&Received) -> Verdict + Send + 'static,
+    ) {
+        self.membership.gate_mut().classify_messages(classify);
+    }
+
+    /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay
+    /// by one per second. At 100, the node disconnects the peer, and bans its address (on loopback,
+    /// its id) for ten minutes.
+    pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
+        self.membership.penalize(&mut self.cx, now, peer, points);
+    }
+
+    /// Replaces the set of nodes that this node refuses as peers and as authors of messages,
+    /// however they connect. Nodes on the lists of [`Revocations`](crate::Revocations) are refused
+    /// as well.
+    pub fn revoke(&mut self, now: Time, nodes: impl IntoIterator<Item = NodeId>) {
+        self.membership.revoke(&mut self.cx, now, nodes);
+        self.drain(now);
+    }
+
+    /// The nodes that have lost access to the network. This node can be among them.
+    #[must_use]
+    pub fn revoked(&self) -> BTreeSet<NodeId> {
+        self.membership.revoked()
+    }
+
+    /// Whether a node has lost access to the network.
+    #[must_use]
+    pub fn is_revoked(&self, node: NodeId) -> bool {
+        self.membership.is_revoked(node)
+    }
+
+    /// Enforces these lists from now on.
+    pub(crate) fn exclude(&mut self, now: Time, lists: Vec<Arc<RevocationList>>) {
+        self.membership.exclude(&mut self.cx, now, lists);
+        self.drain(now);
+    }
+
+    /// A list of the administrator was not adopted.
+    pub(crate) fn on_too_many_lists(&mut self, now: Time, limit: usize) {
+        let problem = format!(
+            "a list of revoked nodes is not in effect: the administrator has signed more than {limit} from \
+             different copies of the key. Revoke all nodes again, with one copy"
+        );
+        if self.cx.problems.begin(now, Condition::TooManyLists, &problem) {
+            tracing::error!("{problem}");
+        }
+    }
+
+    /// A peer's versions of the protocols that [this node](rs2p_base::LocalNode::versions) runs.
+    /// The result is empty for a legacy peer, and for a node that is not a peer.
+    #[must_use]
+    pub fn peer_versions(&self, peer: NodeId) -> Vec<ProtocolVersion> {
+        let handshake = self.link_to(peer).and_then(|link| self.link(link)?.peer());
+        self.local().versions().iter().filter_map(|ours| ours.of_peer(handshake?)).collect()
+    }
+
+    /// The nodes that were recently refused for their version, oldest first; at most 16.
+    pub fn incompatible_nodes(&self, now: Time) -> impl Iterator<Item = &IncompatibleNode> {
+        self.membership.incompatible().recent(now)
+    }
+
+    /// Fails while this node has no peers, and has refused a dialled node for its version. Other
+    /// dials get five seconds to succeed first. The node keeps dialling, so the condition ends when
+    /// that node is upgraded.
+    ///
+    /// # Errors
+    /// The latest such refusal.
+    pub fn check_versions(&self, now: Time) -> Result<(), Box<VersionMismatch>> {
+        self.membership.check_versions(now)
+    }
+
+    /// Reports a node that another mesh has refused on behalf of this one, such as a seed of the
+    /// bootstrap network.
+    pub fn note_incompatible(&mut self, now: Time, mismatch: VersionMismatch) {
+        self.membership.note_incompatible(&mut self.cx, now, mismatch);
+    }
+
+    /// No longer reports the node with this id, or the one at this address, as incompatible.
+    pub fn forget_incompatible(&mut self, node: Option<NodeId>, address: Option<&Endpoint>) {
+        self.membership.forget_incompatible(node, address);
+    }
+}

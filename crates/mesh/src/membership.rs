@@ -1,0 +1,204 @@
+//! Membership: which nodes are peers. See `docs/protocol/mesh.md`.
+//!
+//! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
+//! further addresses, and `mixing` replaces peers. `access` and `exclusion` refuse nodes, and
+//! `second_link`, `settle` and `duplicates` handle two links with one id.
+
+mod access;
+mod address_book;
+mod dialling;
+mod duplicates;
+mod exchange;
+mod exclusion;
+mod isolation;
+mod links;
+mod lost_peers;
+mod mixing;
+mod peers;
+mod reach;
+mod second_link;
+mod settle;
+mod versions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::{DialId, Endpoint, LinkId, NodeId, RequestId, RevocationList, Time, VecMap};
+use rs2p_wire::Value;
+
+use self::address_book::AddressBook;
+use self::isolation::Isolation;
+use self::lost_peers::LostPeers;
+pub(crate) use self::peers::{Peer, Peers};
+use crate::gate::Gate;
+use crate::scope::Scope;
+use crate::versions::Incompatible;
+
+/// The peers of a node, the addresses of other nodes, and the rules that admit them.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    peers: Peers,
+    book: AddressBook,
+    gate: Gate,
+    /// `None` in a network without an administrator.
+    exclusion: Option<Box<Exclusion>>,
+    /// Dials on their way and links without a handshake, by the dial that opened them.
+    opening: VecMap<DialId, Opening>,
+    /// Links that this node opened and that are beyond their handshake.
+    dialled: VecMap<LinkId, Dialled>,
+    /// When an address was last dialled, other than by hand.
+    last_dial: Option<Time>,
+    /// Whether there have never been links enough yet.
+    is_joining: bool,
+    /// How long to wait until peers are asked for more nodes.
+    ask_wait: Duration,
+    lost_peers: LostPeers,
+    rewire: Rewire,
+    second_links: SecondLinks,
+    isolation: Isolation,
+    incompatible: Incompatible,
+    /// What a layer above sends to a peer before anything else.
+    greeting: Vec<Value>,
+    /// The farthest place from which another node has connected.
+    reached_from: Option<Scope>,
+}
+
+impl Membership {
+    pub(crate) fn new(max_addresses: usize, seeds: Vec<Endpoint>, gate: Gate) -> Self {
+        Self {
+            peers: Peers::default(),
+            book: AddressBook::new(max_addresses, seeds),
+            gate,
+            exclusion: None,
+            opening: VecMap::new(),
+            dialled: VecMap::new(),
+            last_dial: None,
+            is_joining: true,
+            ask_wait: ASK_FIRST,
+            lost_peers: LostPeers::default(),
+            rewire: Rewire::default(),
+            second_links: SecondLinks::default(),
+            isolation: Isolation::default(),
+            incompatible: Incompatible::default(),
+            greeting: Vec::new(),
+            reached_from: None,
+        }
+    }
+
+    pub(crate) fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// For the accounting of broadcasts. Only this module adds and removes peers.
+    pub(crate) fn peers_mut(&mut self) -> &mut Peers {
+        &mut self.peers
+    }
+
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    pub(crate) fn gate_mut(&mut self) -> &mut Gate {
+        &mut self.gate
+    }
+
+    pub(crate) fn isolation(&self) -> &Isolation {
+        &self.isolation
+    }
+
+    pub(crate) fn incompatible(&self) -> &Incompatible {
+        &self.incompatible
+    }
+
+    /// The number of known addresses.
+    pub(crate) fn addresses(&self) -> usize {
+        self.book.len()
+    }
+
+    pub(crate) fn reached_from(&self) -> Option<Scope> {
+        self.reached_from
+    }
+}
+
+/// A link on its way to becoming a peer's.
+#[derive(Debug)]
+struct Opening {
+    to: Endpoint,
+    /// The node that it is meant for, if not for whoever is there.
+    node: Option<NodeId>,
+    /// Whether that is an rs2p node for sure.
+    is_strict: bool,
+    /// Calls that wait for it.
+    calls: Vec<Call>,
+}
+
+/// A call of `connect` or `connect_node`.
+#[derive(Debug)]
+struct Call {
+    request: RequestId,
+    /// The node that was asked for, if any.
+    node: Option<NodeId>,
+}
+
+/// Where a link led that this node opened.
+#[derive(Debug)]
+struct Dialled {
+    to: Endpoint,
+    /// When the handshake was done.
+    since: Time,
+    /// Whether the user wanted it.
+    by_hand: bool,
+    /// Whether it is about to give way to another.
+    is_retiring: bool,
+}
+
+/// The swap of a link for another.
+#[derive(Debug)]
+struct Rewire {
+    /// How long until the next one.
+    wait: Duration,
+    /// The link that is to give way, and the dial to the peer that takes its place.
+    with: Option<(LinkId, Option<DialId>)>,
+    /// Links wanted beyond the usual number, in the place of those that others had opened and that
+    /// have fallen silent.
+    extra: usize,
+    /// Until when they are looked for.
+    extra_until: Time,
+}
+
+impl Default for Rewire {
+    fn default() -> Self {
+        Self { wait: REWIRE_FIRST, with: None, extra: 0, extra_until: Time::default() }
+    }
+}
+
+/// Links that wait until it is clear what becomes of them.
+#[derive(Debug, Default)]
+struct SecondLinks {
+    links: VecMap<LinkId, SecondLink>,
+    /// The id of the last node that was refused, which tries again and again.
+    refused: Option<NodeId>,
+}
+
+#[derive(Debug)]
+struct SecondLink {
+    id: NodeId,
+    since: Time,
+    /// The numbers sent on the first and on the second link, and where they have returned.
+    probes: [(u64, Option<LinkId>); 2],
+    /// Whether they were sent a second time.
+    is_repeated: bool,
+}
+
+/// What a node of a network with an administrator knows of excluded nodes.
+#[derive(Debug, Default)]
+struct Exclusion {
+    lists: Vec<Arc<RevocationList>>,
+    /// Calls of `connect` whose peer can still refuse this node.
+    admissions: VecMap<LinkId, (NodeId, Vec<Call>)>,
+}
+
+/// How long a node with too few links and nobody to dial waits until it first asks a peer for more.
+const ASK_FIRST: Duration = Duration::from_secs(2);
+/// How long a node waits until it first swaps a link.
+const REWIRE_FIRST: Duration = Duration::from_secs(2);
