@@ -173,7 +173,7 @@ mod tests {
             seeds([socket.into()]),
             seeds([TEXT.parse()?]),
             seeds(vec![TEXT.parse().unwrap()]),
-            seeds(Some(socket).map(Into::into)),
+            seeds(TEXT.parse::<SocketAddr>().ok().map(Into::into)),
             seeds([socket].iter().map(|socket| (*socket).into())),
             seeds(parsed),
         ] {
