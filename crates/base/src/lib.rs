@@ -66,7 +66,6 @@
 mod crypto;
 mod deprecated;
 mod endpoint;
-mod ip_prefix;
 mod link;
 mod machine;
 mod max_map;
@@ -91,7 +90,6 @@ pub use crypto::revocation::RevocationList;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Highest, Protocol};
 pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
-pub use ip_prefix::IpPrefix;
 pub use link::QueueFull;
 pub use link::handshake::{Capability, Handshake, HandshakeError};
 pub use link::links::{LinkEvent, Links};
@@ -106,6 +104,8 @@ pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
 pub use node_id::{NodeId, NodeIdError};
-pub use rs2p_machine::{Deadlines, DialId, LinkId, Machine, Origin, RequestId, Time};
+pub use rs2p_machine::{
+    Deadlines, DialId, IpPrefix, IpScope, LinkId, Machine, Origin, RequestId, Time,
+};
 #[doc(hidden)]
 pub use vec_map::VecMap;

@@ -1,6 +1,8 @@
 //! Canonical addresses, and the rules for which addresses a peer receives.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
+
+use rs2p_base::{IpPrefix, IpScope};
 
 use crate::packet::Contact;
 
@@ -49,10 +51,16 @@ pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
 /// Whether a peer at `to` is told of a node: one on this machine or link, or in a private network,
 /// concerns only peers that are there as well.
 pub(crate) fn is_for(node: &SocketAddr, to: &SocketAddr, versions: IpVersions) -> bool {
+    let peer = IpScope::of(to.ip());
     versions.reach(node)
-        && (to.ip().is_loopback() || !node.ip().is_loopback())
-        && (!is_private(node) || is_private(to) || to.ip().is_loopback())
-        && (!is_link_local(node) || is_link_local(to) && zone(node) == zone(to))
+        && match IpScope::of(node.ip()) {
+            IpScope::Machine => peer == IpScope::Machine,
+            // Without a zone, an IPv6 address of a link is of no use even on this machine.
+            IpScope::Link if peer == IpScope::Machine => node.is_ipv4(),
+            IpScope::Link => peer == IpScope::Link && zone(node) == zone(to),
+            IpScope::Private => matches!(peer, IpScope::Machine | IpScope::Private),
+            _ => true,
+        }
 }
 
 /// Converts a contact reported by the peer at `from` to an address that this node can use, or
@@ -77,25 +85,10 @@ pub(crate) fn reported(node: &Contact, from: &SocketAddr, versions: IpVersions) 
 /// Who sends, as far as limits are concerned: one machine has any number of ports, and as many IPv6
 /// addresses as its network. The nodes of this machine are told apart.
 pub(crate) fn sender(address: SocketAddr) -> SocketAddr {
-    match address.ip() {
-        ip if ip.is_loopback() => address,
-        IpAddr::V4(ip) => SocketAddr::new(ip.into(), 0),
-        IpAddr::V6(ip) => {
-            let [a, b, c, d, ..] = ip.segments();
-            SocketAddr::new(Ipv6Addr::new(a, b, c, d, 0, 0, 0, 0).into(), 0)
-        }
+    match IpScope::of(address.ip()) {
+        IpScope::Machine => address,
+        _ => SocketAddr::new(IpPrefix::subscriber(address.ip()).first(), 0),
     }
-}
-
-fn is_private(address: &SocketAddr) -> bool {
-    match address.ip() {
-        IpAddr::V4(ip) => ip.is_private(),
-        IpAddr::V6(ip) => ip.is_unique_local(),
-    }
-}
-
-fn is_link_local(address: &SocketAddr) -> bool {
-    matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
 }
 
 fn zone(address: &SocketAddr) -> u32 {
@@ -137,6 +130,8 @@ mod tests {
         assert!(tells("[::1]:7", "127.0.0.1:7"));
         assert!(tells("10.0.0.1:7", "192.168.0.1:7") && tells("10.0.0.1:7", "127.0.0.1:7"));
         assert!(!tells("10.0.0.1:7", "192.0.2.1:7") && !tells("[fd00::1]:7", "[2001:db8::1]:7"));
+        assert!(tells("169.254.0.1:7", "169.254.0.2:7") && !tells("169.254.0.1:7", "192.0.2.1:7"));
+        assert!(tells("100.64.0.1:7", "10.0.0.1:7") && !tells("100.64.0.1:7", "192.0.2.1:7"));
         assert!(!is_for(&at("[2001:db8::1]:7"), &at("192.0.2.1:7"), IpVersions::V4));
     }
 
@@ -161,6 +156,7 @@ mod tests {
         assert_eq!(sender(at("[2001:db8::1]:7")), sender(at("[2001:db8::2]:8")));
         assert_ne!(sender(at("[2001:db8::1]:7")), sender(at("[2001:db8:0:1::1]:7")));
         assert_eq!(sender(at("192.0.2.1:7")), sender(at("192.0.2.1:8")));
+        assert_ne!(sender(at("[64:ff9b::192.0.2.1]:7")), sender(at("[64:ff9b::192.0.2.2]:7")));
         assert_ne!(sender(at("[::1]:7")), sender(at("[::1]:8")));
     }
 }

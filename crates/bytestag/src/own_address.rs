@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use rs2p_base::Time;
+use rs2p_base::{IpScope, Time};
 use tracing::info;
 
 use crate::address;
@@ -72,16 +72,9 @@ impl Dht {
 }
 
 /// In which part of the world an address counts, the widest last, and its IP version.
-fn scope(ip: IpAddr) -> (u8, bool) {
-    let scope = match ip {
-        ip if ip.is_loopback() => 0,
-        IpAddr::V4(ip) if ip.is_link_local() => 1,
-        IpAddr::V6(ip) if ip.is_unicast_link_local() => 1,
-        IpAddr::V4(ip) if ip.is_private() => 2,
-        IpAddr::V6(ip) if ip.is_unique_local() => 2,
-        _ => 3,
-    };
-    (scope, ip.is_ipv6())
+fn scope(ip: IpAddr) -> (IpScope, bool) {
+    let scope = IpScope::of(ip);
+    (if scope.is_local() { scope } else { IpScope::Public }, ip.is_ipv6())
 }
 
 /// Reports that are remembered.

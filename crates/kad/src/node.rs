@@ -1,6 +1,8 @@
 //! Node ids with their addresses.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4, SocketAddrV6};
+
+use rs2p_machine::{IpPrefix, IpScope};
 
 use crate::key::Key;
 
@@ -27,7 +29,7 @@ pub trait Address: Clone + PartialEq {
     /// nodes per network. `None` exempts the address from the limit.
     ///
     /// For socket addresses, the network is the IPv4 /24 or the IPv6 /48. An IPv6 address that
-    /// embeds an IPv4 address (mapped, NAT64 or 6to4) counts as that address. Each private address
+    /// stands for an IPv4 address (mapped, NAT64 or 6to4) counts as that address. Each private address
     /// is its own network, because all nodes of a LAN share one prefix. Loopback addresses are
     /// exempt.
     fn prefix(&self) -> Option<IpAddr> {
@@ -43,43 +45,23 @@ impl Address for String {}
 
 impl Address for SocketAddrV4 {
     fn prefix(&self) -> Option<IpAddr> {
-        prefix_v4(*self.ip())
+        SocketAddr::V4(*self).prefix()
     }
 }
 
 impl Address for SocketAddrV6 {
     fn prefix(&self) -> Option<IpAddr> {
-        let ip = self.ip();
-        let [a, b, c, ..] = ip.segments();
-        match (a, b) {
-            _ if ip.is_loopback() => None,
-            _ if ip.to_ipv4_mapped().is_some() => ip.to_ipv4_mapped().and_then(prefix_v4),
-            // Through NAT64 (RFC 6052), and 6to4 (RFC 3056).
-            (0x0064, 0xff9b) => prefix_v4(Ipv4Addr::from(u128::from(*ip) as u32)),
-            (0x2002, _) => prefix_v4(Ipv4Addr::from(u32::from(b) << 16 | u32::from(c))),
-            _ if ip.is_unique_local() || ip.is_unicast_link_local() => Some((*ip).into()),
-            _ => Some(Ipv6Addr::new(a, b, c, 0, 0, 0, 0, 0).into()),
-        }
+        SocketAddr::V6(*self).prefix()
     }
 }
 
 impl Address for SocketAddr {
     fn prefix(&self) -> Option<IpAddr> {
-        match self {
-            Self::V4(address) => address.prefix(),
-            Self::V6(address) => address.prefix(),
+        match IpScope::of(self.ip()) {
+            IpScope::Machine => None,
+            scope if scope.is_local() => Some(IpPrefix::host(self.ip()).first()),
+            _ => Some(IpPrefix::site(self.ip()).first()),
         }
-    }
-}
-
-fn prefix_v4(ip: Ipv4Addr) -> Option<IpAddr> {
-    let [a, b, c, _] = ip.octets();
-    // Providers use this range like a private one (RFC 6598).
-    let is_shared = a == 100 && b & 0xc0 == 64;
-    match ip {
-        _ if ip.is_loopback() => None,
-        _ if ip.is_private() || ip.is_link_local() || is_shared => Some(ip.into()),
-        _ => Some(Ipv4Addr::new(a, b, c, 0).into()),
     }
 }
 
@@ -106,6 +88,7 @@ mod tests {
         {
             assert_eq!(prefix(alone).as_deref(), Some(alone));
         }
+        assert_eq!(prefix("2002:7f00:1::1").as_deref(), Some("2002:7f00:1::"));
         for local in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {
             assert_eq!(prefix(local), None, "{local}");
         }

@@ -49,14 +49,16 @@
 //! ```
 //!
 //! [`Payload`] is what links between nodes carry: `Bytes` for byte streams, or the messages of a
-//! protocol. [`Deadlines`] manages timers.
+//! protocol. [`Deadlines`] manages timers. [`IpScope`] and [`IpPrefix`] group the addresses of peers.
 
 mod deadlines;
+mod ip;
 mod machine;
 mod payload;
 mod time;
 
 pub use deadlines::Deadlines;
+pub use ip::{IpPrefix, IpScope};
 pub use machine::{DialError, DialId, Input, LinkId, Machine, Origin, Output, RequestId};
 pub use payload::{Arrival, Disconnect, Payload};
 pub use time::Time;

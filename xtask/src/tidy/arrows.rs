@@ -14,7 +14,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-mesh", &["rs2p-wire", "rs2p-base"]),
     ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
-    ("rs2p-kad", &[]),
+    ("rs2p-kad", &["rs2p-machine"]),
     ("rs2p-bytestag", &["rs2p-base", "rs2p-kad", "rs2p-store"]),
     ("rs2p-simnet", &["rs2p-machine"]),
     ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet"]),

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rs2p_machine::IpPrefix;
 use tokio_util::sync::CancellationToken;
 
 use super::config::NetConfig;
-use crate::ip_prefix::IpPrefix;
 
 /// All places of a node.
 #[derive(Debug)]
