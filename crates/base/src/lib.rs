@@ -66,6 +66,7 @@
 mod crypto;
 mod deprecated;
 mod endpoint;
+mod limit;
 mod link;
 mod machine;
 mod max_map;
@@ -90,6 +91,9 @@ pub use crypto::revocation::RevocationList;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Highest, Protocol};
 pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
+#[doc(hidden)]
+pub use limit::LimitLog;
+pub use limit::{LimitReport, PeerLimit};
 pub use link::QueueFull;
 pub use link::handshake::{Capability, Handshake, HandshakeError};
 pub use link::links::{LinkEvent, Links};

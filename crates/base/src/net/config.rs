@@ -18,8 +18,9 @@ pub struct NetConfig {
     /// open, as closed links keep theirs for a moment. A link takes about 4 KiB. Default 1,024.
     pub max_links: usize,
     /// Maximum number of links that peers with one IPv4 address, or in one IPv6 /64 prefix, can open.
-    /// Raise it if many nodes connect through one NAT. Loopback addresses are exempt, as programs on
-    /// one machine often run many nodes, and need no protection from each other. Default 16.
+    /// Peers that have proved the network key do not count. Without a key, raise it if many nodes
+    /// connect through one proxy or NAT. Loopback addresses are exempt, as programs on one machine
+    /// often run many nodes, and need no protection from each other. Default 16.
     pub max_links_per_address: usize,
     /// Maximum number of accepted links without a handshake. A further link replaces the oldest one
     /// of the address that has the most, so that idle sockets cannot lock out other peers. Default

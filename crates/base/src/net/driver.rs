@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +22,7 @@ use tracing::{Instrument as _, debug, debug_span, info, warn};
 use super::clock::Clock;
 use super::config::NetConfig;
 use super::hosted::{AnyHosted, Emitted, Hosted};
+use super::limits::{self, LimitReports};
 use super::link_slots::{LinkSlots, Refused, Slot};
 use super::machine_lock::{MachineGuard, MachineLock};
 use super::observe::{self, Traffic};
@@ -33,6 +34,7 @@ use super::transport::{Connection, Transport};
 use super::udp::{Batch, Udp};
 use super::write_link::Outbound;
 use crate::endpoint::Endpoint;
+use crate::limit::PeerLimit;
 use crate::link::out_frame::OutFrame;
 use crate::machine::{CloseReason, DialError, Input, Output};
 use rs2p_machine::{DialId, LinkId, Machine, Origin, Time};
@@ -60,6 +62,7 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) transport: Arc<dyn Transport>,
     datagrams: Vec<Arc<Udp>>,
     pub(super) problems: Problems,
+    pub(super) limits: LimitReports,
     pub(super) runtime: Handle,
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
@@ -124,6 +127,7 @@ where
             transport,
             datagrams,
             problems: Problems::new(),
+            limits: LimitReports::default(),
             runtime: Handle::current(),
             congested: AtomicBool::new(false),
             warned: Mutex::new(None),
@@ -202,6 +206,12 @@ impl Driver {
         let mut work = 0;
         while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
             let Some(input) = inputs.next() else { return 0 };
+            if let Input::Malformed { error, .. } = &input
+                && let (Some(limit), Some(open)) =
+                    (limits::of_message(error), state.links.get(&link))
+            {
+                self.limits.note(now, limit, open.remote.clone());
+            }
             state.hosted.handle_input(now, input);
             work += 1 + self.drain(&mut state, now);
         }
@@ -353,6 +363,9 @@ impl Driver {
         if is_foreign && !is_dialled {
             self.rejected(&remote, &reason);
         }
+        if let Some(limit) = limits::of_close(&reason, is_dialled) {
+            self.limits.note(now, limit, remote.clone());
+        }
         debug!(link = link.0, %remote, %reason, "link closed");
         observe::link_closed(&reason);
         state.hosted.handle_input(now, Input::Closed { link, reason });
@@ -452,8 +465,13 @@ impl Driver {
     }
 
     /// Gives a peer that has opened a socket its place.
-    pub(super) fn admit(&self, from: IpAddr) -> Result<Slot, Refused> {
+    pub(super) fn admit(&self, from: SocketAddr) -> Result<Slot, Refused> {
         self.slots.admit(from, self.links() >= self.config.max_links)
+    }
+
+    /// Reports that a limit has refused a peer.
+    pub(super) fn limited(&self, limit: &'static PeerLimit, peer: SocketAddr) {
+        self.limits.note(self.clock.now(), limit, peer.into());
     }
 
     /// Reports a peer that uses another transport, or has no access. Whoever scans ports causes many.

@@ -4,13 +4,15 @@
 //! handshake get a share of the slots, and are evicted when it is full.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rs2p_machine::IpPrefix;
 use tokio_util::sync::CancellationToken;
 
 use super::config::NetConfig;
+use super::limits;
+use crate::limit::PeerLimit;
 
 /// All places of a node.
 #[derive(Debug)]
@@ -30,7 +32,10 @@ struct Table {
 
 #[derive(Debug)]
 struct Socket {
+    from: SocketAddr,
     source: IpPrefix,
+    /// Whether the peer has proved the network key. It then does not count for its address.
+    is_member: bool,
     /// Cancelled when the place is needed for another peer. `None` after the handshake.
     displaced: Option<CancellationToken>,
 }
@@ -41,6 +46,8 @@ pub(super) struct Slot {
     slots: Arc<LinkSlots>,
     number: u64,
     displaced: CancellationToken,
+    /// The peer that has lost its place to this one, and the limit that required it.
+    pub(super) replaces: Option<(&'static PeerLimit, SocketAddr)>,
 }
 
 /// Why a peer gets no place.
@@ -50,6 +57,15 @@ pub(super) enum Refused {
     Total,
     /// Its address has as many links as one address may have.
     Source,
+}
+
+impl Refused {
+    pub(super) const fn limit(self) -> &'static PeerLimit {
+        match self {
+            Self::Total => &limits::LINKS,
+            Self::Source => &limits::LINKS_PER_ADDRESS,
+        }
+    }
 }
 
 impl LinkSlots {
@@ -65,25 +81,31 @@ impl LinkSlots {
 
     /// Gives a new peer a place, if necessary that of a peer without a handshake. `is_full`: the node
     /// has as many links as it may have.
-    pub(super) fn admit(self: &Arc<Self>, from: IpAddr, is_full: bool) -> Result<Slot, Refused> {
-        let source = IpPrefix::subscriber(from);
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        from: SocketAddr,
+        is_full: bool,
+    ) -> Result<Slot, Refused> {
+        let source = IpPrefix::subscriber(from.ip());
         let mut table = self.lock();
-        if !source.is_loopback() && table.links_of(source) >= self.max_per_source {
-            let oldest = table.silent().find(|(_, from)| *from == source);
-            let (number, _) = oldest.ok_or(Refused::Source)?;
-            table.displace(number);
-        } else if is_full
-            || table.sockets.len() >= self.max_sockets
-            || table.silent().count() >= self.max_without_handshake
-        {
-            let number = table.silent_of_largest_source().ok_or(Refused::Total)?;
-            table.displace(number);
-        }
+        let displace =
+            if !source.is_loopback() && table.strangers(source).count() >= self.max_per_source {
+                let oldest = table.strangers(source).find(|(_, socket)| socket.displaced.is_some());
+                Some((&limits::LINKS_PER_ADDRESS, *oldest.ok_or(Refused::Source)?.0))
+            } else if is_full || table.sockets.len() >= self.max_sockets {
+                Some((&limits::LINKS, table.silent_of_largest_source().ok_or(Refused::Total)?))
+            } else if table.silent().count() >= self.max_without_handshake {
+                table.silent_of_largest_source().map(|it| (&limits::LINKS_WITHOUT_HANDSHAKE, it))
+            } else {
+                None
+            };
+        let replaces = displace.and_then(|(limit, number)| Some((limit, table.displace(number)?)));
         let number = table.next;
         table.next += 1;
         let displaced = CancellationToken::new();
-        table.sockets.insert(number, Socket { source, displaced: Some(displaced.clone()) });
-        Ok(Slot { slots: self.clone(), number, displaced })
+        let socket = Socket { from, source, is_member: false, displaced: Some(displaced.clone()) };
+        table.sockets.insert(number, socket);
+        Ok(Slot { slots: self.clone(), number, displaced, replaces })
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -92,8 +114,9 @@ impl LinkSlots {
 }
 
 impl Table {
-    fn links_of(&self, source: IpPrefix) -> usize {
-        self.sockets.values().filter(|socket| socket.source == source).count()
+    /// The sockets that count towards the limit of an address, the oldest first.
+    fn strangers(&self, source: IpPrefix) -> impl Iterator<Item = (&u64, &Socket)> {
+        self.sockets.iter().filter(move |(_, socket)| socket.source == source && !socket.is_member)
     }
 
     /// Sockets without a handshake, the oldest first.
@@ -113,15 +136,22 @@ impl Table {
         largest.map(|(_, oldest)| oldest)
     }
 
-    fn displace(&mut self, number: u64) {
-        let socket = self.sockets.remove(&number);
-        if let Some(displaced) = socket.and_then(|socket| socket.displaced) {
-            displaced.cancel();
-        }
+    /// Returns the address of the socket.
+    fn displace(&mut self, number: u64) -> Option<SocketAddr> {
+        let socket = self.sockets.remove(&number)?;
+        socket.displaced?.cancel();
+        Some(socket.from)
     }
 }
 
 impl Slot {
+    /// The peer has proved the network key: any number of members can share a proxy or a router.
+    pub(super) fn prove_member(&self) {
+        if let Some(socket) = self.slots.lock().sockets.get_mut(&self.number) {
+            socket.is_member = true;
+        }
+    }
+
     /// The peer has completed its handshake, and keeps its place from now on.
     pub(super) fn establish(&self) {
         if let Some(socket) = self.slots.lock().sockets.get_mut(&self.number) {
@@ -154,8 +184,8 @@ mod tests {
         }))
     }
 
-    fn ip(last: u8) -> IpAddr {
-        [192, 0, 2, last].into()
+    fn ip(last: u8) -> SocketAddr {
+        ([192, 0, 2, last], 7).into()
     }
 
     fn is_displaced(slot: &Slot) -> bool {
@@ -185,11 +215,26 @@ mod tests {
         second.establish();
         assert_eq!(slots.admit(ip(1), false).unwrap_err(), Refused::Source);
         assert!(slots.admit(ip(2), false).is_ok());
-        let local: IpAddr = [127, 0, 0, 1].into();
+        let local = SocketAddr::from(([127, 0, 0, 1], 7));
         let many: Vec<_> = (0..50).map(|_| slots.admit(local, false).unwrap()).collect();
         assert!(many.iter().all(|slot| !is_displaced(slot)), "nodes on one machine are exempt");
         drop(second);
         assert!(slots.admit(ip(1), false).is_ok());
+    }
+
+    #[test]
+    fn strangers_do_not_displace_members_at_their_address() {
+        let slots = slots(1_000, 2, 100);
+        let member = |_| {
+            let slot = slots.admit(ip(1), false).unwrap();
+            slot.prove_member();
+            slot
+        };
+        let members: Vec<_> = (0..20).map(member).collect();
+        let strangers = [(); 3].map(|()| slots.admit(ip(1), false).unwrap());
+        assert!(!members.iter().any(is_displaced));
+        assert_eq!(strangers.each_ref().map(is_displaced), [true, false, false]);
+        assert_eq!(strangers[2].replaces, Some((&limits::LINKS_PER_ADDRESS, ip(1))));
     }
 
     #[test]
@@ -199,6 +244,7 @@ mod tests {
         established.establish();
         let newcomer = slots.admit(ip(3), true).unwrap();
         assert!(is_displaced(&silent));
+        assert_eq!(newcomer.replaces, Some((&limits::LINKS, ip(2))));
         newcomer.establish();
         assert_eq!(slots.admit(ip(4), true).unwrap_err(), Refused::Total);
     }

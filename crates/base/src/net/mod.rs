@@ -36,6 +36,7 @@ mod decompression;
 mod driver;
 mod events;
 mod hosted;
+mod limits;
 mod link_slots;
 mod listen;
 mod machine_lock;

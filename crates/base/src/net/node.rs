@@ -23,6 +23,7 @@ use super::receive;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use super::udp::Udp;
 use crate::endpoint::Endpoint;
+use crate::limit::LimitReport;
 use crate::link::out_frame::OutFrame;
 use rs2p_machine::Time;
 use rs2p_machine::{Machine, RequestId};
@@ -399,6 +400,14 @@ where
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Vec<NetProblem>> {
         self.handle.driver.any.problems.subscribe()
+    }
+
+    /// The limits that have refused peers, or closed their links, within the last 15 minutes. The node
+    /// also logs a warning for each, at most every ten minutes.
+    #[must_use]
+    pub fn limits(&self) -> Vec<LimitReport> {
+        let driver = &self.handle.driver.any;
+        driver.limits.current(driver.clock.now())
     }
 
     /// The runtime that runs the node's tasks.

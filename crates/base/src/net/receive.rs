@@ -9,10 +9,10 @@ use bytes::Bytes;
 use tracing::{debug, info};
 
 use super::driver::Driver;
-use super::observe;
 use super::problems::NetFault;
 use super::transport::{Incoming, Listener};
 use super::udp::{Received, Udp};
+use super::{limits, observe};
 use rs2p_machine::Origin;
 
 /// Accepts peers.
@@ -41,13 +41,17 @@ pub(super) async fn accept(driver: Arc<Driver>, mut listener: Box<dyn Listener>)
 
 /// Makes a peer's stream a link, once it is open.
 pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
-    let slot = match driver.admit(incoming.remote.ip()) {
+    let slot = match driver.admit(incoming.remote) {
         Ok(slot) => slot,
         Err(refused) => {
             observe::link_refused(refused);
+            driver.limited(refused.limit(), incoming.remote);
             return debug!(remote = %incoming.remote, ?refused, "the limit of links is reached");
         }
     };
+    if let Some((limit, displaced)) = slot.replaces {
+        driver.limited(limit, displaced);
+    }
     let driver = driver.clone();
     driver.clone().spawn(async move {
         let opening = tokio::time::timeout(driver.config.dial_timeout, incoming.opening);
@@ -57,6 +61,10 @@ pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
         };
         match opened {
             Some(Ok(Ok(connection))) => {
+                // iroh also authenticates its peers, but admits any.
+                if connection.peer.is_some() && driver.transport.encryption() == "noise" {
+                    slot.prove_member();
+                }
                 driver.open(Origin::Accepted, connection, Some(slot));
             }
             Some(Ok(Err(error))) => match NetFault::of_rejection(&error) {
@@ -66,9 +74,15 @@ pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
                     info!(remote = %incoming.remote, %error, "rejected a connection");
                     driver.failed(fault, &error);
                 }
-                None => driver.rejected(&incoming.remote.into(), &error),
+                None => match limits::of_rejection(&error) {
+                    Some(limit) => {
+                        observe::link_rejected(driver.transport.encryption());
+                        driver.limited(limit, incoming.remote);
+                    }
+                    None => driver.rejected(&incoming.remote.into(), &error),
+                },
             },
-            Some(Err(_)) => debug!(remote = %incoming.remote, "not opened in time"),
+            Some(Err(_)) => driver.limited(&limits::HANDSHAKE_TIMEOUT, incoming.remote),
             None => {}
         }
     });

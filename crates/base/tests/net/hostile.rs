@@ -60,6 +60,7 @@ async fn a_large_frame_before_the_handshake_is_not_received() {
         let mut peer = way.dial(node.address).await.unwrap();
         peer.send(&20_000u32.to_be_bytes()).await.unwrap();
         assert_eq!(node.gone().await, CloseReason::TooEarly);
+        assert_eq!(node.limits(), ["early_data"]);
     }
 }
 
@@ -71,6 +72,7 @@ async fn a_peer_without_a_handshake_is_not_waited_for_for_ever() {
         let mut node = Running::start(way.transport(1), talk, NetConfig::default()).await;
         let _silent = way.dial(node.address).await.unwrap();
         assert!(matches!(node.gone().await, CloseReason::NoHandshake { .. }));
+        assert_eq!(node.limits(), ["handshake_timeout"]);
     }
 }
 
@@ -80,6 +82,7 @@ async fn a_socket_without_the_handshake_of_its_transport_is_not_waited_for_for_e
         let config = NetConfig { dial_timeout: Duration::from_millis(20), ..NetConfig::default() };
         let node = start(way, config).await;
         closed(&mut TcpStream::connect(node.address).await.unwrap()).await;
+        assert_eq!(node.limits(), ["handshake_timeout"]);
     }
 }
 
@@ -91,6 +94,7 @@ async fn a_peer_whose_frames_decompress_to_far_more_loses_its_link() {
         let mut peer = member(way, &node).await;
         let _ = peer.send(&bombs).await;
         assert_eq!(node.gone().await, CloseReason::Decompression);
+        assert_eq!(node.limits(), ["decompression"]);
     }
 }
 
@@ -120,6 +124,7 @@ async fn broken_frames_cost_the_link_and_no_other() {
         }
         honest.say(good, "still here");
         assert_eq!(node.text().await, "still here");
+        assert_eq!(node.limits(), ["frame"]);
     }
 }
 
@@ -131,6 +136,7 @@ async fn an_unfinished_frame_is_not_waited_for_for_ever() {
         let mut slow = member(way, &node).await;
         slow.send(&[0, 0, 1, 0, 1, 2, 3]).await.unwrap();
         assert!(matches!(node.gone().await, CloseReason::Stalled { .. }));
+        assert_eq!(node.limits(), ["frame_timeout"]);
         let mut node = start(way, NetConfig::default()).await;
         let mut cut = member(way, &node).await;
         cut.send(&[0, 0, 1]).await.unwrap();
@@ -212,6 +218,7 @@ async fn silent_sockets_keep_nobody_out() {
         }
         let open = node.node.call(|talk, _| talk.links().len()).unwrap();
         assert!(open <= PLACES + 1, "{open}");
+        assert!(node.limits().contains(&"max_links_without_handshake"));
     }
 }
 
@@ -226,6 +233,7 @@ async fn peers_beyond_the_limit_are_turned_away() {
         let read = timeout(SOON, second.read(&mut [0; 1])).await.unwrap();
         assert!(matches!(read, Ok(0) | Err(_)));
         assert_eq!(node.node.call(|talk, _| talk.links().len()).unwrap(), 1);
+        assert_eq!(node.limits(), ["max_links"]);
     }
 }
 
@@ -248,6 +256,7 @@ async fn a_peer_that_does_not_read_loses_its_link_and_not_our_memory() {
             }
             let CloseReason::SlowReader { queued, limit } = node.gone().await else { panic!() };
             assert!(limit <= 100_000 && queued > limit && queued < 200_000, "{queued} of {limit}");
+            assert_eq!(node.limits(), ["send_queue"]);
         }
     }
 }

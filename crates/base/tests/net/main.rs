@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 
 mod hostile;
+mod limits;
 mod listening;
 mod problems;
 mod shutdown;
@@ -91,6 +92,11 @@ impl Running {
                 return reason;
             }
         }
+    }
+
+    /// The names of the limits that the node reports.
+    fn limits(&self) -> Vec<&'static str> {
+        self.node.limits().iter().map(|report| report.limit.name).collect()
     }
 
     fn say(&self, link: LinkId, text: &str) {

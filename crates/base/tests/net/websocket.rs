@@ -124,6 +124,7 @@ async fn a_long_request_is_not_received() {
         let (_, head) = upgrade(&network, node.address, &cookie).await;
         assert_eq!(head.starts_with("HTTP/1.1 101 "), is_accepted, "{length}: {head}");
     }
+    assert_eq!(node.limits(), ["http_header"]);
 }
 
 #[tokio::test]

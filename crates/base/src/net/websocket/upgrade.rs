@@ -8,6 +8,7 @@ use tungstenite::handshake::machine::TryParse;
 use tungstenite::handshake::{client, derive_accept_key, server};
 use tungstenite::http::{StatusCode, header};
 
+use super::super::limits::{Exceeded, HTTP_HEADER};
 use super::super::transport::{self, Connection};
 use super::origin::{ForeignOrigin, WebOrigin};
 use crate::endpoint::Endpoint;
@@ -92,7 +93,7 @@ async fn read_head<T: TryParse>(
         }
     }
     let text = format!("the HTTP header of the {who} exceeds {MAX_HEAD} bytes");
-    Err(io::Error::new(io::ErrorKind::InvalidData, text))
+    Err(io::Error::new(io::ErrorKind::InvalidData, Exceeded { limit: &HTTP_HEADER, text }))
 }
 
 /// Puts bytes back in front of a stream.
