@@ -176,8 +176,13 @@ impl Downloads {
     }
 
     /// Whether another may store one more value here.
-    pub(crate) fn has_room(&self, from: SocketAddr) -> bool {
+    pub(crate) fn has_room(&mut self, from: SocketAddr) -> bool {
         self.incoming.has_room(from)
+    }
+
+    /// Whether a transfer has found no place since the last call.
+    pub(crate) fn take_refused(&mut self) -> bool {
+        self.incoming.take_refused()
     }
 
     /// The first piece of a value has arrived. Whether there is a place for it.

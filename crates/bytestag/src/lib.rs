@@ -79,6 +79,7 @@ mod heard;
 mod join;
 mod keep_alive;
 mod leave;
+mod limits;
 mod load;
 mod machine;
 mod maintenance;

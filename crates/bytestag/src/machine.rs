@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use rs2p_base::{Input, Machine, OutFrame, Output, RequestId, Time};
+use rs2p_base::{Input, LimitLog, Machine, OutFrame, Output, RequestId, Time};
 use rs2p_kad::{Key, RoutingTable, Update};
 use tracing::debug;
 
@@ -26,6 +26,7 @@ use crate::heard::Heard;
 use crate::join::{Join, Joiner};
 use crate::keep_alive::KeepAlive;
 use crate::leave::Informed;
+use crate::limits;
 use crate::load::Load;
 use crate::maintenance::{Refresh, since_epoch};
 use crate::own_address::OwnAddress;
@@ -37,7 +38,7 @@ use crate::requests::Remembered;
 use crate::same_id::{Claims, SameId};
 use crate::schedule::Schedule;
 use crate::search::{Search, Wants};
-use crate::status::{Counts, DhtStatus};
+use crate::status::Counts;
 use crate::streams::Streams;
 use crate::tokens::{ExtendedPeers, Tokens};
 use crate::uploads::Uploads;
@@ -97,6 +98,7 @@ pub struct Dht {
     /// Operations that wait until some node is less busy with us.
     waiting: BTreeSet<RequestId>,
     pub(crate) counts: Counts,
+    pub(crate) limits: LimitLog,
     outputs: VecDeque<Output<DhtEvent>>,
     next_request: u64,
     /// When the driver last called.
@@ -153,6 +155,7 @@ impl Dht {
             operations: BTreeMap::new(),
             waiting: BTreeSet::new(),
             counts: Counts::default(),
+            limits: LimitLog::default(),
             outputs: VecDeque::new(),
             next_request: 0,
             config,
@@ -263,29 +266,6 @@ impl Dht {
         self.values.all()
     }
 
-    /// Returns a snapshot of the node's state and counters.
-    #[must_use]
-    pub fn status(&self) -> DhtStatus {
-        let (foreign, foreign_bytes) = self.values.foreign_count();
-        DhtStatus {
-            contacts: self.table.len(),
-            isolated_since: self.joiner.isolated_since(),
-            seen_from: self.own_address.widest(),
-            same_id: self.same_id.other(),
-            own_values: self.values.own_count(),
-            foreign_values: foreign,
-            foreign_bytes,
-            capacity: self.config.capacity,
-            uploads: self.uploads.len() + self.streams.len(),
-            downloads: self.downloads.len(),
-            questions: self.calls.len(),
-            operations: self.operations.len(),
-            to_publish: self.publisher.len(),
-            unpublished: self.publisher.fresh(),
-            counts: self.counts,
-        }
-    }
-
     // What operations use.
 
     /// The nodes of the table, bucket by bucket.
@@ -296,6 +276,10 @@ impl Dht {
     /// Whether a join is under way.
     pub(crate) fn is_joining(&self) -> bool {
         self.operations.values().any(|operation| matches!(operation, Operation::Join(_)))
+    }
+
+    pub(crate) fn operation_count(&self) -> usize {
+        self.operations.len()
     }
 
     /// How many operations are allowed, if no more are.
@@ -395,9 +379,15 @@ impl Dht {
         }
         self.peers.on_heard(now, node.address);
         let was_empty = self.table.is_empty();
-        if let Update::Ping(oldest) = self.table.update(since_epoch(now), node) {
-            let to = (oldest.address, Some(oldest.id));
-            self.call(now, to, &Ask::Ping, self.config.timeouts, Purpose::Check);
+        match self.table.update(since_epoch(now), node) {
+            Update::Ping(oldest) => {
+                let to = (oldest.address, Some(oldest.id));
+                self.call(now, to, &Ask::Ping, self.config.timeouts, Purpose::Check);
+            }
+            Update::Refused if node.id != self.id => {
+                self.report_limit(now, &limits::PER_PREFIX, node.address);
+            }
+            _ => {}
         }
         if was_empty && !self.table.is_empty() {
             self.on_first_contact(now);
@@ -418,7 +408,7 @@ impl Dht {
         }
         if !self.rates.admits(now, from) {
             self.counts.over_rate += 1;
-            return;
+            return self.report_limit(now, &limits::RATE, from);
         }
         self.counts.received += 1;
         let mut inflated = 0;
@@ -542,7 +532,9 @@ impl Machine for Dht {
         }
         self.notice_pause(now);
         if let Input::Datagram { from, data } = input {
-            self.on_datagram(now, address::canonical(from), &data);
+            let from = address::canonical(from);
+            self.on_datagram(now, from, &data);
+            self.report_transfers(now, from);
             self.pump(now);
         }
     }

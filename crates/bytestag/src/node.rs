@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::{EventStream, Node, Stopped};
-use rs2p_base::{Endpoint, EndpointError, RequestId, Time};
+use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 use rs2p_store::{Refused, StoreError, Writer};
@@ -319,6 +319,14 @@ impl DhtNode {
     /// The node has stopped.
     pub fn status(&self) -> Result<DhtStatus, DhtError> {
         Ok(self.node.call(|dht, _| dht.status())?)
+    }
+
+    /// Returns the limits that have refused peers or their values within the last 15 minutes.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn limits(&self) -> Result<Vec<LimitReport>, DhtError> {
+        Ok(self.node.call(|dht, now| dht.limits(now))?)
     }
 
     /// Subscribes to all future events. A lagging reader receives the number of missed events.

@@ -11,17 +11,25 @@ pub(crate) struct Places {
     limits: [usize; 2],
     all: usize,
     taken: BTreeMap<SocketAddr, usize>,
+    /// Whether a transfer has found no place since that was last reported.
+    has_refused: bool,
 }
 
 impl Places {
     /// So many in all, and for one peer.
     pub(crate) const fn new(limits: [usize; 2]) -> Self {
-        Self { limits, all: 0, taken: BTreeMap::new() }
+        Self { limits, all: 0, taken: BTreeMap::new(), has_refused: false }
     }
 
-    pub(crate) fn has_room(&self, peer: SocketAddr) -> bool {
+    pub(crate) fn has_room(&mut self, peer: SocketAddr) -> bool {
         let taken = self.taken.get(&address::sender(peer)).copied().unwrap_or(0);
-        self.all < self.limits[0] && taken < self.limits[1]
+        let has_room = self.all < self.limits[0] && taken < self.limits[1];
+        self.has_refused |= !has_room;
+        has_room
+    }
+
+    pub(crate) fn take_refused(&mut self) -> bool {
+        std::mem::take(&mut self.has_refused)
     }
 
     pub(crate) fn take(&mut self, peer: SocketAddr) {

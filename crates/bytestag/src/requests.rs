@@ -16,6 +16,7 @@ use crate::downloads::{Ended, Purpose};
 use crate::error::ContentsError;
 use crate::event::DhtEvent;
 use crate::frame::{Frame, Refusal};
+use crate::limits;
 use crate::machine::Dht;
 use crate::packet::{
     Answer, Ask, Contact, MAX_ANSWER, MAX_ENTRIES, MAX_INLINE, MAX_NODES, Request, TransferId,
@@ -240,7 +241,7 @@ impl Dht {
         if is_windowed && let Ok(transfer) = transfer.parse() {
             return self.on_stream_wanted(now, (from, transfer), &id, offset);
         }
-        if self.uploads.has_room(from) && self.values.get(&id).is_some() {
+        if self.values.get(&id).is_some() && self.uploads.has_room(from) {
             // A legacy peer may not be ready for what it has asked for.
             let at = now + self.config.legacy_delay;
             self.uploads.answer(at, (from, transfer), (id, offset), limit);
@@ -260,7 +261,10 @@ impl Dht {
         }
         let reason = match self.values.get(id) {
             None => Refusal::Absent,
-            Some(_) if !self.streams.has_room(from) => Refusal::Busy,
+            Some(_) if !self.streams.has_room(from) => {
+                self.report_limit(now, &limits::STREAMS, from);
+                Refusal::Busy
+            }
             Some(_) => {
                 let content = Content::Value(*id, offset);
                 return self.streams.send(now, (from, transfer), content, None);
@@ -305,8 +309,13 @@ impl Dht {
                 self.replicator.done(now, id, &mut self.rng);
                 return Answer { kept: plain.extended, ..plain };
             }
-            Verdict::NoRoom | Verdict::WrongTime => return plain,
+            Verdict::NoRoom => {
+                self.report_full(now, from);
+                return plain;
+            }
+            Verdict::WrongSize | Verdict::WrongTime => return plain,
             Verdict::Accept if !self.values.has_place(&id, from.into(), &self.config) => {
+                self.report_limit(now, &limits::VALUES_PER_KEY, from);
                 return plain;
             }
             Verdict::Accept => {}
@@ -366,6 +375,7 @@ impl Dht {
         }
         // Others may have filled it since this one was let in.
         if !self.values.has_room(record.size, &self.config) {
+            self.report_full(now, from);
             return false;
         }
         match self.values.keep_foreign(id, record, value, (from.into(), &self.config)) {

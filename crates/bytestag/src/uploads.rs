@@ -117,8 +117,13 @@ impl Uploads {
     }
 
     /// Whether one more may be sent to an address.
-    pub(crate) fn has_room(&self, to: SocketAddr) -> bool {
+    pub(crate) fn has_room(&mut self, to: SocketAddr) -> bool {
         self.places.has_room(to)
+    }
+
+    /// Whether a transfer has found no place since the last call.
+    pub(crate) fn take_refused(&mut self) -> bool {
+        self.places.take_refused()
     }
 
     /// Whether this transfer is under way already, or has ended: there must never be a second

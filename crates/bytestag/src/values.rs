@@ -69,8 +69,10 @@ pub(crate) enum Verdict {
     Known,
     /// It is here, and was published again since: it lives longer now.
     Renewed,
-    /// There is no room, or it is too long.
+    /// There is no room.
     NoRoom,
+    /// Its size is negative, or more than the protocol allows.
+    WrongSize,
     /// Its time stamp lies ahead, or so far back that it has expired.
     WrongTime,
 }
@@ -152,7 +154,7 @@ impl Values {
         lives: Duration,
         config: &DhtConfig,
     ) -> Verdict {
-        let Ok(size) = u64::try_from(size) else { return Verdict::NoRoom };
+        let Ok(size) = u64::try_from(size) else { return Verdict::WrongSize };
         let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
         if stamp > now + AHEAD || stamp + lives <= now {
             return Verdict::WrongTime;
@@ -170,8 +172,10 @@ impl Values {
             self.note(*id, renewed);
             return Verdict::Renewed;
         }
-        let fits = size <= MAX_VALUE as u64 && self.has_room(size, config);
-        if fits { Verdict::Accept } else { Verdict::NoRoom }
+        if size > MAX_VALUE as u64 {
+            return Verdict::WrongSize;
+        }
+        if self.has_room(size, config) { Verdict::Accept } else { Verdict::NoRoom }
     }
 
     /// Whether this peer may store one more value under a key.

@@ -200,6 +200,7 @@ fn one_peer_fills_few_places_of_a_key() {
     };
     let kept = (0..64).filter(|part| store(&mut bench, address(0), &[*part]).1).count();
     assert_eq!(kept, 4);
+    assert_eq!(bench.limits(), ["max_values_per_key"]);
     // Even if many peers together take all places.
     for host in 0..16_u8 {
         let peer = SocketAddr::from(([198, 51, host, 1], 7));
@@ -317,6 +318,7 @@ fn one_machine_does_not_fill_the_table() {
         bench.say_unproven(forged, &joined(ping(0), id(port / 20, 100 + (port % 20) as u8)));
     }
     assert_eq!(bench.dht().table().len(), 10);
+    assert_eq!(bench.limits(), ["per_prefix"]);
     for number in 0..50 {
         bench.say(address(number), &ping(number));
     }
@@ -335,6 +337,7 @@ fn datagrams_that_expand_use_up_the_rate_of_their_sender() {
             (0..1_000).for_each(|_| bench.say_raw(address(0), &bomb));
             let counts = bench.dht().status().counts;
             assert!(counts.over_rate - before.over_rate > 700, "{member}");
+            assert_eq!(bench.limits(), ["rate"]);
             bench.sent();
             bench.say(address(1), &ping(1));
             assert!(bench.sent().iter().any(|sent: &Sent| sent.to == address(1)));

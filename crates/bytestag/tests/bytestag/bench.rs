@@ -108,6 +108,11 @@ impl Bench {
         self.bench.machine()
     }
 
+    /// The names of the limits that the node reports.
+    pub(crate) fn limits(&self) -> Vec<&'static str> {
+        self.dht().limits(self.now()).iter().map(|report| report.limit.name).collect()
+    }
+
     pub(crate) fn now(&self) -> Time {
         self.bench.now()
     }

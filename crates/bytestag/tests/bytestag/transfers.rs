@@ -201,6 +201,7 @@ fn only_so_many_values_are_sent_at_a_time() {
             bench.say(piece.to, &confirmation(piece));
         }
         assert_eq!(bench.dht().status().uploads, expected);
+        assert_eq!(bench.limits(), ["uploads"]);
     }
     // They end by themselves: nobody confirms anything more.
     bench.pass_millis(10_000);
@@ -227,9 +228,25 @@ fn only_so_many_values_are_taken_at_a_time() {
         }
         bench.sent();
         assert_eq!(bench.dht().status().downloads, expected);
+        assert_eq!(bench.limits(), ["incoming"]);
     }
     bench.pass_millis(10_000);
     assert_eq!(bench.dht().status().downloads, 0);
+}
+
+#[test]
+fn a_full_node_reports_it_unless_it_is_meant_to_store_nothing() {
+    for (capacity, size, expected) in [
+        (100, 101, &["capacity"][..]),
+        (100, 100, &[]),
+        (100, -1, &[]),
+        (100, 1 << 40, &[]),
+        (0, 1, &[]),
+    ] {
+        let mut bench = Bench::knowing(DhtConfig { capacity, ..DhtConfig::default() }, 1);
+        bench.say(address(0), &store(0, &ValueId::of(b"value"), size, BEGIN));
+        assert_eq!(bench.limits(), expected, "{size} of {capacity}");
+    }
 }
 
 /// Rule 4, and D2a at the other side: a question that comes once more does not start the transfer
