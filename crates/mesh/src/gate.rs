@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::{Endpoint, NodeId, Time, VecMap};
+use rs2p_base::{Endpoint, IpPrefix, IpScope, NodeId, Time, VecMap};
 
 use crate::event::{PeerInfo, Received};
 
@@ -25,12 +25,8 @@ impl PeerMatch {
     /// All addresses of one subscriber are equal.
     pub(crate) fn normal(self) -> Self {
         match self {
-            Self::Ip(ip) => Self::Ip(match ip.to_canonical() {
-                IpAddr::V6(ip) if !ip.is_loopback() => {
-                    IpAddr::V6((ip.to_bits() & (u128::MAX << 64)).into())
-                }
-                ip => ip,
-            }),
+            Self::Ip(ip) if IpScope::of(ip) == IpScope::Machine => Self::Ip(ip.to_canonical()),
+            Self::Ip(ip) => Self::Ip(IpPrefix::subscriber(ip).first()),
             id @ Self::Id(_) => id,
         }
     }

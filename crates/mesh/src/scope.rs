@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use rs2p_base::Endpoint;
+use rs2p_base::{Endpoint, IpPrefix, IpScope};
 
 /// From where an address is reachable. Scopes are ordered from the widest to the narrowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,21 +22,13 @@ impl Scope {
     }
 
     fn of(ip: IpAddr) -> Self {
-        match ip {
-            IpAddr::V4(ip) if ip.is_loopback() => Self::Machine,
-            IpAddr::V6(ip) if ip.is_loopback() => Self::Machine,
-            IpAddr::V4(ip) if ip.is_private() || ip.is_link_local() || ip.is_documentation() => {
-                Self::Local
-            }
-            IpAddr::V6(ip) if ip.is_unique_local() || ip.is_unicast_link_local() => Self::Local,
-            IpAddr::V6(ip) if ip.segments()[..2] == DOCUMENTATION => Self::Local,
-            _ => Self::Public,
+        match IpScope::of(ip) {
+            IpScope::Machine => Self::Machine,
+            IpScope::Public => Self::Public,
+            _ => Self::Local,
         }
     }
 }
-
-/// 2001:db8::/32, where simulated nodes are.
-const DOCUMENTATION: [u16; 2] = [0x2001, 0xdb8];
 
 /// Whether a peer, whose link comes from `teller`, can know that a node is at this address.
 ///
@@ -76,14 +68,11 @@ impl Group {
             return Self(mix(address.to_string().bytes().map(u64::from)));
         };
         let scope = Scope::of(ip);
-        let bits = match ip {
+        let prefix =
+            if scope == Scope::Public { IpPrefix::provider(ip) } else { IpPrefix::host(ip) };
+        let bits = match prefix.first() {
             IpAddr::V4(ip) => ip.to_ipv6_mapped().to_bits(),
             IpAddr::V6(ip) => ip.to_bits(),
-        };
-        let bits = match (scope, ip) {
-            (Scope::Public, IpAddr::V4(_)) => bits & (u128::MAX << 16),
-            (Scope::Public, IpAddr::V6(_)) => bits & (u128::MAX << 96),
-            _ => bits,
         };
         let port = if scope == Scope::Machine { address.port() } else { 0 };
         Self(mix([(bits >> 64) as u64, bits as u64, port.into()]))
@@ -113,6 +102,7 @@ mod tests {
             ("[2a00::1]:4444", [true; 3]),
             ("192.168.1.1:80", [false, true, true]),
             ("10.0.0.1:4444", [false, true, true]),
+            ("100.64.0.1:4444", [false, true, true]),
             ("[fe80::1]:4444", [false, true, true]),
             ("[fd00::1]:4444", [false, true, true]),
             ("169.254.169.254:80", [false, true, true]),
@@ -142,6 +132,9 @@ mod tests {
             ("[2a00:1::1]:1", "[2a00:2::1]:1", false),
             ("192.168.1.1:1", "192.168.1.1:2", true),
             ("192.168.1.1:1", "192.168.1.2:1", false),
+            ("100.64.0.1:1", "100.64.0.2:1", false),
+            ("[64:ff9b::8.8.8.8]:1", "8.8.9.9:1", true),
+            ("[64:ff9b::8.8.8.8]:1", "[64:ff9b::8.9.8.8]:1", false),
             ("127.0.0.1:1", "127.0.0.1:2", false),
             ("[2001:db8::1]:1", "[2001:db8::2]:1", false),
             ("a.example:1", "b.example:1", false),
