@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Deadlines, Fanout, LinkId, Links, LocalNode, NodeId, Output, RequestId, Time};
+use rs2p_base::{
+    Deadlines, Fanout, LimitLog, LinkId, Links, LocalNode, NodeId, Output, PeerLimit, RequestId,
+    Time,
+};
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, Value};
 
 use crate::config::Bounds;
@@ -17,11 +20,14 @@ use crate::status::{MeshCounts, Problems};
 #[derive(Debug)]
 pub(crate) struct Cx {
     pub(crate) bounds: Bounds,
+    /// Whether all peers have proved the network key, and their ids.
+    pub(crate) has_key: bool,
     pub(crate) links: Links,
     pub(crate) clock: Clock,
     pub(crate) rng: Xoshiro256PlusPlus,
     pub(crate) counts: MeshCounts,
     pub(crate) problems: Problems,
+    pub(crate) limits: LimitLog,
     pub(crate) timers: Deadlines<Timer>,
     pub(crate) output: VecDeque<Output<MeshEvent>>,
     next_request: u64,
@@ -59,14 +65,21 @@ pub(crate) enum Timer {
 }
 
 impl Cx {
-    pub(crate) fn new(local: LocalNode, bounds: Bounds, rng: Xoshiro256PlusPlus) -> Self {
+    pub(crate) fn new(
+        local: LocalNode,
+        bounds: Bounds,
+        has_key: bool,
+        rng: Xoshiro256PlusPlus,
+    ) -> Self {
         Self {
             bounds,
+            has_key,
             links: Links::new(Arc::new(local)),
             clock: Clock::default(),
             rng,
             counts: MeshCounts::default(),
             problems: Problems::default(),
+            limits: LimitLog::default(),
             timers: Deadlines::new(),
             output: VecDeque::new(),
             next_request: 0,
@@ -92,6 +105,19 @@ impl Cx {
 
     pub(crate) fn emit(&mut self, event: MeshEvent) {
         self.output.push_back(Output::Event(event));
+    }
+
+    /// Reports that a limit has refused the peer of a link, or its message.
+    pub(crate) fn report_limit(
+        &mut self,
+        now: Time,
+        limit: &'static PeerLimit,
+        link: Option<LinkId>,
+    ) {
+        let peer = link.and_then(|link| self.links.get(link)).map(|link| link.remote().clone());
+        if let Some(report) = self.limits.note(now, limit, peer) {
+            tracing::warn!("{report}");
+        }
     }
 
     /// A message of this node's own.

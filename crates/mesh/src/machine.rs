@@ -83,7 +83,7 @@ impl Mesh {
         }
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
         let secret = rng.next_u64();
-        let mut cx = Cx::new(local, bounds, rng);
+        let mut cx = Cx::new(local, bounds, protocol.encryption() == "noise", rng);
         cx.timers.set(Timer::Dial, (!config.seeds.is_empty()).then(Time::default));
         let seen = SeenCache::new(config.max_seen, secret);
         let gate = Gate::new(config.allowed);
@@ -136,6 +136,7 @@ impl Mesh {
             versions: self.local().versions().to_vec(),
             incompatible: self.incompatible_nodes(now).cloned().collect(),
             revoked: self.revoked().into_iter().collect(),
+            limits: self.cx.limits.current(now),
             counts: self.cx.counts,
             recent_errors: self.cx.problems.list(),
         }
@@ -223,7 +224,7 @@ impl Mesh {
         if cx.clock.disagrees_with(now, &message) {
             cx.clock.update(now, || membership.peers().links(&cx.links), &mut cx.problems);
         }
-        if is_broadcast && !is_expected(cx, now, &message) {
+        if is_broadcast && !is_expected(cx, now, link, &message) {
             return None;
         }
         let neighbour = cx.links.get(link).and_then(Link::peer).cloned()?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rs2p_base::{NodeId, ProtocolVersion, Time};
+use rs2p_base::{LimitReport, NodeId, PeerLimit, ProtocolVersion, Time};
 
 use crate::scope::Scope;
 use crate::versions::IncompatibleNode;
@@ -47,6 +47,9 @@ pub struct MeshStatus {
     pub incompatible: Vec<IncompatibleNode>,
     /// Nodes that have lost access to the network, in order. This node can be among them.
     pub revoked: Vec<NodeId>,
+    /// The limits that have refused peers or their messages within the last 15 minutes, including
+    /// those of the protocols on the mesh.
+    pub limits: Vec<LimitReport>,
     /// The message and link counters.
     pub counts: MeshCounts,
     /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
@@ -143,3 +146,15 @@ impl Problems {
         recent.chain(self.lasting.values()).cloned().collect()
     }
 }
+
+pub(crate) const PENALTY: PeerLimit = PeerLimit::new(
+    "penalty",
+    "banned a peer for ten minutes, because it sent too many invalid messages",
+    "check that it runs the same program with the same limits",
+);
+
+pub(crate) const BROADCAST_SIZE: PeerLimit = PeerLimit::new(
+    "max_broadcast",
+    "dropped a broadcast that is too large",
+    "use the same limit on all nodes (in Rust: `MeshConfig::max_broadcast`)",
+);

@@ -3,17 +3,19 @@
 //! Each broadcast costs every node of the network. Age and size are therefore limited here,
 //! and not only by the limits of a link.
 
-use rs2p_base::Time;
+use rs2p_base::{LinkId, Time};
 use rs2p_wire::{Message, SubFlag};
 
 use super::seen::SeenCache;
 use crate::context::Cx;
 use crate::messages::DUPLICATE;
+use crate::status::BROADCAST_SIZE;
 
 /// Whether a broadcast is worth a look at its payload.
-pub(crate) fn is_expected(cx: &mut Cx, now: Time, message: &Message) -> bool {
+pub(crate) fn is_expected(cx: &mut Cx, now: Time, link: LinkId, message: &Message) -> bool {
     let is_oversized = message.body().len() > cx.bounds.max_broadcast || expands_too_far(message);
     let reason = if is_oversized {
+        cx.report_limit(now, &BROADCAST_SIZE, Some(link));
         &mut cx.counts.oversized
     } else if is_for_neighbours(message) {
         &mut cx.counts.malformed

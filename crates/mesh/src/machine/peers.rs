@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::{
-    Endpoint, Link, LinkId, NodeId, ProtocolVersion, RequestId, RevocationList, Time,
+    Endpoint, Link, LinkId, NodeId, PeerLimit, ProtocolVersion, RequestId, RevocationList, Time,
     VersionMismatch,
 };
 use rs2p_wire::Value;
@@ -205,10 +205,24 @@ impl Mesh {
     }
 
     /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay
-    /// by one per second. At 100, the node disconnects the peer, and bans its address (on loopback,
-    /// its id) for ten minutes.
+    /// by one per second. At 100, the node disconnects the peer, and bans its address for ten
+    /// minutes. With a network key, and on loopback, it bans only the id.
     pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
         self.membership.penalize(&mut self.cx, now, peer, points);
+    }
+
+    /// Reports that a limit of a protocol has refused a peer, or what it sent. The node lists it in
+    /// [`MeshStatus::limits`](crate::MeshStatus::limits), and logs a warning at most every ten minutes.
+    pub fn report_limit(&mut self, now: Time, limit: &'static PeerLimit, peer: Option<NodeId>) {
+        let link = peer.and_then(|peer| self.membership.peers().link_to(peer));
+        self.cx.report_limit(now, limit, link);
+    }
+
+    /// Whether the network has a key. Every peer has then proved the key and its id, so limits should
+    /// count ids instead of addresses, which members behind one proxy share.
+    #[must_use]
+    pub const fn has_key(&self) -> bool {
+        self.cx.has_key
     }
 
     /// Replaces the set of nodes that this node refuses as peers and as authors of messages,

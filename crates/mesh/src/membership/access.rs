@@ -8,6 +8,7 @@ use super::Membership;
 use crate::context::Cx;
 use crate::event::{PeerInfo, Received};
 use crate::gate::{PeerMatch, Verdict};
+use crate::status::PENALTY;
 
 /// How long `disconnect` keeps a peer away.
 const DISCONNECTED_FOR: Duration = Duration::from_secs(600);
@@ -78,10 +79,13 @@ impl Membership {
             return;
         }
         tracing::info!(%peer, "disconnected for its messages");
+        cx.report_limit(now, &PENALTY, Some(link));
         let remote = cx.links.get(link).and_then(|link| PeerMatch::of(link.remote()));
-        // Programs on this machine share its address.
-        let is_local = |target: &PeerMatch| matches!(target, PeerMatch::Ip(ip) if ip.is_loopback());
-        let target = remote.filter(|target| !is_local(target)).unwrap_or(PeerMatch::Id(peer));
+        // Programs on this machine share its address, and members can share that of a proxy.
+        let is_shared = |target: &PeerMatch| {
+            cx.has_key || matches!(target, PeerMatch::Ip(ip) if ip.is_loopback())
+        };
+        let target = remote.filter(|target| !is_shared(target)).unwrap_or(PeerMatch::Id(peer));
         self.gate.ban(now, target, now + PENALIZED_FOR, false);
         self.refuse(cx, now, link);
     }

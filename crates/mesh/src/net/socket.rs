@@ -533,7 +533,8 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn status(&self) -> Result<(MeshStatus, TrafficCount), MeshError> {
-        let status = self.call(|mesh, now| mesh.status(now))?;
+        let mut status = self.call(|mesh, now| mesh.status(now))?;
+        status.limits.extend(self.node.limits());
         Ok((status, self.node.traffic()))
     }
 

@@ -139,6 +139,29 @@ fn the_application_classifies_messages_before_they_are_relayed() {
     }
     assert_eq!(net.peer_numbers(1), [3]);
     assert_eq!(net.mesh(1).bans(net.now).next().unwrap().0, PeerMatch::Ip(ip(2)));
+    let report = &net.mesh(1).status(net.now).limits[0];
+    assert_eq!(report.limit.name, "penalty");
+    assert_eq!(report.peer.as_ref().unwrap().host(), "10.0.0.2");
+}
+
+#[test]
+fn the_ban_of_one_client_of_a_nat64_gateway_spares_the_others() {
+    let mut net = Net::nodes([1]);
+    let banned: IpAddr = "64:ff9b::198.18.0.1".parse().unwrap();
+    net.call(1, |mesh, now| mesh.ban(now, banned, MINUTE));
+    assert_eq!(net.mesh(1).bans(net.now).next().unwrap().0, PeerMatch::Ip([198, 18, 0, 1].into()));
+}
+
+#[test]
+fn with_a_key_a_penalty_bans_the_member_and_not_its_proxy() {
+    let mut net = Net::nodes([]);
+    net.add_member(1);
+    net.add_member(2);
+    net.connect(2, 1);
+    net.run_for(100);
+    net.call(1, |mesh, now| mesh.penalize(now, id(2), 100));
+    let bans: Vec<_> = net.mesh(1).bans(net.now).map(|(target, _)| target).collect();
+    assert_eq!(bans, [PeerMatch::Id(id(2))]);
 }
 
 #[test]

@@ -118,6 +118,7 @@ fn a_broadcast_has_a_limit_of_its_own_that_a_whisper_has_not() {
     net.say(2, &message(&net, Value::Binary(vec![7; 1 << 20])));
     net.run_for(1_000);
     assert_eq!(counts(&net, 1).oversized, 1);
+    assert_eq!(net.mesh(1).status(net.now).limits[0].limit.name, "max_broadcast");
     assert_eq!(net.old(3).heard_of(SubFlag::Broadcast).len(), 1);
     assert_eq!(net.peers(1).len(), 3, "the link remains");
 }

@@ -153,6 +153,16 @@ impl Net {
         self.start(number, id(number), advertised, config);
     }
 
+    /// Adds a node of a network with a key.
+    pub(crate) fn add_member(&mut self, number: u8) {
+        let (protocol, config) = (NetworkId::new("mesh", "noise"), MeshConfig::default());
+        self.join(number, |seed| {
+            let mesh = Mesh::new(id(number), &protocol, Some(address(number)), config, seed);
+            Member::Node(Node::new(mesh))
+        });
+        self.alias(address(number), Who::Node(number));
+    }
+
     fn start(&mut self, number: u8, id: NodeId, advertised: Option<Endpoint>, config: MeshConfig) {
         let protocol = NetworkId::new("mesh", "Plaintext");
         self.join(number, |seed| {
