@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Deadlines, NodeId, Time};
+use rs2p_base::{Deadlines, NodeId, PeerLimit, Time};
 use rs2p_mesh::Mesh;
 use rs2p_wire::{Limits, MessageWriter};
 
@@ -70,6 +70,12 @@ impl Cx<'_> {
     /// This node; `None` if it cannot be dialled.
     pub(crate) fn contact(&self) -> Option<Contact> {
         Some(Contact { id: self.id, address: self.mesh.local().advertised()?.clone() })
+    }
+
+    /// Counts and reports something that a limit has refused.
+    pub(crate) fn refuse(&mut self, limit: &'static PeerLimit, peer: Option<NodeId>) {
+        self.counts.refused += 1;
+        self.mesh.report_limit(self.now, limit, peer);
     }
 
     pub(crate) fn limits(&self) -> Limits {

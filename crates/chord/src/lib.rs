@@ -100,6 +100,7 @@ mod deprecated;
 mod error;
 mod event;
 mod legacy;
+mod limits;
 #[cfg(feature = "plain")]
 mod net;
 mod node;

@@ -61,7 +61,7 @@ const CHORD: Layers = &[
     &["context"],
     &["event", "status"],
     &["space"],
-    &["config", "error"],
+    &["config", "error", "limits"],
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {

@@ -11,6 +11,7 @@ use super::links::Links;
 use super::message::{Query, is_marker};
 use super::view::View;
 use crate::context::{Cx, Timer};
+use crate::limits;
 use crate::route::{Answer, Caller, Calls, Change, Op};
 use crate::space::{Record, Slot, WriteId};
 
@@ -71,9 +72,11 @@ impl Gateway {
             Change::Set { value } | Change::Merge { delta: value } => value.len(),
             _ => 0,
         };
-        if bytes > cx.config.max_value || self.jobs >= MAX_JOBS || self.bytes >= MAX_BYTES {
-            cx.counts.refused += 1;
-            return;
+        if bytes > cx.config.max_value {
+            return cx.refuse(&limits::SIZE, None);
+        }
+        if self.jobs >= MAX_JOBS || self.bytes >= MAX_BYTES {
+            return cx.refuse(&limits::LEGACY_WRITES, None);
         }
         let op = match change {
             Change::Set { value } if is_copy => {

@@ -16,6 +16,7 @@ use super::message::Announcement;
 use super::view::Io;
 use crate::context::Cx;
 use crate::event::ChordEvent;
+use crate::limits;
 use crate::route::{Answer, Caller, Op};
 use crate::space::{Slot, Table, ZERO};
 
@@ -82,8 +83,7 @@ impl Keys {
         announcement: Announcement,
     ) {
         if announcement.key.len() > cx.config.max_key {
-            cx.counts.refused += 1;
-            return;
+            return cx.refuse(&limits::SIZE, Some(received.neighbour()));
         }
         let home = Slot::of(Table::HOME, &announcement.key);
         // The list that py2p whispers to a new peer includes the keys that it has deleted itself.
@@ -192,7 +192,7 @@ impl Keys {
         if self.known.len() < cx.config.max_keys {
             self.known.insert(home, new);
         } else {
-            cx.counts.refused += 1;
+            cx.refuse(&limits::KEYS, None);
         }
         is_news
     }

@@ -13,6 +13,7 @@ use super::tombstones::Tombstones;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::limits;
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op, Route};
 use crate::space::{Permission, Range, Record, Signed, Slot, Version, ceiling, distance};
@@ -250,7 +251,7 @@ impl Server {
         if (store.is_full(cx) || self.owner().is_some_and(Owner::is_any_replica_full))
             && store.grows_by(slot, &record)
         {
-            cx.counts.refused += 1;
+            cx.refuse(&limits::FULL, None);
             return Err(Refusal::Full);
         }
         self.absorb(cx, store, slot, record).map(drop)

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::limits;
 use crate::space::{Range, Record, Signed, Slot, ceiling};
 
 #[derive(Debug, Default)]
@@ -146,7 +147,11 @@ impl Store {
         if self.get(slot).is_some_and(|held| held.rank() >= record.rank()) {
             return Ok(false);
         }
-        self.check(cx, slot, &record).inspect_err(|_| cx.counts.refused += 1)?;
+        self.check(cx, slot, &record).inspect_err(|refusal| match refusal {
+            Refusal::TooLarge => cx.refuse(&limits::SIZE, None),
+            Refusal::Full => cx.refuse(&limits::FULL, None),
+            _ => cx.counts.refused += 1,
+        })?;
         self.insert(slot, record);
         Ok(true)
     }

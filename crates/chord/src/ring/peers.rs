@@ -11,6 +11,7 @@ use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
 
 use super::message::{RING, RingMessage};
 use crate::context::{Cx, Timer};
+use crate::limits;
 use crate::space::Contact;
 
 /// The peers that run this protocol, and the nodes that are being dialled.
@@ -250,6 +251,7 @@ impl Peers {
             });
         if let Some((id, _)) = unneeded.min_by_key(|(_, peer)| peer.heard) {
             cx.counts.displaced += 1;
+            cx.mesh.report_limit(cx.now, &limits::PEERS, Some(id));
             cx.mesh.release(cx.now, id);
         }
     }

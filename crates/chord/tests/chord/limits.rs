@@ -91,6 +91,9 @@ fn a_full_replica_stops_new_keys_until_deletions_make_room() {
         for number in 0..10 {
             assert_eq!(net.set(writer, &format!("new {number}"), 1), Err(Refusal::Full.into()));
         }
+        let reports = |node| net.sim.machine(node).unwrap().mesh().status(net.sim.now()).limits;
+        let reports: Vec<_> = net.ring().into_iter().flat_map(reports).collect();
+        assert!(reports.iter().any(|report| report.limit.name == "chord.full"));
         net.write_all(writer, 10, 50);
         net.read_all(&net.ring(), 10, 50);
         net.change(writer, |chord, cx| chord.del(cx, "key 0")).unwrap();

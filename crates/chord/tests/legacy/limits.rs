@@ -17,6 +17,8 @@ fn requests_of_legacy_peers_are_limited_by_number_and_bytes() {
             bench.send_slot(peer, SubFlag::Delta, Table::Sha1, &key, Some(delta.clone()));
         }
         assert_eq!(bench.chord().status().counts.refused, 3);
+        let reports = bench.call(|_, cx| cx.mesh().status(START).limits);
+        assert_eq!((reports[0].limit.name, reports[0].count), ("chord.legacy_writes", 3));
     }
 }
 

@@ -1,0 +1,33 @@
+//! The limits that refuse peers and their records, as the log and the status name them.
+
+use rs2p_base::PeerLimit;
+
+pub(crate) const SIZE: PeerLimit = PeerLimit::new(
+    "chord.record_size",
+    "refused a key or a value that is too large",
+    "use the same limits on all nodes (in Rust: `ChordConfig::max_key`, `ChordConfig::max_value`)",
+);
+
+pub(crate) const FULL: PeerLimit = PeerLimit::new(
+    "chord.full",
+    "refused a record, because this node or one of its replicas is full",
+    "add nodes, or delete keys (in Rust: `ChordConfig::max_records`, `ChordConfig::max_bytes`)",
+);
+
+pub(crate) const KEYS: PeerLimit = PeerLimit::new(
+    "chord.max_keys",
+    "ignored an announced key, because this node remembers too many",
+    "delete keys (in Rust: `ChordConfig::max_keys`)",
+);
+
+pub(crate) const LEGACY_WRITES: PeerLimit = PeerLimit::new(
+    "chord.legacy_writes",
+    "dropped a write of a legacy peer, because too many are in progress",
+    "write more slowly on legacy peers",
+);
+
+pub(crate) const PEERS: PeerLimit = PeerLimit::new(
+    "chord.peers",
+    "disconnected a distant member, to keep room for neighbours",
+    "raise --max-peers (in Rust: `MeshConfig::max_peers`)",
+);
