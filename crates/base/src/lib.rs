@@ -96,6 +96,7 @@ pub use limit::LimitLog;
 pub use limit::{LimitReport, PeerLimit};
 pub use link::QueueFull;
 pub use link::handshake::{Capability, Handshake, HandshakeError};
+pub use link::key_kind::KeyKind;
 pub use link::links::{LinkEvent, Links};
 pub use link::local_node::{LinkConfig, LocalNode};
 #[doc(hidden)]

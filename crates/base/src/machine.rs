@@ -12,6 +12,7 @@ use thiserror::Error;
 
 use crate::endpoint::Endpoint;
 use crate::link::handshake::HandshakeError;
+use crate::link::key_kind::KeyKind;
 use crate::link::out_frame::OutFrame;
 use crate::link::version::VersionMismatch;
 
@@ -205,6 +206,17 @@ pub enum CloseReason {
     /// There is another link to the same node.
     #[error("duplicate connection")]
     DuplicateLink,
+    /// The peer has the secret of the network, in a key of another kind.
+    #[error(
+        "the network keys differ in their kind (`{ours}` here, `{theirs}` there): give all nodes the \
+         same key file"
+    )]
+    OtherKeyKind {
+        /// What this node announces.
+        ours: KeyKind,
+        /// What the peer announces.
+        theirs: KeyKind,
+    },
 }
 
 fn at(address: Option<&Endpoint>) -> String {

@@ -139,6 +139,11 @@ pub(crate) enum NetworkCommand {
     New {
         /// Where to write the key.
         file: PathBuf,
+        /// Members sign their writes, so that none can write in the name of another.
+        ///
+        /// This takes more processor time. Without it, the network trusts its members.
+        #[arg(long)]
+        signed: bool,
     },
     /// Replace the secret of a running network, in three steps.
     ///

@@ -24,19 +24,19 @@ pub(crate) use rotate::RotateArgs;
 
 pub(crate) fn run(command: &NetworkCommand) -> Result<(), Failure> {
     let text = match command {
-        NetworkCommand::New { file } => new_network(file)?,
+        NetworkCommand::New { file, signed } => new_network(file, *signed)?,
         NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
         NetworkCommand::Rotate(args) => rotate::run(args)?,
     };
     io::stdout().write_all(text.as_bytes()).map_err(Failure::failed)
 }
 
-fn new_network(file: &Path) -> Result<String, Failure> {
+fn new_network(file: &Path, signs: bool) -> Result<String, Failure> {
     let (key, admin) = (NetworkKey::generate(), Identity::generate());
     let (key, admin) = (key.map_err(Failure::failed)?, admin.map_err(Failure::failed)?);
     let admin_file = admin_path(file);
-    let created =
-        create(file, &key.with_admin(admin.id()).to_text()).map_err(|error| (file, error));
+    let key = key.with_signatures(signs).with_admin(admin.id());
+    let created = create(file, &key.to_text()).map_err(|error| (file, error));
     let created = created.and_then(|_| {
         let text = hex::encode(admin.to_secret()) + "\n";
         create(&admin_file, &text).map_err(|error| {
@@ -57,8 +57,13 @@ fn new_network(file: &Path) -> Result<String, Failure> {
         })
     })?;
     let name = words::quote(&file.display().to_string());
+    let members = if signs {
+        "Its members sign their writes."
+    } else {
+        "It trusts its members: with --signed, none could write in the name of another."
+    };
     Ok(format!(
-        "created the key of a new network: {}\nCopy it to all machines of the network, and start nodes with \
+        "created the key of a new network: {}\n{members}\nCopy it to all machines of the network, and start nodes with \
          `rs2p sync --key {name}`. The file gives access to all data of the network.\n{} is only needed to \
          exclude nodes and to rotate the key: keep it in a safe place, and off the other machines.\n",
         file.display(),

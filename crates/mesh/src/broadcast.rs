@@ -27,8 +27,6 @@ pub(crate) struct Broadcast {
     seen: SeenCache,
     /// Signs this node's broadcasts.
     signer: Option<Box<Identity>>,
-    /// Whether broadcasts that are sent together share one signature.
-    signs_batches: bool,
     relayed_above: Vec<SubFlag>,
     /// Distinguishes equal broadcasts of one second.
     next_nonce: u64,
@@ -45,7 +43,6 @@ impl Broadcast {
         Self {
             seen,
             signer: signer.map(Box::new),
-            signs_batches: false,
             relayed_above,
             next_nonce: 0,
             is_anyone_behind: false,
@@ -197,10 +194,6 @@ impl Broadcast {
     /// Whether the layer above relays messages with this sub-flag.
     pub(crate) fn is_relayed_above(&self, flag: Option<SubFlag>) -> bool {
         flag.is_some_and(|flag| self.relayed_above.contains(&flag))
-    }
-
-    pub(crate) fn allow_batch_signatures(&mut self) {
-        self.signs_batches = true;
     }
 
     pub(crate) fn signer(&self) -> Option<&Identity> {

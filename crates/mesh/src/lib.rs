@@ -111,5 +111,5 @@ pub use rs2p_base::{
     LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
-pub use rs2p_base::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
+pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};
 pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};

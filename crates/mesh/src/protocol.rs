@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use rand::Rng;
-use rs2p_base::{NodeId, ProtocolVersion, RequestId, Time};
+use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_wire::{MainFlag, MessageId, Value};
 
 use crate::error::{DeliverError, SendError};
@@ -90,6 +90,10 @@ pub trait Protocol: Sized + Send + 'static {
     /// Called once, before the mesh is created. Use it to change the mesh's options, or to record
     /// the node's id.
     fn configure(&mut self, _init: &mut MeshInit) {}
+
+    /// Called before [`configure`](Self::configure) in a network with a key, also if its members do not sign
+    /// their broadcasts. Keep the node's identity to sign data of the protocol.
+    fn set_identity(&mut self, _identity: &Identity) {}
 
     /// Called once, after the mesh is created and before any event. Use it to set the first timer.
     fn on_start(&mut self, _cx: &mut Context<'_, Self>) {}

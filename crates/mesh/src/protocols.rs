@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use rs2p_base::{Deadlines, NodeId, ProtocolVersion, RequestId, Time};
+use rs2p_base::{Deadlines, Identity, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_wire::MessageId;
 
 use crate::error::DeliverError;
@@ -90,6 +90,7 @@ trait Member: Send {
     fn as_any(&self) -> &dyn Any;
     fn as_any_mut(&mut self) -> &mut dyn Any;
     fn configure(&mut self, init: &mut MeshInit);
+    fn set_identity(&mut self, identity: &Identity);
     fn versions(&self) -> Vec<ProtocolVersion>;
     fn accepts(&self, message: &Received) -> bool;
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>);
@@ -143,6 +144,10 @@ impl<P: Protocol> Member for Hosted<P> {
 
     fn configure(&mut self, init: &mut MeshInit) {
         self.protocol.configure(init);
+    }
+
+    fn set_identity(&mut self, identity: &Identity) {
+        self.protocol.set_identity(identity);
     }
 
     fn versions(&self) -> Vec<ProtocolVersion> {
@@ -254,6 +259,10 @@ impl Protocol for Protocols {
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         self.on_all(cx, Call::Flush);
+    }
+
+    fn set_identity(&mut self, identity: &Identity) {
+        self.members.iter_mut().for_each(|member| member.set_identity(identity));
     }
 
     fn completes(event: &AnyEvent) -> Option<RequestId> {

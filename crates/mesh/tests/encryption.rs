@@ -12,8 +12,13 @@ use async_trait::async_trait;
 use rs2p_base::net::{
     Connection, EventStream, Listener, Memory, Node, NodeBuilder, Noise, Tcp, Transport,
 };
-use rs2p_base::{CloseReason, Endpoint, Identity, NetworkId, NetworkKey, NodeId, RevocationList};
-use rs2p_mesh::{Mesh, MeshError, MeshEvent, MeshInit, MeshSocket, Revocations, StartError, Value};
+use rs2p_base::{
+    CloseReason, Endpoint, Identity, KeyKind, NetworkId, NetworkKey, NodeId, RevocationList,
+};
+use rs2p_mesh::{
+    ConnectError, Mesh, MeshConfig, MeshError, MeshEvent, MeshInit, MeshSocket, Revocations,
+    StartError, Value,
+};
 use rs2p_wire::SubFlag;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
 use tokio::net::TcpStream;
@@ -23,6 +28,11 @@ const SOON: Duration = Duration::from_secs(20);
 
 fn key(digit: &str) -> NetworkKey {
     digit.repeat(64).parse().unwrap()
+}
+
+/// The same secret in keys of all kinds.
+fn kinds() -> [NetworkKey; 3] {
+    [key("1"), key("1").with_signatures(true), key("1").with_signatures(false)]
 }
 
 async fn start(transport: impl Transport, key: Option<NetworkKey>) -> MeshSocket {
@@ -132,6 +142,61 @@ async fn only_nodes_with_the_same_key_connect_and_the_error_says_so() {
         assert!(error.contains("has another network key, or none"), "{error}");
     }
     connects(None, Some(key("1"))).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn only_keys_of_the_same_kind_connect_and_the_error_names_both() {
+    for (dials, listens) in
+        kinds().into_iter().flat_map(|one| kinds().map(|two| (one.clone(), two)))
+    {
+        let (ours, theirs) = (dials.kind(), listens.kind());
+        match connects(Some(dials), Some(listens)).await {
+            Err(MeshError::Connect(ConnectError::Closed(reason))) if ours != theirs => {
+                assert_eq!(reason, CloseReason::OtherKeyKind { ours, theirs });
+            }
+            result => assert!(result.is_ok() && ours == theirs, "{ours}, {theirs}: {result:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_overrides_its_key_announces_what_it_does() {
+    let (network, [_, signing, trusting]) = (Memory::new(), kinds());
+    let builder = MeshSocket::builder().transport(network.clone()).key(signing.clone());
+    let node = builder.signed(false).start().await.unwrap();
+    assert!(connect(&start(network.clone(), Some(signing)).await, &node).await.is_err());
+    connect(&start(network, Some(trusting)).await, &node).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_batch_shares_a_signature_only_if_all_nodes_can_verify_that() {
+    for key in kinds() {
+        let network = Memory::new();
+        // Without own dials, the two ends do not become peers.
+        let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
+        let builder =
+            || MeshSocket::builder().mesh_config(config.clone()).transport(network.clone());
+        let start = async || builder().key(key.clone()).start().await.unwrap();
+        let (one, relay, last) = (start().await, start().await, start().await);
+        connect(&one, &relay).await.unwrap();
+        connect(&last, &relay).await.unwrap();
+        let batch = ["same", "same", "other"];
+        for _ in 0..2 {
+            assert_eq!(one.send_many(batch.map(|text| [text.into()])).await.unwrap(), 3);
+        }
+        one.send(["end".into()]).await.unwrap();
+        for (node, neighbour) in [(&relay, &one), (&last, &relay)] {
+            for text in batch.into_iter().chain(batch).chain(["end"]) {
+                let received = timeout(SOON, node.recv()).await.unwrap().unwrap();
+                assert_eq!(received.packets(), [text.into()]);
+                assert_eq!(received.sender_id(), Some(one.id()));
+                assert_eq!(received.neighbour(), neighbour.id());
+                let shares = key.kind() == KeyKind::Signing && text != "end";
+                assert_eq!(received.message().batch_signature().is_some(), shares);
+                assert_eq!(received.message().signature().is_some(), key.signs() && !shares);
+            }
+        }
+    }
 }
 
 #[tokio::test]

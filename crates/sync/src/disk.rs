@@ -63,7 +63,7 @@ impl Persistent for Running {
 }
 
 /// What the file is for: the dictionary of one network. In networks that sign, all records are signed. A file
-/// without signatures can join such a network. The reverse needs `adopts`: the file may be from before stores
+/// without signatures can join such a network. The reverse needs a key or `adopts`: the file may be from before stores
 /// recorded their key, and its data would be sent in plain text.
 pub(crate) fn purpose(network: &str, mesh: &MeshBuilder, adopts: bool) -> Purpose {
     /// Names in full up to here; longer ones by their digest.
@@ -76,7 +76,7 @@ pub(crate) fn purpose(network: &str, mesh: &MeshBuilder, adopts: bool) -> Purpos
     };
     let (plain, signed) = (kind("2"), kind("2 signed"));
     let key = mesh.network_key();
-    let purpose = match (mesh.signs(), adopts) {
+    let purpose = match (mesh.signs(), adopts || key.is_some()) {
         (true, _) => Purpose::new(signed, key).migrates(plain),
         (false, true) => Purpose::new(plain, key).migrates(signed),
         (false, false) => Purpose::new(plain, key),

@@ -30,7 +30,7 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
     }
     tracing::warn!(
         records = keys.len(),
-        "the store was written without a key: its records now belong to the network of this key"
+        "the store was written without signatures: this node signs its records, and becomes their owner"
     );
     let (me, leasing) = (store.me(cx), store.config.leasing);
     for key in keys {

@@ -61,7 +61,7 @@ impl Remote<'_> {
         let mut record = Record::new(value, stamp, self.store.source(received));
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
-        record.signature = signature.filter(|_| self.store.signs).map(Box::new);
+        record.signature = signature.map(Box::new);
         let verdict = self.store.adopt(cx, key, record);
         self.store.count(verdict);
     }

@@ -142,6 +142,8 @@ impl Protocol for Replica {
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         if self.store.signs {
             migration::sign_all(cx, &mut self.store);
+        } else {
+            self.store.table.drop_signatures();
         }
     }
 

@@ -122,7 +122,9 @@ impl Store {
     }
 
     /// Holds a record of an rs2p node, if it wins.
-    pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
+    pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) -> Verdict {
+        // An unverified signature would count as valid once the network signs.
+        record.signature.take_if(|_| !self.signs);
         let stamp = &record.stamp;
         let is_lease = match stamp.lease {
             0 => !self.config.leasing,

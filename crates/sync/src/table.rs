@@ -208,6 +208,11 @@ impl Table {
         }
     }
 
+    /// Forgets the signatures of a network that has stopped signing.
+    pub(crate) fn drop_signatures(&mut self) {
+        self.records.values_mut().for_each(|record| record.signature = None);
+    }
+
     /// The value of a key has expired.
     pub(crate) fn expire(&mut self, key: &[u8]) {
         let Some((key, mut record)) = self.records.swap_remove_entry(key) else { return };

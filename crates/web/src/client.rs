@@ -54,7 +54,7 @@ impl<P: Protocol> Client<P> {
     #[must_use]
     pub fn new(
         mut init: MeshInit,
-        protocol: P,
+        mut protocol: P,
         server: Endpoint,
         identity: Identity,
         key: Option<NetworkKey>,
@@ -62,8 +62,13 @@ impl<P: Protocol> Client<P> {
         init.id = identity.id();
         init.advertised = None;
         init.config.seeds = vec![server.clone()];
-        let signed_for = key.as_ref().map(|_| init.network.protocol_id().to_string().into());
-        init.config.signer = key.as_ref().map(|_| identity.clone());
+        let signs = key.as_ref().is_some_and(NetworkKey::signs);
+        let signed_for = signs.then(|| init.network.protocol_id().to_string().into());
+        init.config.signer = signs.then(|| identity.clone());
+        if let Some(key) = &key {
+            init.config.capabilities.extend(key.capability(signs));
+            protocol.set_identity(&identity);
+        }
         Self {
             node: MeshNode::new(init, protocol),
             server,

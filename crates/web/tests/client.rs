@@ -125,7 +125,10 @@ async fn a_page_and_a_node_share_a_dictionary() {
 
 #[tokio::test]
 async fn a_page_with_the_network_key_is_a_member_of_the_network() {
-    shares_a_dictionary(Some("1".repeat(64).parse().unwrap())).await;
+    let key: NetworkKey = "1".repeat(64).parse().unwrap();
+    for key in [key.clone(), key.clone().with_signatures(true), key.with_signatures(false)] {
+        shares_a_dictionary(Some(key)).await;
+    }
 }
 
 #[tokio::test]

@@ -11,6 +11,8 @@ use thiserror::Error;
 use crate::crypto::fingerprint::Fingerprint;
 use crate::crypto::identity::Identity;
 use crate::crypto::revocation::RevocationList;
+use crate::link::handshake::Capability;
+use crate::link::key_kind::KeyKind;
 use crate::node_id::NodeId;
 
 pub use rotation::{RotationError, RotationStep};
@@ -21,6 +23,9 @@ pub use rotation::{RotationError, RotationStep};
 /// As text, it is a line of 64 hexadecimal digits; empty lines and those that begin with `#` are
 /// ignored. There can be several such lines: a node connects with the first one, and accepts peers
 /// with each. So a network can [replace its secret](Self::rotate) while it runs.
+///
+/// The line `format 2`, with `members trusted` or `members sign`, states whether members [sign](Self::signs).
+/// Without these lines, the key has format 1, and they do.
 ///
 /// Two other lines can follow. `admin` and the id of an [`Identity`] name the administrator of the network.
 /// `revoked` and hexadecimal digits are a [`RevocationList`] that the administrator has signed.
@@ -48,12 +53,14 @@ pub struct NetworkKey {
     /// Several if the lines of several files were put together.
     revoked: Vec<RevocationList>,
     rotating_to: Option<Fingerprint>,
+    kind: KeyKind,
 }
 
 pub(crate) type Secret = [u8; 32];
 
 impl NetworkKey {
-    /// Generates a key with a random secret.
+    /// Generates a key with a random secret. It has [format 1](KeyKind::Format1), so members sign. For a new
+    /// network, choose with [`with_signatures`](Self::with_signatures).
     ///
     /// # Errors
     /// The system's random number generator failed.
@@ -61,7 +68,54 @@ impl NetworkKey {
         let mut first = Secret::default();
         getrandom::fill(&mut first)?;
         let (others, retired, revoked) = (Vec::new(), Vec::new(), Vec::new());
-        Ok(Self { first, others, retired, admin: None, revoked, rotating_to: None })
+        Ok(Self {
+            first,
+            others,
+            retired,
+            admin: None,
+            revoked,
+            rotating_to: None,
+            kind: KeyKind::Format1,
+        })
+    }
+
+    /// States whether members [sign](Self::signs). All nodes of a network need the same choice. The key
+    /// has format 2 afterwards: its nodes refuse those with format 1, and release 97e3e5a cannot read it.
+    ///
+    /// ```
+    /// use rs2p_base::NetworkKey;
+    ///
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// // What `rs2p network new` creates.
+    /// let key = NetworkKey::generate()?.with_signatures(false);
+    /// assert!(!key.to_text().parse::<NetworkKey>()?.signs());
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_signatures(self, signs: bool) -> Self {
+        Self { kind: stated(signs), ..self }
+    }
+
+    /// Whether members sign their broadcasts and the records of a dictionary, so that no member can write in
+    /// the name of another. Otherwise the network trusts its members, which takes less processor time.
+    /// Links are encrypted and peers prove their ids in both cases.
+    #[must_use]
+    pub fn signs(&self) -> bool {
+        self.kind != KeyKind::Trusting
+    }
+
+    /// What the key states about signatures.
+    #[must_use]
+    pub fn kind(&self) -> KeyKind {
+        self.kind
+    }
+
+    /// What a node with this key announces. Its program can override whether it `signs`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn capability(&self, signs: bool) -> Option<Capability> {
+        stated(signs).capability().filter(|_| self.kind != KeyKind::Format1)
     }
 
     /// Sets the administrator, who can [revoke](Self::revoke) nodes. It clears the existing
@@ -132,6 +186,9 @@ impl NetworkKey {
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut lines: Vec<String> = self.accepted().map(hex::encode).collect();
+        if self.kind != KeyKind::Format1 {
+            lines.extend([format!("{FORMAT}{LATEST_FORMAT}"), self.kind.to_string()]);
+        }
         // A list is verified against the administrator in the lines above it.
         let mut named = None;
         let lists = self.revoked.iter().map(|list| (list.signer(), Some(list)));
@@ -153,7 +210,8 @@ impl NetworkKey {
         let new = self.to_text();
         let mut secrets = new.lines().take(self.accepted().count());
         let mut rest = new.lines().skip(self.accepted().count());
-        let is_named = |line: &str| line.starts_with(ADMIN) || line.starts_with(REVOKED);
+        let is_named =
+            |line: &str| [FORMAT, MEMBERS, ADMIN, REVOKED].iter().any(|it| line.starts_with(it));
         let is_secret = |line: &str| !line.is_empty() && !line.starts_with('#') && !is_named(line);
         let mut places = lines(old).filter(|line| is_secret(line)).count();
         let mut text = Vec::new();
@@ -186,11 +244,16 @@ impl FromStr for NetworkKey {
     fn from_str(text: &str) -> Result<Self, NetworkKeyError> {
         let (mut secrets, mut admin, mut revoked) = (Vec::new(), None, Vec::new());
         let (mut retired, mut rotating_to) = (Vec::new(), None);
+        // Before all other lines, which a later format can change.
+        let kind = read_kind(text)?;
         for (index, line) in lines(text).enumerate() {
             let wrong = NetworkKeyError::Line(index + 1);
             if line.is_empty() || line.starts_with('#') {
                 retired.extend(note(line, RETIRED));
                 rotating_to = note(line, ROTATING).or(rotating_to);
+                continue;
+            }
+            if format_of(line) == Some(LATEST_FORMAT) || line.starts_with(MEMBERS) {
                 continue;
             }
             if let Some(id) = line.strip_prefix(ADMIN) {
@@ -211,8 +274,35 @@ impl FromStr for NetworkKey {
         }
         let mut secrets = secrets.into_iter();
         let first = secrets.next().ok_or(NetworkKeyError::Empty)?;
-        Ok(Self { first, others: secrets.collect(), retired, admin, revoked, rotating_to })
+        Ok(Self { first, others: secrets.collect(), retired, admin, revoked, rotating_to, kind })
     }
+}
+
+/// The kind that a text states. A line about members implies format 2.
+fn read_kind(text: &str) -> Result<KeyKind, NetworkKeyError> {
+    if let Some(later) = lines(text).filter_map(format_of).find(|it| *it > LATEST_FORMAT) {
+        return Err(NetworkKeyError::Format(later));
+    }
+    let mut kind = None;
+    for (line, number) in lines(text).zip(1..).filter(|(line, _)| line.starts_with(MEMBERS)) {
+        let named = [true, false].map(stated).into_iter().find(|it| it.to_string() == line);
+        let named = named.filter(|named| kind.is_none_or(|earlier| earlier == *named));
+        kind = Some(named.ok_or(NetworkKeyError::Members(number))?);
+    }
+    match (kind, lines(text).position(|line| format_of(line) == Some(LATEST_FORMAT))) {
+        (Some(kind), _) => Ok(kind),
+        (None, Some(index)) => Err(NetworkKeyError::Members(index + 1)),
+        (None, None) => Ok(KeyKind::Format1),
+    }
+}
+
+/// The number in a line that names the format.
+fn format_of(line: &str) -> Option<u32> {
+    line.strip_prefix(FORMAT)?.parse().ok()
+}
+
+fn stated(signs: bool) -> KeyKind {
+    if signs { KeyKind::Signing } else { KeyKind::Trusting }
 }
 
 /// The lines of a text, without what editors add: spaces, carriage returns, a byte order mark.
@@ -227,6 +317,10 @@ fn note(line: &str, kind: &str) -> Option<Fingerprint> {
     line.strip_prefix(kind).and_then(Fingerprint::from_text)
 }
 
+/// These lines are no comments, so that a release that would ignore them refuses the file.
+const FORMAT: &str = "format ";
+const MEMBERS: &str = "members ";
+const LATEST_FORMAT: u32 = 2;
 /// What the lines about the administrator begin with.
 const ADMIN: &str = "admin ";
 const REVOKED: &str = "revoked ";
@@ -260,6 +354,14 @@ pub enum NetworkKeyError {
     /// The list would exceed [`RevocationList::MAX_NODES`].
     #[error("a key can revoke {} nodes at most: rotate it instead", RevocationList::MAX_NODES)]
     TooManyRevoked,
+    /// The text has this format, which a later version of rs2p has written.
+    #[error(
+        "it has format {0}, and this version reads formats up to {LATEST_FORMAT}: upgrade rs2p"
+    )]
+    Format(u32),
+    /// The text does not state clearly whether members sign, as the line with this number shows.
+    #[error("line {0}: a key of format 2 states either `members trusted` or `members sign`")]
+    Members(usize),
 }
 
 #[cfg(test)]
@@ -276,6 +378,61 @@ mod tests {
         assert_eq!(error("# none\n"), NetworkKeyError::Empty);
         assert_eq!(error(&format!("{one}\n{one}1")), NetworkKeyError::Line(2));
         assert_eq!(error(&one.replace('1', "x")), NetworkKeyError::Line(1));
+    }
+
+    /// Every later version has to read it.
+    const FORMAT_2: &str = "1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f1f
+format 2
+members trusted
+admin 2sei
+";
+
+    fn samples() -> [(KeyKind, String); 3] {
+        [
+            (KeyKind::Trusting, FORMAT_2.to_owned()),
+            (KeyKind::Signing, FORMAT_2.replace("trusted", "sign")),
+            (KeyKind::Format1, FORMAT_2.replace("format 2\nmembers trusted\n", "")),
+        ]
+    }
+
+    #[test]
+    fn a_key_signs_unless_it_states_that_members_are_trusted() {
+        assert_eq!(NetworkKey::generate().unwrap().kind(), KeyKind::Format1);
+        for (kind, text) in samples() {
+            let key: NetworkKey = text.parse().unwrap();
+            assert_eq!((key.kind(), key.signs()), (kind, kind != KeyKind::Trusting));
+            assert_eq!(key.to_text(), text);
+            assert_eq!(key.clone().with_signatures(true).kind(), KeyKind::Signing);
+            assert_eq!(key.with_signatures(false).update_text(&text), FORMAT_2);
+        }
+        let edited: NetworkKey = FORMAT_2.replace("format 2\n", "").parse().unwrap();
+        assert_eq!(edited.to_text(), FORMAT_2);
+    }
+
+    #[test]
+    fn a_later_format_or_an_unclear_choice_is_refused() {
+        let error = |text: String| text.parse::<NetworkKey>().unwrap_err();
+        let later = FORMAT_2.replace("format 2", "something new\nformat 3");
+        assert_eq!(error(later), NetworkKeyError::Format(3));
+        assert_eq!(error(FORMAT_2.replace("trusted", "trust")), NetworkKeyError::Members(3));
+        assert_eq!(error(format!("{FORMAT_2}members sign")), NetworkKeyError::Members(5));
+        assert_eq!(error(FORMAT_2.replace("members trusted", "")), NetworkKeyError::Members(2));
+    }
+
+    #[test]
+    fn rotation_and_revocation_keep_the_kind() {
+        let admin = Identity::from_secret([1; 32]);
+        for (kind, text) in samples() {
+            let mut text = text.replace("2sei", &admin.id().to_string());
+            for step in [RotationStep::Add, RotationStep::Switch, RotationStep::Drop] {
+                let mut key: NetworkKey = text.parse().unwrap();
+                key.rotate(step).unwrap();
+                key.revoke(&admin, [NodeId::from_bytes([1; 48])]).unwrap();
+                text = key.update_text(&text);
+                assert_eq!(text, key.to_text());
+                assert_eq!(text.parse::<NetworkKey>().unwrap().kind(), kind);
+            }
+        }
     }
 
     #[test]

@@ -6,7 +6,8 @@ use rs2p_wire::{IdEncoding, Message, SubFlag};
 
 use super::{Link, LinkOutput};
 use crate::link::handshake::{Capability, Handshake};
-use crate::link::version::VersionMismatch;
+use crate::link::key_kind::KeyKind;
+use crate::link::version::{VersionMismatch, announces_versions};
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
 use rs2p_machine::Time;
@@ -58,6 +59,19 @@ impl Link {
         {
             return self.refuse_version(now, handshake.encoding, mismatch);
         }
+        let (ours, theirs) =
+            (self.local.key_kind(), KeyKind::announced_by(&handshake.capabilities));
+        if ours != theirs {
+            if !announces_versions(&handshake) {
+                let text = "key of format 2: upgrade this node, and copy the key file";
+                self.greet_as_foreign(now, handshake.encoding, text);
+            }
+            return self.refuse_in(
+                now,
+                handshake.encoding,
+                CloseReason::OtherKeyKind { ours, theirs },
+            );
+        }
         let opened_to_rs2p = self.origin().is_outgoing() && handshake.can(Capability::RS2P);
         if !self.greeted {
             if opened_to_rs2p {
@@ -90,19 +104,23 @@ impl Link {
         }
     }
 
-    /// A peer that announces no versions does not compare them either, and would take this node for a
-    /// peer. It is told that this node belongs to another network, whose id it shows to its user.
     fn refuse_version(&mut self, now: Time, encoding: IdEncoding, mismatch: Box<VersionMismatch>) {
         if mismatch.release.is_some() {
             let VersionMismatch { protocol, ours, theirs, .. } = *mismatch;
             let text =
                 format!("{protocol} version {ours}: upgrade this node from version {theirs}");
-            let handshake =
-                Handshake { protocol: text.into(), ..self.local.handshake(encoding, false) };
-            self.greeted = true;
-            self.send_handshake(now, &handshake, None);
+            self.greet_as_foreign(now, encoding, &text);
         }
         self.refuse_in(now, encoding, CloseReason::OtherVersion(mismatch));
+    }
+
+    /// A peer that announces no versions compares neither versions nor kinds of keys, and would take this node
+    /// for a peer. It is told that this node belongs to another network, whose id it shows to its user.
+    fn greet_as_foreign(&mut self, now: Time, encoding: IdEncoding, text: &str) {
+        let handshake =
+            Handshake { protocol: text.into(), ..self.local.handshake(encoding, false) };
+        self.greeted = true;
+        self.send_handshake(now, &handshake, None);
     }
 
     /// Legacy peers renegotiate only after an error, and py2p then continues with a method that it

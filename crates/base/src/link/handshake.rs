@@ -30,6 +30,11 @@ impl Capability {
     /// Nodes with a network key announce it.
     pub const NO_DIGEST: Self = Self(3);
 
+    /// The [kind](crate::KeyKind) of the node's key. Peers refuse each other because of these, so they are outside
+    /// of the numbers that programs can use.
+    pub(crate) const SIGNING_KEY: Self = Self(0xb0);
+    pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
+
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;
 
@@ -52,7 +57,8 @@ impl Capability {
     /// Decodes a number in a peer's list. Returns `None` if it is not a capability.
     #[must_use]
     pub fn from_code(code: u64) -> Option<Self> {
-        Self::CODES.contains(&code).then(|| Self((code - Self::CODES.start) as u8))
+        let is_key = [Self::SIGNING_KEY, Self::TRUSTING_KEY].map(Self::code).contains(&code);
+        (is_key || Self::CODES.contains(&code)).then(|| Self((code - Self::CODES.start) as u8))
     }
 }
 

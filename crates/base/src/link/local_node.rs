@@ -7,6 +7,7 @@ use rs2p_wire::{Compression, IdEncoding, Limits};
 
 use crate::endpoint::Endpoint;
 use crate::link::handshake::{Capability, Handshake};
+use crate::link::key_kind::KeyKind;
 use crate::link::version::ProtocolVersion;
 use crate::network_id::{NetworkId, ProtocolId};
 use crate::node_id::NodeId;
@@ -138,6 +139,13 @@ impl LocalNode {
 
     pub(crate) fn can(&self, capability: Capability) -> bool {
         self.capabilities.contains(&capability)
+    }
+
+    /// The kind of key that the node announces, and so all of its peers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn key_kind(&self) -> KeyKind {
+        KeyKind::announced_by(&self.capabilities)
     }
 
     /// Announces the version of a protocol from the next handshake on, and refuses peers that do not

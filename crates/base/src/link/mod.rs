@@ -1,6 +1,7 @@
 //! One link, from the handshake until it closes: see `docs/protocol/handshake.md`.
 
 pub(crate) mod handshake;
+pub(crate) mod key_kind;
 pub(crate) mod links;
 pub(crate) mod local_node;
 pub(crate) mod out_frame;

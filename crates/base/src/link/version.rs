@@ -154,6 +154,6 @@ impl fmt::Display for VersionMismatch {
 
 impl std::error::Error for VersionMismatch {}
 
-fn announces_versions(peer: &Handshake) -> bool {
+pub(super) fn announces_versions(peer: &Handshake) -> bool {
     peer.methods.iter().any(|code| ProtocolVersion::CODES.contains(code))
 }

@@ -358,8 +358,12 @@ impl Driver {
         let Some(open) = state.links.remove(&link) else { return };
         let OpenLink { queue, remote, is_dialled } = open;
         queue.close();
-        let is_foreign =
-            matches!(reason, CloseReason::OtherTransport { .. } | CloseReason::Impersonation);
+        let is_foreign = matches!(
+            reason,
+            CloseReason::OtherTransport { .. }
+                | CloseReason::OtherKeyKind { .. }
+                | CloseReason::Impersonation
+        );
         if is_foreign && !is_dialled {
             self.rejected(&remote, &reason);
         }

@@ -128,6 +128,7 @@ fn label(reason: &CloseReason) -> &'static str {
         CloseReason::NoHandshake { .. } => "no_handshake",
         CloseReason::Handshake(_) => "handshake",
         CloseReason::OtherNetwork { .. } => "other_network",
+        CloseReason::OtherKeyKind { .. } => "other_key_kind",
         CloseReason::OtherVersion(_) => "other_version",
         CloseReason::Revoked | CloseReason::PeerRevoked => "revoked",
         CloseReason::Itself => "itself",

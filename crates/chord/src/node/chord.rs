@@ -139,11 +139,15 @@ impl Protocol for Chord {
         mesh.relayed_above.extend([REQUEST, REPLY, RING, REPLICA].map(SubFlag::Other));
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
         self.node.peers.capacity = mesh.max_peers;
-        self.signer = mesh.signer.clone().map(Box::new);
+        self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
         self.node.lifecycle.may_create = self.config.creates.unwrap_or(mesh.seeds.is_empty());
         let may_follow_legacy =
             self.config.creates.is_none() && self.config.partition == Partition::Availability;
         self.node.lifecycle.seeds = may_follow_legacy.then_some(mesh.seeds.len());
+    }
+
+    fn set_identity(&mut self, identity: &Identity) {
+        self.signer = Some(Box::new(identity.clone()));
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {

@@ -123,6 +123,13 @@ async fn check_protocol(
             report.wrong("version", mismatch.to_string(), UPGRADE);
             return node.close().await;
         }
+        if let Err(MeshError::Connect(ConnectError::Closed(
+            reason @ CloseReason::OtherKeyKind { .. },
+        ))) = &connected
+        {
+            report.wrong("key", reason.to_string(), "copy the key file again");
+            return node.close().await;
+        }
         let MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork { theirs, .. })) =
             (match connected {
                 Ok(id) => {

@@ -18,7 +18,14 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
         mismatch.address = Some(to.clone());
         return CommandError::new(ErrorKind::OtherVersion, mismatch.to_string());
     }
-    let kind = if error.is_other_network() { ErrorKind::OtherNetwork } else { ErrorKind::Failed };
+    let kind = match error {
+        // Like a version, it changes while a network is restarted node by node.
+        MeshError::Connect(ConnectError::Closed(CloseReason::OtherKeyKind { .. })) => {
+            ErrorKind::OtherVersion
+        }
+        error if error.is_other_network() => ErrorKind::OtherNetwork,
+        _ => ErrorKind::Failed,
+    };
     let text = match error {
         MeshError::Connect(ConnectError::Dial(error)) => dial_error(error),
         MeshError::Connect(ConnectError::Closed(reason)) => match reason {
@@ -26,7 +33,9 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
                 "{to} belongs to another network: the command (such as `rs2p sync`) and \
                  {network} have to be the same there and here (its protocol id is {theirs}, this node's is {ours})"
             ),
-            CloseReason::Revoked => format!("not connected to {to}: {reason}"),
+            CloseReason::Revoked | CloseReason::OtherKeyKind { .. } => {
+                format!("not connected to {to}: {reason}")
+            }
             CloseReason::Itself => format!("{to} is this node itself"),
             CloseReason::Full => format!("{to} has peers enough; try another node"),
             CloseReason::Frame(_) | CloseReason::NoHandshake { .. } | CloseReason::Handshake(_) => {

@@ -1,7 +1,7 @@
 //! What `status` says about a mesh.
 
 use rs2p_base::net::TrafficCount;
-use rs2p_base::{NetworkKey, NodeId, Time};
+use rs2p_base::{KeyKind, NetworkKey, NodeId, Time};
 use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
 use serde_json::{Value as Json, json};
 
@@ -123,10 +123,18 @@ pub(super) fn access(
     let secrets = key.iter().flat_map(|key| key.fingerprints()).map(|it| it.to_string());
     let mut output = output
         .field("key", secrets.collect::<Json>())
+        .field("signed", key.is_some_and(NetworkKey::signs))
         .field("revoked", status.revoked.iter().map(ToString::to_string).collect::<Json>())
         .field("excluded", status.revoked.contains(&own));
     if let Some(key) = key {
-        output = output.line(row("key", network::describe(key)));
+        let members = match key.kind() {
+            KeyKind::Trusting => "trusted",
+            KeyKind::Format1 => "sign their writes (key of format 1)",
+            _ => "sign their writes",
+        };
+        output = output
+            .line(row("key", network::describe(key)))
+            .line(row("members", members.to_owned()));
     }
     for id in status.revoked.iter().take(SHOWN) {
         output = output

@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use rs2p_base::{Identity, NetworkKey};
+use rs2p_base::{Identity, NetworkKey, NetworkKeyError};
 
 use crate::failure::Failure;
 use crate::words;
@@ -68,7 +68,10 @@ fn read(path: &Path) -> Result<(NetworkKey, String), Failure> {
         };
         failed(&error, advice)
     })?;
-    let key: NetworkKey = text.parse().map_err(|error| failed(&error, COPY))?;
+    let key: NetworkKey = text.parse().map_err(|error| match error {
+        NetworkKeyError::Format(_) => failed(&error, "The file is unchanged"),
+        _ => failed(&error, COPY),
+    })?;
     Ok((key, text))
 }
 

@@ -47,6 +47,35 @@ fn only_nodes_with_the_key_of_a_network_connect() {
 }
 
 #[test]
+fn a_new_network_trusts_its_members_and_refuses_one_that_signs() {
+    let directory = TempDir::new().unwrap();
+    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+    let (trusting, signing) = (path("trusting"), path("signing"));
+    assert!(output(&["network", "new", &trusting]).status.success());
+    assert!(output(&["network", "new", "--signed", &signing]).status.success());
+    assert!(fs::read_to_string(&signing).unwrap().contains("\nformat 2\nmembers sign\n"));
+    assert_eq!(Node::start_sync(&["--key", &signing]).ask("status")["signed"], true);
+
+    let text = fs::read_to_string(&trusting).unwrap();
+    fs::write(&signing, text.replace("members trusted", "members sign")).unwrap();
+    for (here, there, reason) in [
+        (&trusting, &signing, "`members sign` there"),
+        (&signing, &trusting, "`members sign` here"),
+    ] {
+        let mut node = Node::start_sync(&["--key", there]);
+        assert_eq!(node.ask("status")["signed"], *there == signing);
+        let refused = output(&["sync", "--fail-fast", "--key", here, "--connect", &node.address]);
+        let error = String::from_utf8(refused.stderr).unwrap();
+        assert!(refused.status.code() == Some(8) && error.contains(reason), "{error}");
+        let report = String::from_utf8(output(&["doctor", &node.address, "--key", here]).stdout);
+        assert!(report.as_ref().unwrap().contains(reason), "{report:?}");
+        node.say("quit");
+        let (_, log) = node.end();
+        assert!(log.contains("differ in their kind"), "{log}");
+    }
+}
+
+#[test]
 fn a_seed_with_the_key_of_a_network_introduces_its_nodes() {
     let directory = TempDir::new().unwrap();
     let key = directory.path().join("key").to_str().unwrap().to_owned();

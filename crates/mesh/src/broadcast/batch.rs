@@ -1,6 +1,6 @@
 //! Broadcasts that share one signature.
 
-use rs2p_base::{Time, sign_batch};
+use rs2p_base::{KeyKind, Time, sign_batch};
 use rs2p_wire::{MainFlag, Message, Value};
 
 use super::Broadcast;
@@ -18,7 +18,9 @@ impl Broadcast {
         now: Time,
         payloads: impl ExactSizeIterator<Item = &'a [Value]>,
     ) -> Option<Vec<Message>> {
-        let signer = self.signer.as_ref().filter(|_| self.signs_batches && payloads.len() >= 2)?;
+        // With another kind of key, the network can contain nodes that cannot verify it.
+        let is_allowed = cx.local().key_kind() == KeyKind::Signing;
+        let signer = self.signer.as_ref().filter(|_| is_allowed && payloads.len() >= 2)?;
         cx.clock.update(now, || peers.links(&cx.links), &mut cx.problems);
         let (limits, encoding) = (cx.local().config().limits, peers.broadcast_encoding());
         let encode = |payload| cx.encode(now, MainFlag::Broadcast, encoding, payload).ok();

@@ -182,13 +182,6 @@ impl Mesh {
         self.broadcast.signer().is_some()
     }
 
-    /// Lets broadcasts that are sent together share one signature. All nodes of the network must be
-    /// able to verify that.
-    #[doc(hidden)]
-    pub fn allow_batch_signatures(&mut self) {
-        self.broadcast.allow_batch_signatures();
-    }
-
     /// Signs a message as this node signs its broadcasts. Returns `None` in a network without
     /// signatures.
     #[must_use]

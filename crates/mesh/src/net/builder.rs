@@ -152,7 +152,8 @@ impl MeshBuilder {
     /// Sets whether the node signs its broadcasts, and accepts only broadcasts that their author
     /// has signed. All nodes of a network need the same value. Without signatures, any member can
     /// send broadcasts in the name of another. With them, a processor core handles about 10,000
-    /// broadcasts per second. Default: `true` if the network has a [key](Self::key).
+    /// broadcasts per second. Default: `true` if the network has a [key](Self::key) that
+    /// does not trust its members.
     #[must_use]
     pub fn signed(mut self, signed: bool) -> Self {
         self.signed = Some(signed);
@@ -201,7 +202,11 @@ impl MeshBuilder {
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[must_use]
     pub fn signs(&self) -> bool {
-        self.signed.unwrap_or(self.has_key())
+        #[cfg(feature = "net")]
+        if let Some(key) = &self.key {
+            return self.signed.unwrap_or(key.signs());
+        }
+        self.signed.unwrap_or(false)
     }
 
     /// Sets whether the node discovers peers on the local network by multicast DNS. The node has to
@@ -306,8 +311,11 @@ impl MeshBuilder {
                 let revocations = Revocations::with_lists(key.admin(), lists);
                 self.protocols = self.protocols.and(revocations);
             }
-            if self.has_key() {
+            #[cfg(feature = "net")]
+            if let Some(key) = &self.key {
                 self.mesh.capabilities.push(rs2p_base::Capability::NO_DIGEST);
+                self.mesh.capabilities.extend(key.capability(is_signed));
+                self.protocols.set_identity(&identity);
             }
             let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
                 #[cfg(feature = "net")]

@@ -75,7 +75,7 @@ macro_rules! mesh_options {
 
         /// Sets whether the node signs its broadcasts, and accepts only signed ones: see
         /// [`MeshBuilder::signed`](rs2p_mesh::MeshBuilder::signed). Default: `true` if the network
-        /// has a [key](Self::key).
+        /// has a [key](Self::key) that does not trust its members.
         #[must_use]
         pub fn signed(mut $this, signed: bool) -> Self {
             $this.$mesh = $this.$mesh.signed(signed);

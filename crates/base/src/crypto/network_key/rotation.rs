@@ -50,7 +50,7 @@ impl NetworkKey {
     }
 
     /// Takes a step of the replacement of the secret. Restart all nodes with the result, one after the
-    /// other, before the next step. The administrator and the revocations stay.
+    /// other, before the next step. The kind, the administrator and the revocations stay.
     ///
     /// ```
     /// use rs2p_base::{NetworkKey, RotationStep};

@@ -69,8 +69,33 @@ fn a_node_without_a_name_has_a_folder_for_each_key() {
 }
 
 #[test]
+fn a_store_keeps_its_data_when_its_network_stops_or_starts_signing() {
+    let mut one = Machine::new(&["sync", "--key", "key"]);
+    one.run(&["network", "new", "key"]);
+    let text = std::fs::read_to_string(one.path("key")).unwrap();
+    let mut expected = Records::new();
+    for (key, members) in [("a", ""), ("b", "members trusted"), ("c", "members sign")] {
+        std::fs::write(one.path("key"), text.replace("format 2\nmembers trusted", members))
+            .unwrap();
+        one.start();
+        one.run(&["set", key, "value"]);
+        expected.extend(records(&[(key, "value")]));
+        let mut new = Machine::new(&["sync", "--key", "key"]).with(&["--connect", &one.address]);
+        new.fetch(&one, "key");
+        new.start();
+        new.await_records(key, &expected);
+        one.stop();
+    }
+}
+
+#[test]
 fn a_network_keeps_its_latest_data_when_it_gets_a_key() {
-    for args in [&["sync"][..], &["sync", "--no-leasing"], &["chord"]] {
+    for (args, kind) in [
+        (&["sync"][..], &[][..]),
+        (&["sync"], &["--signed"]),
+        (&["sync", "--no-leasing"], &["--signed"]),
+        (&["chord"], &[]),
+    ] {
         let mut one = Machine::new(args);
         let mut two = Machine::new(args).with(&["--connect", &one.address]);
         one.start();
@@ -87,7 +112,7 @@ fn a_network_keeps_its_latest_data_when_it_gets_a_key() {
         one.run(&["del", "deleted"]);
         one.stop();
 
-        one.run(&["network", "new", "key"]);
+        one.run(&[&["network", "new", "key"], kind].concat());
         let mut new = Machine::new(args).with(&["--connect", &one.address]);
         two.fetch(&one, "key");
         new.fetch(&one, "key");

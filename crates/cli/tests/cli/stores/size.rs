@@ -9,9 +9,12 @@ use super::machine::Machine;
 #[test]
 fn a_full_dictionary_has_a_file_within_a_quarter_of_its_limit_for_values_of_any_size() {
     const LIMIT: usize = 16 << 20;
-    for size in [200, 1_000, 4_100, 66_000] {
+    let (trusting, signed) = (&[][..], &["--signed"][..]);
+    for (size, kind) in
+        [(200, trusting), (200, signed), (1_000, signed), (4_100, trusting), (66_000, signed)]
+    {
         let mut machine = Machine::new(&["sync", "--key", "key", "--max-bytes", "16M"]);
-        machine.run(&["network", "new", "key"]);
+        machine.run(&[&["network", "new", "key"], kind].concat());
         machine.start();
         // A multiplication scatters the keys.
         let key = |number: usize| format!("{:08x}", (number as u32).wrapping_mul(2_654_435_761));
