@@ -122,6 +122,11 @@ impl Comparisons {
         self.exchanges.contains_key(&peer)
     }
 
+    /// The peers with which replicas are compared.
+    pub(crate) fn peers(&self) -> Vec<NodeId> {
+        self.exchanges.keys().copied().collect()
+    }
+
     /// With how many peers a comparison is under way.
     pub(crate) fn busy(&self) -> usize {
         self.exchanges.values().filter(|exchange| exchange.is_busy()).count()
@@ -152,7 +157,7 @@ impl Comparisons {
 
     /// Once a minute: compares the replica with that of a random peer.
     pub(crate) fn compare_with_random_peer(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        let peers: Vec<NodeId> = self.exchanges.keys().copied().collect();
+        let peers = self.peers();
         if !peers.is_empty() {
             let peer = peers[self.rng.random_range(0..peers.len())];
             self.send_state(cx, store, peer, 0, true);
@@ -170,8 +175,7 @@ impl Comparisons {
 
     /// Compares the replica with those of all peers.
     pub(crate) fn compare_with_all(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        let peers: Vec<NodeId> = self.exchanges.keys().copied().collect();
-        peers.into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, true));
+        self.peers().into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, true));
     }
 
     /// Soon, so that what comes together is told together.
@@ -541,6 +545,7 @@ fn next_records<'a>(
             looked_at += 1;
             if known.binary_search(&item.hash).is_err()
                 && let Some(record) = store.table.get(&item.key)
+                && !record.is_merged
             {
                 bytes += record.size(&item.key);
                 records.push((&item.key[..], record));

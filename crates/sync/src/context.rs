@@ -22,6 +22,8 @@ pub enum Timer {
     CatchUp(NodeId),
     /// A value expires.
     Expire,
+    /// Merged records wait for a signature.
+    Merges,
 }
 
 /// The time of the network, in seconds.

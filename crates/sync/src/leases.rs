@@ -106,7 +106,7 @@ fn release_keys(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
 fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, mut records: Vec<(Key, Record)>) {
     let mut leases = Vec::with_capacity(records.len());
     for (key, record) in &mut records {
-        writer.sign(cx, key, record);
+        writer.store.sign(cx, key, record);
         leases.push(NewLease {
             position: position(key),
             content: record.value.as_ref().map_or(0, content),

@@ -70,6 +70,7 @@ mod leases;
 mod legacy;
 #[cfg(feature = "plain")]
 mod lock;
+mod merges;
 mod merkle;
 mod messages;
 mod migration;

@@ -8,6 +8,7 @@ use rs2p_wire::RawValue;
 use crate::context::{Cx, limits};
 use crate::messages::store_message;
 use crate::owner::Owner;
+use crate::record::Record;
 use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, first_term};
 use crate::store::Store;
 
@@ -24,7 +25,7 @@ pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
 /// owner, so this node becomes the owner. The leases of other nodes end.
 pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
-    let keys = store.table.keys_where(|record| record.signature.is_none());
+    let keys = store.table.keys_where(|record| record.signature.is_none() && !record.is_merged);
     if keys.is_empty() {
         return;
     }
@@ -40,6 +41,16 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
         record.signature = message.and_then(|it| cx.mesh().signature_for(&it)).map(Box::new);
         store.journal.note(&key);
         store.table.insert(key, record);
+    }
+}
+
+/// Removes all that refers to signatures from the records that a node brings into a network without them.
+pub(crate) fn unsign_all(store: &mut Store) {
+    store.table.drop_signatures();
+    for key in std::mem::take(&mut store.merged).into_keys() {
+        let Some(record) = store.table.get(&key).cloned() else { continue };
+        store.journal.note(&key);
+        store.table.insert(key, Record { is_merged: false, ..record });
     }
 }
 

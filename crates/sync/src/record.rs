@@ -24,11 +24,21 @@ pub(crate) struct Record {
     pub(crate) chosen: u64,
     /// Whether the value has expired. It is kept like a deletion, because only it proves that it was written.
     pub(crate) is_expired: bool,
+    /// Whether it results from simultaneous deltas, and waits for the signature of its owner.
+    pub(crate) is_merged: bool,
 }
 
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self { value, stamp, signature: None, source, chosen: 0, is_expired: false }
+        Self {
+            value,
+            stamp,
+            signature: None,
+            source,
+            chosen: 0,
+            is_expired: false,
+            is_merged: false,
+        }
     }
 
     /// The value, unless it is deleted or has expired.
@@ -52,12 +62,26 @@ impl Record {
         self.stamp.cmp(&other.stamp).then_with(|| own.cmp(&theirs))
     }
 
+    /// The start with which a node signs this value in place of the owner of a `merged` stamp. The lower start
+    /// wins within the term, so it beats that stamp, and the takeovers of smaller maps.
+    pub(crate) fn start_of_takeover(&self, merged: &Stamp) -> u64 {
+        merged.start.saturating_sub(self.size(&[]) as u64)
+    }
+
+    /// Whether `other` is a takeover of the same merge by a node that lacks some entries.
+    pub(crate) fn has_merged_more(&self, other: &Self) -> bool {
+        self.is_merged
+            && (other.stamp.term, other.stamp.time) == (self.stamp.term, self.stamp.time)
+            && other.stamp.start == other.start_of_takeover(&self.stamp)
+            && (1..self.size(&[])).contains(&other.size(&[]))
+    }
+
     /// Bytes of a record of this key: key and value.
     pub(crate) fn size(&self, key: &[u8]) -> usize {
         key.len() + self.value.as_ref().map_or(0, RawValue::len)
     }
 
-    /// The digest by which nodes compare records. It covers everything but the signature.
+    /// The digest by which nodes compare records. It covers everything but the bytes of the signature.
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
         let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
@@ -70,6 +94,10 @@ impl Record {
         hash.update(key);
         hash.update(owner.text());
         hash.update(self.value.as_ref().map_or(&[][..], RawValue::as_bytes));
+        if self.is_merged {
+            // So that a comparison brings the same record with its signature.
+            hash.update([1]);
+        }
         first(&hash.finalize())
     }
 }

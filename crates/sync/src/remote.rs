@@ -1,5 +1,6 @@
 //! Writes of other nodes.
 
+use rs2p_base::Authentication;
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, MainFlag, RawValue, Value};
 
@@ -62,7 +63,7 @@ impl Remote<'_> {
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
-        let verdict = self.store.adopt(cx, key, record);
+        let verdict = self.store.adopt(cx, key, record, false);
         self.store.count(verdict);
     }
 
@@ -83,7 +84,7 @@ impl Remote<'_> {
         let held = self.store.table.get(key);
         let trailer = Trailer::read(received, &limits, &owner);
         if let (Some(trailer), Some(held)) = (&trailer, held)
-            && (self.store.config.leasing || self.store.signs)
+            && self.store.config.leasing
             && held.stamp.cmp(&trailer.stamp).is_ge()
         {
             self.store.counts.lost += 1;
@@ -105,11 +106,14 @@ impl Remote<'_> {
                 let mut record = Record::new(merged, trailer.stamp, source);
                 record.signature = trailer.signature.map(Box::new);
                 if is_same {
-                    self.store.adopt(cx, key, record)
-                } else if self.store.config.leasing || self.store.signs || record.value.is_none() {
+                    self.store.adopt(cx, key, record, false)
+                } else if self.store.config.leasing || record.value.is_none() {
                     // The author changed another value. A peer may have the result.
                     self.fetch_if_newer(cx, received.neighbour(), key, &record);
                     return;
+                } else if self.store.signs && !is_signed_broadcast(cx, received) {
+                    self.store.counts.unsigned += 1;
+                    Verdict::Forged
                 } else {
                     self.adopt_merged(cx, key, record)
                 }
@@ -134,8 +138,15 @@ impl Remote<'_> {
             }
             record.stamp = held.stamp.clone();
         }
+        // The author of the delta has signed another value.
+        record.signature = None;
+        if record.stamp.owner.node_id() == self.store.id {
+            self.store.sign(cx, key, &mut record);
+        } else {
+            record.is_merged = self.store.signs;
+        }
         self.comparisons.plan_spreading(cx);
-        self.store.adopt(cx, key, record)
+        self.store.adopt(cx, key, record, true)
     }
 
     /// Another node has set several keys at once.
@@ -178,7 +189,7 @@ impl Remote<'_> {
             }
             let before =
                 self.legacy.before_change(self.store, &key).filter(|_| !record.is_released());
-            let verdict = self.store.adopt(cx, &key, record);
+            let verdict = self.store.adopt(cx, &key, record, false);
             if before.is_some() && verdict == Verdict::Taken {
                 self.legacy.pass_on(self.store, &key, before, Some(peer));
             }
@@ -207,7 +218,7 @@ impl Remote<'_> {
         let mut taken = 0;
         for (key, record) in records {
             let before = self.legacy.before_change(self.store, key);
-            let verdict = self.store.adopt(cx, key, record);
+            let verdict = self.store.adopt(cx, key, record, false);
             if verdict == Verdict::Taken {
                 taken += 1;
                 self.legacy.pass_on(self.store, key, before, Some(received.neighbour()));
@@ -261,4 +272,11 @@ impl Remote<'_> {
         cx.mesh().relay_where(now, received, may);
         self.legacy.on_told(key, &hazards);
     }
+}
+
+/// Whether a message is a broadcast that its sender has signed.
+fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
+    let context = cx.mesh().local().protocol_text().clone();
+    received.kind() == MainFlag::Broadcast
+        && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()
 }

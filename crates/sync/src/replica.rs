@@ -20,6 +20,7 @@ use crate::config::SyncConfig;
 use crate::context::Timer;
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
+use crate::merges;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
 use crate::remote::Remote;
@@ -143,7 +144,7 @@ impl Protocol for Replica {
         if self.store.signs {
             migration::sign_all(cx, &mut self.store);
         } else {
-            self.store.table.drop_signatures();
+            migration::unsign_all(&mut self.store);
         }
     }
 
@@ -203,6 +204,10 @@ impl Protocol for Replica {
             Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
             Timer::Expire => self.store.expire(cx),
+            Timer::Merges => {
+                let Self { store, legacy, comparisons, .. } = self;
+                merges::on_round(&mut Writer { store, legacy }, cx, comparisons);
+            }
         }
     }
 
@@ -217,6 +222,7 @@ impl Protocol for Replica {
         }
         self.clock_repair.plan(cx, &mut self.store);
         self.writer().repeat_writes(cx);
+        merges::plan(cx, &self.store);
         if self.legacy.has_peers() && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p) {
             self.legacy.hand_over_more(cx, &self.store);
             self.legacy.repeat_more(cx, &self.store);

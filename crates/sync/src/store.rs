@@ -1,5 +1,6 @@
 //! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
@@ -38,6 +39,8 @@ pub(crate) struct Store {
     pub(crate) dates: Dates,
     /// Own writes that have to be made again.
     pub(crate) repetitions: Vec<Repetition>,
+    /// Keys whose record [waits for a signature](Record::is_merged), and for how many rounds it has.
+    pub(crate) merged: BTreeMap<Key, u8>,
     /// When the replica was last equal to that of a peer, in seconds of the network's time.
     pub(crate) synced: u64,
     /// The highest term of a deletion that was forgotten.
@@ -113,6 +116,7 @@ impl Store {
             was_complete: false,
             dates: Dates::default(),
             repetitions: Vec::new(),
+            merged: BTreeMap::new(),
             synced: 0,
             forgotten: 0,
             journal: Journal::default(),
@@ -121,8 +125,14 @@ impl Store {
         }
     }
 
-    /// Holds a record of an rs2p node, if it wins.
-    pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) -> Verdict {
+    /// Holds a record of an rs2p node, if it wins. `is_proven`: its signature needs no verification.
+    pub(crate) fn adopt(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        mut record: Record,
+        is_proven: bool,
+    ) -> Verdict {
         // An unverified signature would count as valid once the network signs.
         record.signature.take_if(|_| !self.signs);
         let stamp = &record.stamp;
@@ -144,15 +154,16 @@ impl Store {
         let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
         let held = self.table.get(key);
         let held = held.filter(|held| !self.is_ahead(held, clock) || is_own(held));
-        if held.is_some() && self.is_ahead(&record, clock) {
+        if held.is_some_and(|held| self.is_ahead(&record, clock) || held.has_merged_more(&record)) {
             return Verdict::Lost;
         }
-        match held.map(|held| record.cmp(held)) {
+        // Of two equal records, the signed one wins.
+        match held.map(|held| record.cmp(held).then(held.is_merged.cmp(&record.is_merged))) {
             Some(std::cmp::Ordering::Less) => return Verdict::Lost,
             Some(std::cmp::Ordering::Equal) => return Verdict::Known,
             _ => {}
         }
-        if self.signs && !is_signed(cx, key, &record) {
+        if self.signs && !is_proven && !is_signed(cx, key, &record) {
             self.counts.unsigned += 1;
             return Verdict::Forged;
         }
@@ -301,6 +312,9 @@ impl Store {
         let is_own = self.id == record.stamp.owner.node_id();
         self.dates.note(record.stamp.time, is_own);
         self.journal.note(&key);
+        if record.is_merged {
+            self.merged.insert(key.clone(), 0);
+        }
         let (is_dead, expires) = (record.live().is_none(), expiry.is_some());
         self.table.insert(key, record);
         if is_dead {
@@ -390,6 +404,15 @@ impl Store {
         let (id, encoding) = (cx.id(), cx.mesh().broadcast_encoding());
         let owner = self.owners.intern(cx.mesh().local().id_text().as_bytes(), encoding);
         owner.unwrap_or_else(|| Owner::new(id, encoding))
+    }
+
+    /// Signs a record of this node, if the network does that.
+    pub(crate) fn sign(&self, cx: &mut Cx<'_>, key: &[u8], record: &mut Record) {
+        if self.signs {
+            let message = store_message(key, record, &limits(cx));
+            let signature = message.and_then(|message| cx.mesh().signature_for(&message));
+            record.signature = signature.map(Box::new);
+        }
     }
 
     /// The sender of a broadcast, as the owner of what it writes.

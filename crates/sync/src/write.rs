@@ -13,7 +13,7 @@ use crate::delta::merge;
 use crate::error::WriteError;
 use crate::key::to_bytes;
 use crate::legacy::{Hazards, Legacy, WriteKind};
-use crate::messages::{size_of_records, store_message, write_records, write_store, write_trailer};
+use crate::messages::{size_of_records, write_records, write_store, write_trailer};
 use crate::options::WriteOptions;
 use crate::owner::Owner;
 use crate::record::{Record, content};
@@ -68,7 +68,7 @@ impl Writer<'_> {
         for (key, value) in items {
             let edit = edit_to(cx, value)?;
             let mut record = self.prepare(cx, key, &edit, options)?;
-            self.sign(cx, key, &mut record);
+            self.store.sign(cx, key, &mut record);
             let held = self.store.table.get(key).filter(|held| held.live().is_some());
             keys += usize::from(held.is_none() && record.value.is_some());
             bytes += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
@@ -165,7 +165,7 @@ impl Writer<'_> {
     }
 
     /// Sends a record to all nodes, under the signature that it then has.
-    fn send_store(
+    pub(crate) fn send_store(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
@@ -186,7 +186,7 @@ impl Writer<'_> {
         delta: &[(Value, Value)],
         record: &mut Record,
     ) -> Result<(), WriteError> {
-        self.sign(cx, key, record);
+        self.store.sign(cx, key, record);
         let limits = limits(cx);
         let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
         writer.unsigned(SubFlag::Delta.into());
@@ -220,15 +220,6 @@ impl Writer<'_> {
         };
         let signature = message.signature().filter(|_| self.store.signs);
         Ok(signature.map(|(_, signature)| Signature::from_bytes(signature)))
-    }
-
-    /// Signs a record of this node, if the network does that.
-    pub(crate) fn sign(&self, cx: &mut Cx<'_>, key: &[u8], record: &mut Record) {
-        if self.store.signs {
-            let message = store_message(key, record, &limits(cx));
-            let signature = message.and_then(|message| cx.mesh().signature_for(&message));
-            record.signature = signature.map(Box::new);
-        }
     }
 
     /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.

@@ -35,7 +35,7 @@ const SYNC: Layers = &[
     &["builder"],
     &["disk"],
     &["replica"],
-    &["leases", "migration", "remote"],
+    &["leases", "merges", "migration", "remote"],
     &["write"],
     &["compare", "legacy", "clock_repair"],
     &["catch_up"],

@@ -56,6 +56,8 @@ const OWN_FILE: Limits =
 
 /// The format of records.
 const FORMAT: u64 = 2;
+/// The format of a record that [waits for a signature](Record::is_merged). Its fields are the same.
+const MERGED: u64 = 3;
 
 impl Replica {
     /// From now on, changes are kept until [`take_changes`](Self::take_changes) returns them.
@@ -120,6 +122,9 @@ impl Replica {
         for (key, record) in read {
             // Whose it is shows when the node has an id.
             self.store.dates.note(record.stamp.time, true);
+            if record.is_merged {
+                self.store.merged.insert(key[..].into(), 0);
+            }
             self.store.table.insert(key[..].into(), record);
         }
         let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
@@ -150,9 +155,7 @@ impl Replica {
     /// `None`: it is of another format.
     fn parse_record(&mut self, record: &RawValue) -> Option<Record> {
         let mut fields = record.element().as_array().filter(|fields| fields.len() == 11)?;
-        if fields.next()?.as_u64()? != FORMAT {
-            return None;
-        }
+        let format = fields.next()?.as_u64().filter(|format| [FORMAT, MERGED].contains(format))?;
         let (value, owner) = self.parse_write(&fields.next()?, &fields.next()?)?;
         let mut number = || fields.next()?.as_u64();
         let (term, start, time) = (number()?, number()?, number()?);
@@ -160,6 +163,7 @@ impl Replica {
         let stamp =
             Stamp { term, start, owner, time, seq: short()?, lease: short()?, ttl: short()? };
         let mut record = Record::new(value, stamp, Source::OWN);
+        record.is_merged = format == MERGED;
         record.signature = match fields.next()? {
             Element::Bin(bytes) => Some(Box::new(Signature::from_bytes(bytes.as_array()?))),
             _ => None,
@@ -200,7 +204,7 @@ fn write_record(record: &Record) -> Vec<u8> {
     };
     let signature = record.signature.as_ref().map(|signature| signature.to_bytes().to_vec());
     let mut bytes = vec![0x9b];
-    bytes.extend(write_values(&[FORMAT.into()]));
+    bytes.extend(write_values(&[if record.is_merged { MERGED } else { FORMAT }.into()]));
     bytes.extend(record.value.as_ref().map_or(&[0xc0][..], RawValue::as_bytes));
     bytes.extend(write_values(&[
         owner,

@@ -3,47 +3,53 @@
 use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule};
 use rs2p_sync::SyncConfig;
 
-use crate::network::{SECOND, add, agree, call, held, network};
+use crate::network::{SECOND, add, agree, call, held, network_that, networks};
 
 #[test]
 fn what_one_sets_all_have() {
-    let mut sim = network(8, &SyncConfig::default());
-    for number in 0..20 {
-        let set = call(&mut sim, NodeIndex(number % 8), |sync, cx| {
-            sync.set(cx, format!("{number}"), number)
-        });
-        set.unwrap().unwrap();
+    for mut sim in networks(8, &SyncConfig::default()) {
+        for number in 0..20 {
+            let set = call(&mut sim, NodeIndex(number % 8), |sync, cx| {
+                sync.set(cx, format!("{number}"), number)
+            });
+            set.unwrap().unwrap();
+        }
+        sim.run_for(5 * SECOND);
+        assert!(agree(&sim));
+        assert_eq!(held(&sim, NodeIndex(3)).len(), 20);
     }
-    sim.run_for(5 * SECOND);
-    assert!(agree(&sim));
-    assert_eq!(held(&sim, NodeIndex(3)).len(), 20);
 }
 
 #[test]
 fn who_comes_late_gets_everything() {
     let config = SyncConfig::default();
-    let mut sim = network(4, &config);
-    for number in 0..1_000 {
-        call(&mut sim, NodeIndex(number % 4), |sync, cx| sync.set(cx, format!("{number}"), number))
+    for mut sim in networks(4, &config) {
+        for number in 0..1_000 {
+            call(&mut sim, NodeIndex(number % 4), |sync, cx| {
+                sync.set(cx, format!("{number}"), number)
+            })
             .unwrap()
             .unwrap();
-        sim.run_for(SECOND / 100);
+            sim.run_for(SECOND / 100);
+        }
+        sim.run_for(SECOND);
+        let late = add(&mut sim, &config);
+        sim.run_for(5 * SECOND);
+        assert_eq!(sim.machine(late).unwrap().len(), 1_000);
+        sim.run_for(5 * SECOND);
+        assert!(agree(&sim));
+        let status = sim.machine(late).unwrap().status();
+        println!("{:?}", status.counts);
     }
-    sim.run_for(SECOND);
-    let late = add(&mut sim, &config);
-    sim.run_for(5 * SECOND);
-    assert_eq!(sim.machine(late).unwrap().len(), 1_000);
-    sim.run_for(5 * SECOND);
-    assert!(agree(&sim));
-    let status = sim.machine(late).unwrap().status();
-    println!("{:?}", status.counts);
 }
 
 #[test]
 fn whatever_a_network_of_broken_links_loses_all_agree_soon_after() {
-    for (count, leasing) in [(3, true), (5, false), (8, true)] {
+    for (count, leasing, signs) in
+        [(3, true, false), (5, false, false), (8, true, false), (3, true, true), (4, false, true)]
+    {
         let config = SyncConfig { leasing, ..SyncConfig::default() };
-        let mut sim = network(count, &config);
+        let mut sim = network_that(signs, count, &config);
         let (from, to) = (NodeSet::all(), NodeSet::all());
         let breaks = sim.add_rule(Rule { from, to, effect: Effect::Break(0.2) });
         let (some, others): (Vec<_>, Vec<_>) = sim.nodes().partition(|node| node.0 < count / 2);

@@ -8,42 +8,44 @@ use rs2p_simnet::NodeIndex;
 use rs2p_sync::SyncConfig;
 
 use crate::bench::{BEGIN, Bench, Kind, id, records};
-use crate::network::{SECOND, agree, call, network};
+use crate::network::{SECOND, agree, call, networks};
 
 const DAY: u64 = 24 * 3_600;
 
 #[test]
 fn a_write_dated_ahead_counts_as_made_when_the_clock_is_put_right() {
-    let mut sim = network(8, &SyncConfig::default());
-    let wrong = NodeIndex(3);
-    let real = sim.clock_of(wrong).as_secs();
-    sim.set_clock(wrong, sim.now() + Duration::from_secs(365 * DAY));
-    for key in ["one", "two", "gone"] {
-        call(&mut sim, wrong, |sync, cx| sync.set(cx, key, "written")).unwrap().unwrap();
+    for mut sim in networks(8, &SyncConfig::default()) {
+        let wrong = NodeIndex(3);
+        let real = sim.clock_of(wrong).as_secs();
+        sim.set_clock(wrong, sim.now() + Duration::from_secs(365 * DAY));
+        for key in ["one", "two", "gone"] {
+            call(&mut sim, wrong, |sync, cx| sync.set(cx, key, "written")).unwrap().unwrap();
+        }
+        call(&mut sim, wrong, |sync, cx| sync.del(cx, "gone")).unwrap().unwrap();
+        let dated = |sim: &rs2p_simnet::Sim<rs2p_sync::SyncNode>, node| {
+            sim.machine(node).unwrap().entry("one").map(|entry| entry.meta.timestamp)
+        };
+        assert!(dated(&sim, wrong) > Some(real + 300 * DAY), "its clock is not right yet");
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        assert!(dated(&sim, NodeIndex(0)).is_some_and(|time| (real..real + 120).contains(&time)));
+        assert_eq!(sim.machine(wrong).unwrap().len(), 2);
     }
-    call(&mut sim, wrong, |sync, cx| sync.del(cx, "gone")).unwrap().unwrap();
-    let dated = |sim: &rs2p_simnet::Sim<rs2p_sync::SyncNode>, node| {
-        sim.machine(node).unwrap().entry("one").map(|entry| entry.meta.timestamp)
-    };
-    assert!(dated(&sim, wrong) > Some(real + 300 * DAY), "its clock is not right yet");
-    sim.run_for(120 * SECOND);
-    assert!(agree(&sim));
-    assert!(dated(&sim, NodeIndex(0)).is_some_and(|time| (real..real + 120).contains(&time)));
-    assert_eq!(sim.machine(wrong).unwrap().len(), 2);
 }
 
 #[test]
 fn of_two_writes_dated_ahead_the_last_one_counts() {
-    let mut sim = network(5, &SyncConfig::default());
-    let wrong = NodeIndex(3);
-    for (value, years) in [("first", 1), ("second", 2)] {
-        sim.set_clock(wrong, sim.now() + Duration::from_secs(years * 365 * DAY));
-        call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", value)).unwrap().unwrap();
-        sim.run_for(30 * SECOND);
+    for mut sim in networks(5, &SyncConfig::default()) {
+        let wrong = NodeIndex(3);
+        for (value, years) in [("first", 1), ("second", 2)] {
+            sim.set_clock(wrong, sim.now() + Duration::from_secs(years * 365 * DAY));
+            call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", value)).unwrap().unwrap();
+            sim.run_for(30 * SECOND);
+        }
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        assert_eq!(sim.machine(NodeIndex(0)).unwrap().get("key"), Some("second".into()));
     }
-    sim.run_for(120 * SECOND);
-    assert!(agree(&sim));
-    assert_eq!(sim.machine(NodeIndex(0)).unwrap().get("key"), Some("second".into()));
 }
 
 /// A node that holds what others wrote while all clocks were a year ahead, and whose clock is right

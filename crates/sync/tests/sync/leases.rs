@@ -10,38 +10,39 @@ use rs2p_wire::{IdEncoding, SubFlag, Value};
 use sha2::Digest as _;
 
 use crate::bench::{ASK, Bench, Kind, LEASES, TERM, id};
-use crate::network::{SECOND, agree, call, held, network};
+use crate::network::{SECOND, agree, call, held, networks};
 
 #[test]
 fn all_nodes_may_write_a_key_at_once_whose_lease_its_owner_has_ended() {
-    let mut sim = network(20, &SyncConfig::default());
-    let (owner, other) = (NodeIndex(3), NodeIndex(17));
-    for key in ["a", "b", "c"] {
-        call(&mut sim, owner, |sync, cx| sync.set(cx, key, 1)).unwrap().unwrap();
-    }
-    sim.run_for(SECOND);
-    let set = |sim: &mut rs2p_simnet::Sim<_>, key: &str| {
-        call(sim, other, |sync, cx| sync.set(cx, key, 2)).unwrap()
-    };
-    assert!(matches!(set(&mut sim, "a"), Err(WriteError::Leased { .. })));
-    let refused = call(&mut sim, other, |sync, cx| sync.release(cx, "a")).unwrap();
-    assert!(matches!(refused, Err(WriteError::Leased { .. })));
-    let missing = call(&mut sim, owner, |sync, cx| sync.release(cx, "d")).unwrap();
-    assert!(matches!(missing, Err(WriteError::NoSuchKey { .. })));
+    for mut sim in networks(20, &SyncConfig::default()) {
+        let (owner, other) = (NodeIndex(3), NodeIndex(17));
+        for key in ["a", "b", "c"] {
+            call(&mut sim, owner, |sync, cx| sync.set(cx, key, 1)).unwrap().unwrap();
+        }
+        sim.run_for(SECOND);
+        let set = |sim: &mut rs2p_simnet::Sim<_>, key: &str| {
+            call(sim, other, |sync, cx| sync.set(cx, key, 2)).unwrap()
+        };
+        assert!(matches!(set(&mut sim, "a"), Err(WriteError::Leased { .. })));
+        let refused = call(&mut sim, other, |sync, cx| sync.release(cx, "a")).unwrap();
+        assert!(matches!(refused, Err(WriteError::Leased { .. })));
+        let missing = call(&mut sim, owner, |sync, cx| sync.release(cx, "d")).unwrap();
+        assert!(matches!(missing, Err(WriteError::NoSuchKey { .. })));
 
-    call(&mut sim, owner, |sync, cx| sync.release(cx, "a")).unwrap().unwrap();
-    sim.run_for(SECOND / 2);
-    assert_eq!(held(&sim, other)[0].1, "1", "the value stays");
-    assert!(matches!(set(&mut sim, "b"), Err(WriteError::Leased { .. })));
-    set(&mut sim, "a").unwrap();
-    call(&mut sim, owner, |sync, cx| sync.release_all(cx)).unwrap();
-    sim.run_for(SECOND / 2);
-    assert!(agree(&sim));
-    set(&mut sim, "b").unwrap();
-    set(&mut sim, "c").unwrap();
-    sim.run_for(SECOND);
-    assert!(agree(&sim));
-    assert!(held(&sim, owner).iter().all(|(_, value, _)| value == "2"));
+        call(&mut sim, owner, |sync, cx| sync.release(cx, "a")).unwrap().unwrap();
+        sim.run_for(SECOND / 2);
+        assert_eq!(held(&sim, other)[0].1, "1", "the value stays");
+        assert!(matches!(set(&mut sim, "b"), Err(WriteError::Leased { .. })));
+        set(&mut sim, "a").unwrap();
+        call(&mut sim, owner, |sync, cx| sync.release_all(cx)).unwrap();
+        sim.run_for(SECOND / 2);
+        assert!(agree(&sim));
+        set(&mut sim, "b").unwrap();
+        set(&mut sim, "c").unwrap();
+        sim.run_for(SECOND);
+        assert!(agree(&sim));
+        assert!(held(&sim, owner).iter().all(|(_, value, _)| value == "2"));
+    }
 }
 
 #[test]
@@ -138,22 +139,23 @@ fn release(bench: &mut Bench, peer: LinkId, author: u8, key: &str, value: u8, se
 
 #[test]
 fn the_leases_of_a_revoked_node_have_ended_and_replicas_that_do_not_know_it_agree() {
-    let mut sim = network(5, &SyncConfig::default());
-    let (owner, informed, other) = (NodeIndex(0), NodeIndex(1), NodeIndex(2));
-    call(&mut sim, owner, |sync, cx| sync.set(cx, "a", 1)).unwrap().unwrap();
-    sim.run_for(SECOND);
-    let revoked = call(&mut sim, owner, |_, cx| cx.id()).unwrap();
-    let set = |sim: &mut rs2p_simnet::Sim<_>, node| {
-        call(sim, node, |sync, cx| sync.set(cx, "a", 2)).unwrap()
-    };
-    assert!(matches!(set(&mut sim, informed), Err(WriteError::Leased { .. })));
-    call(&mut sim, informed, |_, cx| {
-        let now = cx.now();
-        cx.mesh().revoke(now, [revoked]);
-    })
-    .unwrap();
-    set(&mut sim, informed).unwrap();
-    sim.run_for(5 * SECOND);
-    assert!(agree(&sim));
-    assert_eq!(held(&sim, other)[0].1, "2");
+    for mut sim in networks(5, &SyncConfig::default()) {
+        let (owner, informed, other) = (NodeIndex(0), NodeIndex(1), NodeIndex(2));
+        call(&mut sim, owner, |sync, cx| sync.set(cx, "a", 1)).unwrap().unwrap();
+        sim.run_for(SECOND);
+        let revoked = call(&mut sim, owner, |_, cx| cx.id()).unwrap();
+        let set = |sim: &mut rs2p_simnet::Sim<_>, node| {
+            call(sim, node, |sync, cx| sync.set(cx, "a", 2)).unwrap()
+        };
+        assert!(matches!(set(&mut sim, informed), Err(WriteError::Leased { .. })));
+        call(&mut sim, informed, |_, cx| {
+            let now = cx.now();
+            cx.mesh().revoke(now, [revoked]);
+        })
+        .unwrap();
+        set(&mut sim, informed).unwrap();
+        sim.run_for(5 * SECOND);
+        assert!(agree(&sim));
+        assert_eq!(held(&sim, other)[0].1, "2");
+    }
 }

@@ -7,6 +7,7 @@ mod catch_up;
 mod clock_repair;
 mod compare;
 mod deletions;
+mod deltas;
 mod dictionary;
 mod duplicate_id;
 mod fuzzed;

@@ -72,6 +72,23 @@ fn a_newcomer_accepts_signed_records_from_others_than_their_owner() {
     call(&mut sim, late, |sync, cx| sync.set(cx, "released", 2)).unwrap();
 }
 
+#[test]
+fn a_delta_that_its_author_has_not_signed_is_not_merged() {
+    use rs2p_wire::{SubFlag, Value};
+
+    use crate::bench::{BEGIN, Bench, Kind};
+
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let mesh = rs2p_mesh::MeshConfig { signer: Some(identity(1)), ..Default::default() };
+    let mut bench = Bench::at(rs2p_testkit::START, identity(1).id(), config, mesh);
+    let peer = bench.join(Kind::Rs2p);
+    bench.call(|sync, cx| sync.apply_delta(cx, "map", &[])).unwrap();
+    let map = Value::Map(vec![("a".into(), 1.into())]);
+    let delta = [SubFlag::Delta.into(), Value::Binary("map".into()), map];
+    bench.write_by(peer, 7, 0, &delta, [BEGIN << 20, BEGIN, 0, 0, 12_345]);
+    assert_eq!((bench.value("map").unwrap().as_str(), bench.status().counts.unsigned), ("{}", 1));
+}
+
 /// A member that passes records on in the names of others.
 struct Forger;
 

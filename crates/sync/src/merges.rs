@@ -1,0 +1,79 @@
+//! Simultaneous deltas in networks that sign.
+//!
+//! Every node merges them as it does without signatures, and arrives at the same value and stamp. Only the owner in
+//! that stamp can sign the result. The others hold it as [unsigned](crate::record::Record::is_merged), and send it to
+//! no peer, until a comparison brings the owner's record. If none comes, because the owner has stopped or lacks an
+//! entry, they sign the result in their own names.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+
+use crate::compare::Comparisons;
+use crate::context::{Cx, Timer, check_peers_read};
+use crate::key::{Key, position};
+use crate::record::Record;
+use crate::shares::Source;
+use crate::stamp::Stamp;
+use crate::store::Store;
+use crate::write::Writer;
+
+/// The shortest round of waiting.
+const ROUND: Duration = Duration::from_secs(1);
+/// From this round after the last merge on, a node asks its peers for the signed record.
+const ASKS_IN: u8 = 2;
+/// In this round, it signs the record itself.
+const SIGNS_IN: u8 = 5;
+/// Records that it signs in one round, under the node's lock.
+const MAX_TAKEOVERS: usize = 1_024;
+
+/// Sets the timer while records wait for a signature.
+pub(crate) fn plan(cx: &mut Cx<'_>, store: &Store) {
+    if !store.merged.is_empty() && cx.timer(Timer::Merges).is_none() {
+        // Not all nodes at the same time: what one has signed, the others need not.
+        let wait = ROUND.mul_f64(cx.rng().random_range(1.0..1.5));
+        cx.set_timer(Timer::Merges, wait);
+    }
+}
+
+/// Another round has passed.
+pub(crate) fn on_round(writer: &mut Writer<'_>, cx: &mut Cx<'_>, comparisons: &mut Comparisons) {
+    let Store { merged, table, .. } = &mut *writer.store;
+    merged.retain(|key, _| table.get(key).is_some_and(|record| record.is_merged));
+    // A node that is cut off cannot know whether others have merged more.
+    let peers = comparisons.peers();
+    if peers.is_empty() || !comparisons.catch_up.is_complete {
+        return;
+    }
+    let (mut asked, mut due) = (Vec::new(), Vec::new());
+    for (key, rounds) in merged {
+        *rounds = rounds.saturating_add(1);
+        match *rounds {
+            SIGNS_IN.. => due.push(key.clone()),
+            ASKS_IN.. => asked.push(position(key)),
+            _ => {}
+        }
+    }
+    for peer in peers {
+        comparisons.fetch_keys(cx, writer.store, peer, asked.iter().copied());
+    }
+    for key in due.iter().take(MAX_TAKEOVERS) {
+        take_over(writer, cx, key);
+        // Peers drop the broadcast if the record is too old.
+        comparisons.plan_spreading(cx);
+    }
+}
+
+/// Signs a merged record as its new owner. If that is not possible now, the next round tries again.
+fn take_over(writer: &mut Writer<'_>, cx: &mut Cx<'_>, key: &Key) {
+    if cx.mesh().check_id().is_err() || check_peers_read(cx).is_err() {
+        return;
+    }
+    let owner = writer.store.me(cx);
+    let Some(held) = writer.store.table.get(key) else { return };
+    let stamp = Stamp { start: held.start_of_takeover(&held.stamp), owner, ..held.stamp };
+    let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
+    if writer.send_store(cx, key, &mut record).is_ok() {
+        writer.store.put(cx, key, record);
+    }
+}
