@@ -57,10 +57,17 @@ async fn ring_of(nodes: usize, builder: impl Fn() -> ChordBuilder) -> Vec<ChordS
     ring
 }
 
-#[tokio::test]
-async fn every_node_of_a_ring_with_a_key_reads_what_the_others_have_written() {
-    let key: NetworkKey = "7".repeat(64).parse().unwrap();
-    let ring = ring_of(6, || ChordSocket::builder().key(key.clone())).await;
+rs2p_testkit::in_all_modes! {
+    ChordSocket::builder;
+    every_node_of_a_ring_reads_what_the_others_have_written,
+    a_slow_reader_receives_each_key_and_item_once,
+    popitem_returns_each_item_to_one_caller,
+    events_report_membership_and_a_slow_subscriber_blocks_nothing,
+    a_node_hands_over_its_records_and_joins_again,
+}
+
+async fn every_node_of_a_ring_reads_what_the_others_have_written(builder: fn() -> ChordBuilder) {
+    let ring = ring_of(6, builder).await;
     for (number, node) in ring.iter().enumerate() {
         node.set(format!("{number}"), number as u64).await.unwrap();
     }
@@ -112,9 +119,8 @@ async fn walk(nodes: &[ChordSocket]) -> BTreeSet<String> {
     keys
 }
 
-#[tokio::test]
-async fn a_slow_reader_receives_each_key_and_item_once() {
-    let nodes = ring(3).await;
+async fn a_slow_reader_receives_each_key_and_item_once(builder: fn() -> ChordBuilder) {
+    let nodes = ring_of(3, builder).await;
     let expected: BTreeSet<String> = (0..200).map(|number| format!("{number}")).collect();
     nodes[0].update(expected.iter().map(|key| (key.clone(), key.as_str()))).await.unwrap();
     assert_eq!(walk(&nodes).await, expected);
@@ -125,9 +131,8 @@ async fn a_slow_reader_receives_each_key_and_item_once() {
     assert_eq!((count, nodes[0].copy().await.unwrap().len()), (200, 200));
 }
 
-#[tokio::test]
-async fn popitem_returns_each_item_to_one_caller() {
-    let nodes = ring(4).await;
+async fn popitem_returns_each_item_to_one_caller(builder: fn() -> ChordBuilder) {
+    let nodes = ring_of(4, builder).await;
     nodes[0].update((0..120).map(|number| (format!("{number}"), number))).await.unwrap();
     let mut callers = tokio::task::JoinSet::new();
     for node in [nodes.clone(), nodes.clone()].concat() {
@@ -147,29 +152,34 @@ async fn popitem_returns_each_item_to_one_caller() {
 
 #[tokio::test]
 async fn only_its_author_changes_a_signed_record() {
-    let key: NetworkKey = "7".repeat(64).parse().unwrap();
-    let nodes = ring_of(3, || ChordSocket::builder().key(key.clone())).await;
-    let (author, other) = (&nodes[0], &nodes[1]);
-    assert_eq!(other.get_signed(author.id(), "name").await.unwrap(), None);
-    author.set_signed("name", 2, "two").await.unwrap();
-    let key = Signed::key(author.id(), "name");
-    for result in
-        [author.set_signed("name", 1, "one").await, other.set(&key, 3).await, other.del(&key).await]
-    {
-        let error = result.unwrap_err();
-        assert!(
-            matches!(error, ChordError::Write(WriteError::Refused(Refusal::Invalid))),
-            "{error}"
-        );
+    for signs in [false, true] {
+        let key = NetworkKey::generate().unwrap().with_signatures(signs);
+        let nodes = ring_of(3, || ChordSocket::builder().key(key.clone())).await;
+        let (author, other) = (&nodes[0], &nodes[1]);
+        assert_eq!(other.get_signed(author.id(), "name").await.unwrap(), None);
+        author.set_signed("name", 2, "two").await.unwrap();
+        let key = Signed::key(author.id(), "name");
+        for result in [
+            author.set_signed("name", 1, "one").await,
+            other.set(&key, 3).await,
+            other.del(&key).await,
+        ] {
+            let error = result.unwrap_err();
+            assert!(
+                matches!(error, ChordError::Write(WriteError::Refused(Refusal::Invalid))),
+                "{error}"
+            );
+        }
+        assert_eq!(other.popitem().await.unwrap(), None);
+        let signed = other.get_signed(author.id(), "name").await.unwrap().unwrap();
+        assert_eq!((signed.sequence, signed.value), (2, "two".into()));
     }
-    assert_eq!(other.popitem().await.unwrap(), None);
-    let signed = other.get_signed(author.id(), "name").await.unwrap().unwrap();
-    assert_eq!((signed.sequence, signed.value), (2, "two".into()));
 }
 
-#[tokio::test]
-async fn events_report_membership_and_a_slow_subscriber_blocks_nothing() {
-    let nodes = ring(2).await;
+async fn events_report_membership_and_a_slow_subscriber_blocks_nothing(
+    builder: fn() -> ChordBuilder,
+) {
+    let nodes = ring_of(2, builder).await;
     let mut events = nodes[1].events().unwrap();
     let bounds = StreamConfig { events: 1, ..StreamConfig::default() };
     let mut slow = nodes[1].subscribe(bounds).unwrap();
@@ -242,9 +252,8 @@ async fn a_write_whose_future_is_dropped_goes_on() {
     }
 }
 
-#[tokio::test]
-async fn a_node_hands_over_its_records_and_joins_again() {
-    let nodes = ring(3).await;
+async fn a_node_hands_over_its_records_and_joins_again(builder: fn() -> ChordBuilder) {
+    let nodes = ring_of(3, builder).await;
     nodes[0].update((0..30).map(|number| (format!("{number}"), number))).await.unwrap();
     assert_eq!(timeout(DEADLINE, nodes[2].unjoin()).await.unwrap().unwrap(), 0);
     assert_eq!(nodes[2].status().unwrap().records, 0);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use rs2p_base::net::{Memory, RecvError, StreamConfig, Transport};
 use rs2p_base::{Endpoint, LinkConfig, NodeId};
 use rs2p_mesh::{
-    ConnectError, Limits, MeshConfig, MeshError, MeshEvent, MeshSocket, Received, SendError,
-    Verdict,
+    ConnectError, Limits, MeshBuilder, MeshConfig, MeshError, MeshEvent, MeshSocket, Received,
+    SendError, Verdict,
 };
 use rs2p_wire::Value;
 use tokio::io::{AsyncReadExt, copy};
@@ -20,9 +20,9 @@ async fn start() -> MeshSocket {
     MeshSocket::builder().start().await.unwrap()
 }
 
-async fn pair() -> (MeshSocket, MeshSocket) {
-    let one = MeshSocket::builder().start().await.unwrap();
-    let other = MeshSocket::builder().start().await.unwrap();
+async fn pair(builder: fn() -> MeshBuilder) -> (MeshSocket, MeshSocket) {
+    let one = builder().start().await.unwrap();
+    let other = builder().start().await.unwrap();
     let peer = timeout(SOON, one.connect(other.address().unwrap())).await.unwrap().unwrap();
     assert_eq!(peer, other.id());
     (one, other)
@@ -33,9 +33,21 @@ async fn text(socket: &MeshSocket) -> String {
     message.packets()[0].as_str().unwrap().to_owned()
 }
 
-#[tokio::test]
-async fn a_receipt_tells_the_id_and_the_peers() {
-    let (one, other) = pair().await;
+rs2p_testkit::in_all_modes! {
+    MeshSocket::builder;
+    a_receipt_tells_the_id_and_the_peers,
+    a_node_of_another_network_is_no_peer,
+    messages_to_one_node_wait_for_room,
+    seeds_are_dialled_until_they_are_there,
+    the_status_tells_of_peers_traffic_and_problems,
+    a_limit_for_frames_applies_to_what_is_sent_and_received,
+    a_closed_node_says_so,
+    a_node_with_a_new_address_announces_it_to_its_peers,
+    a_banned_node_stays_away_until_it_is_wanted_again,
+}
+
+async fn a_receipt_tells_the_id_and_the_peers(builder: fn() -> MeshBuilder) {
+    let (one, other) = pair(builder).await;
     let receipt = one.send(["hello".into()]).await.unwrap();
     assert_eq!(receipt.peers, 1);
     let message = timeout(SOON, other.recv()).await.unwrap().unwrap();
@@ -51,10 +63,9 @@ async fn without_peers_nothing_is_sent_and_that_is_told() {
     assert!(matches!(error, MeshError::Send(SendError::NoPeers)));
 }
 
-#[tokio::test]
-async fn a_node_of_another_network_is_no_peer() {
-    let one = MeshSocket::builder().subnet("one").start().await.unwrap();
-    let other = MeshSocket::builder().subnet("other").start().await.unwrap();
+async fn a_node_of_another_network_is_no_peer(builder: fn() -> MeshBuilder) {
+    let one = builder().subnet("one").start().await.unwrap();
+    let other = builder().subnet("other").start().await.unwrap();
     let refused = timeout(SOON, one.connect(other.address().unwrap())).await.unwrap();
     assert!(refused.unwrap_err().is_other_network());
     assert!(one.peers().unwrap().is_empty());
@@ -71,13 +82,12 @@ async fn nobody_there_is_told_with_the_address() {
     assert!(error.to_string().contains(&address.to_string()));
 }
 
-#[tokio::test]
-async fn messages_to_one_node_wait_for_room() {
+async fn messages_to_one_node_wait_for_room(builder: fn() -> MeshBuilder) {
     let link = LinkConfig { soft_send_limit: 2_000, ..LinkConfig::default() };
     let config = MeshConfig { link, ..MeshConfig::default() };
-    let one = MeshSocket::builder().mesh_config(config).start().await.unwrap();
+    let one = builder().mesh_config(config).start().await.unwrap();
     let inbox = StreamConfig { events: 4, ..StreamConfig::default() };
-    let other = MeshSocket::builder().inbox(inbox).start().await.unwrap();
+    let other = builder().inbox(inbox).start().await.unwrap();
     one.connect(other.address().unwrap()).await.unwrap();
     let to = other.id();
     let sending: Vec<_> = (0..50)
@@ -148,11 +158,10 @@ async fn a_busy_sender_leaves_time_to_the_links_of_its_thread() {
     }
 }
 
-#[tokio::test]
-async fn seeds_are_dialled_until_they_are_there() {
+async fn seeds_are_dialled_until_they_are_there(builder: fn() -> MeshBuilder) {
     let network = Memory::new();
     let seed: Endpoint = "127.0.0.1:4444".parse().unwrap();
-    let early = MeshSocket::builder()
+    let early = builder()
         .transport(network.clone())
         .listen("127.0.0.1:1".parse::<Endpoint>().unwrap())
         .seeds([seed.clone()])
@@ -160,7 +169,7 @@ async fn seeds_are_dialled_until_they_are_there() {
         .await
         .unwrap();
     let mut events = early.events().unwrap();
-    let late = MeshSocket::builder().transport(network).listen(seed).start().await.unwrap();
+    let late = builder().transport(network).listen(seed).start().await.unwrap();
     loop {
         if let MeshEvent::Connected(peer) = timeout(SOON, events.recv()).await.unwrap().unwrap() {
             assert_eq!(peer.id, late.id());
@@ -169,9 +178,8 @@ async fn seeds_are_dialled_until_they_are_there() {
     }
 }
 
-#[tokio::test]
-async fn the_status_tells_of_peers_traffic_and_problems() {
-    let (one, other) = pair().await;
+async fn the_status_tells_of_peers_traffic_and_problems(builder: fn() -> MeshBuilder) {
+    let (one, other) = pair(builder).await;
     one.whisper(["x".repeat(1_000).into()]).await.unwrap();
     text(&other).await;
     let (status, traffic) = other.status().unwrap();
@@ -183,13 +191,12 @@ async fn the_status_tells_of_peers_traffic_and_problems() {
     assert!(one.peers().unwrap().is_empty());
 }
 
-#[tokio::test]
-async fn a_limit_for_frames_applies_to_what_is_sent_and_received() {
+async fn a_limit_for_frames_applies_to_what_is_sent_and_received(builder: fn() -> MeshBuilder) {
     let limits = Limits { frame: 100_000, ..Limits::default() };
     let link = LinkConfig { limits, ..LinkConfig::default() };
     let config = MeshConfig { link, ..MeshConfig::default() };
-    let small = MeshSocket::builder().mesh_config(config).start().await.unwrap();
-    let other = start().await;
+    let small = builder().mesh_config(config).start().await.unwrap();
+    let other = builder().start().await.unwrap();
     other.connect(small.address().unwrap()).await.unwrap();
     // Bytes that cannot be compressed.
     let packet: Vec<u8> = (0..200_000_u64).map(|n| ((n * n * 40_503) >> 12) as u8).collect();
@@ -207,9 +214,8 @@ async fn a_limit_for_frames_applies_to_what_is_sent_and_received() {
     assert!(end.to_string().contains("100000"), "{end}");
 }
 
-#[tokio::test]
-async fn a_closed_node_says_so() {
-    let (one, other) = pair().await;
+async fn a_closed_node_says_so(builder: fn() -> MeshBuilder) {
+    let (one, other) = pair(builder).await;
     let clone = one.clone();
     one.close().await;
     assert!(matches!(clone.peers(), Err(MeshError::Stopped(_))));
@@ -220,9 +226,8 @@ async fn a_closed_node_says_so() {
     }
 }
 
-#[tokio::test]
-async fn a_node_with_a_new_address_announces_it_to_its_peers() {
-    let (one, other) = pair().await;
+async fn a_node_with_a_new_address_announces_it_to_its_peers(builder: fn() -> MeshBuilder) {
+    let (one, other) = pair(builder).await;
     let new: Endpoint = "192.0.2.7:4444".parse().unwrap();
     let address = Some(new.clone());
     other
@@ -306,9 +311,8 @@ async fn values_of_any_type_with_serde_can_be_sent() {
     assert!(error.starts_with("the message has another form than expected: "), "{error}");
 }
 
-#[tokio::test]
-async fn a_banned_node_stays_away_until_it_is_wanted_again() {
-    let (one, two) = pair().await;
+async fn a_banned_node_stays_away_until_it_is_wanted_again(builder: fn() -> MeshBuilder) {
+    let (one, two) = pair(builder).await;
     let hour = Duration::from_secs(3_600);
     one.ban(two.id(), hour).unwrap();
     assert!(one.peers().unwrap().is_empty());

@@ -37,9 +37,22 @@ fn text(node: &SyncSocket, key: &str) -> Option<String> {
     Some(node.get(key).unwrap()?.as_str().unwrap().to_owned())
 }
 
-#[tokio::test]
-async fn what_one_writes_the_other_has_and_may_not_change() {
-    let (one, two) = (start().await, start().await);
+rs2p_testkit::in_all_modes! {
+    SyncSocket::builder;
+    what_one_writes_the_other_has_and_may_not_change,
+    simultaneous_deltas_and_updates_reach_all_nodes,
+    an_update_tells_who_wrote_it,
+    a_node_comes_back_with_its_records_and_its_id,
+    a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps_them,
+    what_others_write_is_kept_as_well,
+    a_watch_reports_what_is_there_and_then_every_change_of_its_keys,
+    a_lock_has_one_holder_at_a_time_and_a_growing_token,
+    a_value_expires_and_an_absent_key_is_set_once,
+    a_node_that_has_just_joined_does_not_take_leased_keys,
+}
+
+async fn what_one_writes_the_other_has_and_may_not_change(builder: fn() -> SyncBuilder) {
+    let (one, two) = (builder().start().await.unwrap(), builder().start().await.unwrap());
     two.connect(one.address().unwrap()).await.unwrap();
     one.set("colour", "green").await.unwrap();
     until(&two, |two| text(two, "colour").as_deref() == Some("green")).await;
@@ -47,7 +60,7 @@ async fn what_one_writes_the_other_has_and_may_not_change() {
     assert_eq!(entry.meta.owner.node_id(), Some(one.id()));
     let refused = two.set("colour", "red").await.unwrap_err();
     let SyncError::Write(WriteError::Leased { owner, until: end, .. }) = &refused else {
-        panic!("{refused}")
+        unreachable!("{refused}")
     };
     assert_eq!((owner, Some(*end)), (&entry.meta.owner, entry.meta.lease_end));
     assert!(refused.to_string().contains(&one.id().to_string()), "{refused}");
@@ -77,9 +90,34 @@ async fn a_node_that_has_caught_up_can_read_every_key() {
     read_by_newcomers(2, "19999".to_owned()).await;
 }
 
-#[tokio::test]
-async fn an_update_tells_who_wrote_it() {
-    let (one, two) = (start().await, start().await);
+async fn simultaneous_deltas_and_updates_reach_all_nodes(builder: fn() -> SyncBuilder) {
+    let node = async || builder().leasing(false).start().await.unwrap();
+    let (one, two, late) = (node().await, node().await, node().await);
+    two.connect(one.address().unwrap()).await.unwrap();
+    one.mesh().joined(1).await.unwrap();
+    for node in [&one, &two] {
+        timeout(DEADLINE, node.caught_up()).await.unwrap().unwrap();
+    }
+    for (node, first) in [(&one, 0), (&two, 10)] {
+        // Without an await, so that neither node hears of the other's.
+        for number in first..first + 10 {
+            let delta = [(number.into(), 1.into())];
+            node.mesh().protocol::<rs2p_sync::Replica>().unwrap().with(|sync, cx| sync.apply_delta(cx, "map", &delta)).unwrap().unwrap();
+        }
+    }
+    one.update([("a", "1"), ("b", "2")]).await.unwrap();
+    let has_all = |node: &SyncSocket| {
+        let map = node.get("map").unwrap();
+        text(node, "b").is_some() && map.is_some_and(|it| it.as_map().unwrap().len() == 20)
+    };
+    until(&one, has_all).await;
+    until(&two, has_all).await;
+    late.connect(two.address().unwrap()).await.unwrap();
+    until(&late, has_all).await;
+}
+
+async fn an_update_tells_who_wrote_it(builder: fn() -> SyncBuilder) {
+    let (one, two) = (builder().start().await.unwrap(), builder().start().await.unwrap());
     let mut events = two.events().unwrap();
     two.connect(one.address().unwrap()).await.unwrap();
     one.apply_delta("map", [("a".into(), 1.into())]).await.unwrap();
@@ -95,11 +133,10 @@ async fn an_update_tells_who_wrote_it() {
     assert_eq!(meta.owner.node_id(), Some(one.id()));
 }
 
-#[tokio::test]
-async fn a_node_comes_back_with_its_records_and_its_id() {
+async fn a_node_comes_back_with_its_records_and_its_id(builder: fn() -> SyncBuilder) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("dictionary");
-    let node = in_file(&path).start().await.unwrap();
+    let node = builder().store(&path).start().await.unwrap();
     let id = node.id();
     node.set("kept", "yes").await.unwrap();
     node.set("deleted", "no").await.unwrap();
@@ -107,35 +144,36 @@ async fn a_node_comes_back_with_its_records_and_its_id() {
     node.close().await.unwrap();
     drop(node);
 
-    let node = in_file(&path).start().await.unwrap();
+    let node = builder().store(&path).start().await.unwrap();
     assert_eq!(node.id(), id);
     assert_eq!(text(&node, "kept").as_deref(), Some("yes"));
     assert_eq!(node.status().unwrap().tombstones, 1);
     // Its lease is still its own.
     node.set("kept", "still").await.unwrap();
 
-    let second = in_file(&path).start().await.unwrap_err();
+    let second = builder().store(&path).start().await.unwrap_err();
     assert!(matches!(second, SyncStartError::Store(StoreError::InUse { .. })), "{second}");
     node.close().await.unwrap();
     drop(node);
-    for other in [in_file(&path).leasing(false), in_file(&path).subnet("another")] {
+    for other in [builder().store(&path).leasing(false), builder().store(&path).subnet("another")] {
         let other = other.start().await.unwrap_err();
         assert!(matches!(other, SyncStartError::Store(StoreError::OtherKind { .. })), "{other}");
     }
-    let node = in_file(&path).start().await.unwrap();
+    let node = builder().store(&path).start().await.unwrap();
     node.update([("a", 1), ("b", 2)]).await.unwrap();
     node.close().await.unwrap();
-    let node = in_file(&path).start().await.unwrap();
+    let node = builder().store(&path).start().await.unwrap();
     assert_eq!(node.len().unwrap(), 3);
 }
 
-#[tokio::test]
-async fn a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps_them() {
+async fn a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps_them(
+    builder: fn() -> SyncBuilder,
+) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("dictionary");
-    let one = start().await;
+    let one = builder().start().await.unwrap();
     let join = async || {
-        let two = in_file(&path).start().await.unwrap();
+        let two = builder().store(&path).start().await.unwrap();
         two.connect(one.address().unwrap()).await.unwrap();
         timeout(DEADLINE, two.caught_up()).await.unwrap().unwrap();
         two
@@ -187,18 +225,18 @@ async fn a_write_that_the_end_of_its_node_overtakes_is_in_the_file() {
     assert_eq!(text(&in_file(&path).start().await.unwrap(), "key").as_deref(), Some("yes"));
 }
 
-#[tokio::test]
-async fn what_others_write_is_kept_as_well() {
+async fn what_others_write_is_kept_as_well(builder: fn() -> SyncBuilder) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("dictionary");
-    let (one, two) = (start().await, in_file(&path).start().await.unwrap());
+    let (one, two) =
+        (builder().start().await.unwrap(), builder().store(&path).start().await.unwrap());
     two.connect(one.address().unwrap()).await.unwrap();
     one.set("theirs", "yes").await.unwrap();
     until(&two, |two| text(two, "theirs").is_some()).await;
     two.save().await.unwrap();
     two.close().await.unwrap();
     drop(two);
-    let two = in_file(&path).start().await.unwrap();
+    let two = builder().store(&path).start().await.unwrap();
     let entry = two.entry("theirs").unwrap().unwrap();
     assert_eq!(entry.meta.owner.node_id(), Some(one.id()));
 }
@@ -263,9 +301,10 @@ async fn changes(watch: &mut Watch, count: usize) -> Vec<String> {
     changes
 }
 
-#[tokio::test]
-async fn a_watch_reports_what_is_there_and_then_every_change_of_its_keys() {
-    let (one, two) = (start().await, start().await);
+async fn a_watch_reports_what_is_there_and_then_every_change_of_its_keys(
+    builder: fn() -> SyncBuilder,
+) {
+    let (one, two) = (builder().start().await.unwrap(), builder().start().await.unwrap());
     one.update([("a/1", 1), ("a/2", 2), ("b", 3)]).await.unwrap();
     two.connect(one.address().unwrap()).await.unwrap();
     two.caught_up().await.unwrap();
@@ -291,9 +330,8 @@ async fn a_watch_reports_what_is_there_and_then_every_change_of_its_keys() {
     assert_eq!(timeout(DEADLINE, watch.recv()).await.unwrap(), None);
 }
 
-#[tokio::test]
-async fn a_lock_has_one_holder_at_a_time_and_a_growing_token() {
-    let (one, two) = (start().await, start().await);
+async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> SyncBuilder) {
+    let (one, two) = (builder().start().await.unwrap(), builder().start().await.unwrap());
     two.connect(one.address().unwrap()).await.unwrap();
     two.caught_up().await.unwrap();
     one.mesh().joined(1).await.unwrap();
@@ -317,7 +355,7 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token() {
     drop(second);
     assert_eq!(text(&one, "job").as_deref(), Some("mine"), "what is not its own it leaves alone");
 
-    let free = SyncSocket::builder().leasing(false).start().await.unwrap();
+    let free = builder().leasing(false).start().await.unwrap();
     assert!(matches!(free.lock("job", lease).await, Err(LockError::NoLeases)));
 }
 
@@ -345,9 +383,8 @@ async fn many_tasks_that_want_a_lock_get_it_one_after_the_other() {
     assert!(!node.contains("job").unwrap());
 }
 
-#[tokio::test]
-async fn a_value_expires_and_an_absent_key_is_set_once() {
-    let node = start().await;
+async fn a_value_expires_and_an_absent_key_is_set_once(builder: fn() -> SyncBuilder) {
+    let node = builder().start().await.unwrap();
     let options = WriteOptions::new().expire_after(Duration::from_secs(1));
     node.set_with("session", "open", options).await.unwrap();
     assert!(!node.set_if_absent("session", "new").await.unwrap());
@@ -355,13 +392,12 @@ async fn a_value_expires_and_an_absent_key_is_set_once() {
     assert!(node.set_if_absent("session", "new").await.unwrap());
 }
 
-#[tokio::test]
-async fn a_node_that_has_just_joined_does_not_take_leased_keys() {
-    let one = start().await;
+async fn a_node_that_has_just_joined_does_not_take_leased_keys(builder: fn() -> SyncBuilder) {
+    let one = builder().start().await.unwrap();
     one.set("colour", "green").await.unwrap();
     for by_seed in [true, false] {
         let seeds = by_seed.then(|| one.address().unwrap().into());
-        let new = SyncSocket::builder().seeds(seeds).start().await.unwrap();
+        let new = builder().seeds(seeds).start().await.unwrap();
         if !by_seed {
             new.connect(one.address().unwrap()).await.unwrap();
         }

@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "the messages of a test are valid, or the test fails")]
 
 mod bench;
+mod modes;
 mod peer;
 mod recording;
 
