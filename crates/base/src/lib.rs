@@ -78,6 +78,8 @@ mod vec_map;
 
 pub use crypto::authentication::Authentication;
 #[doc(hidden)]
+pub use crypto::authentication::Verifier;
+#[doc(hidden)]
 pub use crypto::batch::{MAX_BATCH, sign_batch};
 #[cfg(feature = "noise")]
 pub use crypto::fingerprint::Fingerprint;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use rand::Rng;
-use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time};
+use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
 use rs2p_wire::{MainFlag, MessageId, Value};
 
 use crate::error::{DeliverError, SendError};
@@ -137,6 +137,13 @@ pub trait Protocol: Sized + Send + 'static {
     /// announcements.
     fn versions(&self) -> Vec<ProtocolVersion> {
         vec![ProtocolVersion::new(Self::NAME, Self::VERSION).since(Self::OLDEST_VERSION)]
+    }
+
+    /// Verifies signatures inside the protocol's messages, outside the node's lock. A message has one mark for the
+    /// result, so only the first protocol of a node that has a verifier gets it.
+    #[doc(hidden)]
+    fn verifier(&self) -> Option<Verifier> {
+        None
     }
 
     /// Whether a message belongs to this protocol. Override it only if the protocol does not mark

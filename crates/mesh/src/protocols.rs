@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use rs2p_base::{Deadlines, Identity, NodeId, ProtocolVersion, RequestId, Time};
+use rs2p_base::{Deadlines, Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
 use rs2p_wire::MessageId;
 
 use crate::error::DeliverError;
@@ -91,6 +91,7 @@ trait Member: Send {
     fn as_any_mut(&mut self) -> &mut dyn Any;
     fn configure(&mut self, init: &mut MeshInit);
     fn set_identity(&mut self, identity: &Identity);
+    fn verifier(&self) -> Option<Verifier>;
     fn versions(&self) -> Vec<ProtocolVersion>;
     fn accepts(&self, message: &Received) -> bool;
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>);
@@ -148,6 +149,10 @@ impl<P: Protocol> Member for Hosted<P> {
 
     fn set_identity(&mut self, identity: &Identity) {
         self.protocol.set_identity(identity);
+    }
+
+    fn verifier(&self) -> Option<Verifier> {
+        self.protocol.verifier()
     }
 
     fn versions(&self) -> Vec<ProtocolVersion> {
@@ -263,6 +268,10 @@ impl Protocol for Protocols {
 
     fn set_identity(&mut self, identity: &Identity) {
         self.members.iter_mut().for_each(|member| member.set_identity(identity));
+    }
+
+    fn verifier(&self) -> Option<Verifier> {
+        self.members.iter().find_map(|member| member.verifier())
     }
 
     fn completes(event: &AnyEvent) -> Option<RequestId> {

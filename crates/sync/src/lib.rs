@@ -76,6 +76,7 @@ mod messages;
 mod migration;
 mod options;
 mod owner;
+mod proof;
 mod record;
 mod remote;
 mod replica;

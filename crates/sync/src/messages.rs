@@ -47,8 +47,8 @@ pub(crate) struct Trailer {
 
 impl Trailer {
     /// Behind a message of this owner. `None` if a legacy peer wrote it.
-    pub(crate) fn read(received: &Received, limits: &Limits, owner: &Owner) -> Option<Self> {
-        let mut values = received.message().trailer(limits)?.as_array()?;
+    pub(crate) fn read(message: &Message, limits: &Limits, owner: &Owner) -> Option<Self> {
+        let mut values = message.trailer(limits)?.as_array()?;
         let is_extended = match values.len() {
             5 => false,
             7 => true,
@@ -60,7 +60,7 @@ impl Trailer {
         let content = number()?;
         let ttl = if is_extended { u32::try_from(number()?).ok()? } else { 0 };
         let signature = if is_extended { read_signature(&values.next()?)? } else { None };
-        let (owner, time) = (owner.clone(), received.time());
+        let (owner, time) = (owner.clone(), message.time());
         let stamp = Stamp { term, start, owner, time, seq, lease, ttl };
         Some(Self { stamp, content, signature })
     }
@@ -173,12 +173,12 @@ fn read_stamp(payload: &mut Elements<'_>, owner: Owner) -> Option<Stamp> {
 
 /// The records of a message, all or none.
 pub(crate) fn read_records<'a>(
-    received: &'a Received,
+    message: &'a Message,
     limits: &Limits,
     owners: &mut Owners,
     source: Source,
 ) -> Option<Vec<(&'a [u8], Record)>> {
-    let mut payload = received.message().elements(limits).ok()?;
+    let mut payload = message.elements(limits).ok()?;
     let mut known = Vec::new();
     for owner in payload.nth(1)?.as_array()? {
         known.push(owners.intern(owner.text_bytes()?, owner.encoding()?)?);

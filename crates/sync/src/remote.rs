@@ -53,7 +53,8 @@ impl Remote<'_> {
         let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
         let told = value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
         self.relay(cx, received, (key, &written), told, &owner);
-        let Some(Trailer { stamp, signature, .. }) = Trailer::read(received, &limits, &owner)
+        let Some(Trailer { stamp, signature, .. }) =
+            Trailer::read(received.message(), &limits, &owner)
         else {
             let verdict = judge_legacy(cx, self.store, key, value, &owner, received);
             self.store.count(verdict);
@@ -63,7 +64,7 @@ impl Remote<'_> {
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
-        let verdict = self.store.adopt(cx, key, record, false);
+        let verdict = self.store.adopt(cx, key, record, received.message().is_verified());
         self.store.count(verdict);
     }
 
@@ -82,7 +83,7 @@ impl Remote<'_> {
         };
         self.relay(cx, received, (key, &written), WriteKind::Delta, &owner);
         let held = self.store.table.get(key);
-        let trailer = Trailer::read(received, &limits, &owner);
+        let trailer = Trailer::read(received.message(), &limits, &owner);
         if let (Some(trailer), Some(held)) = (&trailer, held)
             && self.store.config.leasing
             && held.stamp.cmp(&trailer.stamp).is_ge()
@@ -214,11 +215,11 @@ impl Remote<'_> {
     /// Holds the records of a message that win. Returns how many; `None` if the message makes no sense.
     fn take_records(&mut self, cx: &mut Cx<'_>, received: &Received) -> Option<u64> {
         let (limits, source) = (limits(cx), self.store.source(received));
-        let records = read_records(received, &limits, &mut self.store.owners, source)?;
+        let records = read_records(received.message(), &limits, &mut self.store.owners, source)?;
         let mut taken = 0;
         for (key, record) in records {
             let before = self.legacy.before_change(self.store, key);
-            let verdict = self.store.adopt(cx, key, record, false);
+            let verdict = self.store.adopt(cx, key, record, received.message().is_verified());
             if verdict == Verdict::Taken {
                 taken += 1;
                 self.legacy.pass_on(self.store, key, before, Some(received.neighbour()));
@@ -276,6 +277,9 @@ impl Remote<'_> {
 
 /// Whether a message is a broadcast that its sender has signed.
 fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
+    if received.message().is_verified() {
+        return true;
+    }
     let context = cx.mesh().local().protocol_text().clone();
     received.kind() == MainFlag::Broadcast
         && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()

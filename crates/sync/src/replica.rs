@@ -10,7 +10,9 @@ mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, Time};
+use rs2p_base::{
+    Capability, Handshake, LinkId, NetworkId, NodeId, ProtocolVersion, Time, Verifier,
+};
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -23,6 +25,7 @@ use crate::legacy::Legacy;
 use crate::merges;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
+use crate::proof;
 use crate::remote::Remote;
 use crate::shares::Source;
 use crate::status::SyncStatus;
@@ -138,6 +141,10 @@ impl Protocol for Replica {
             peer.can(Self::CAPABILITY).then_some(if peer.instance.is_some() { 2 } else { 1 })
         };
         vec![ProtocolVersion::new(Self::NAME, Self::VERSION).if_unannounced(version)]
+    }
+
+    fn verifier(&self) -> Option<Verifier> {
+        Some(proof::verify)
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {

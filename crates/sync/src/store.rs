@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
-use rs2p_mesh::{Mesh, Received};
+use rs2p_mesh::Received;
 use rs2p_wire::RawValue;
 
 use crate::config::SyncConfig;
@@ -15,6 +15,7 @@ use crate::journal::Journal;
 use crate::key::{Key, to_bytes};
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
+use crate::proof::is_signed;
 use crate::record::Record;
 use crate::shares::Source;
 use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
@@ -163,7 +164,11 @@ impl Store {
             Some(std::cmp::Ordering::Equal) => return Verdict::Known,
             _ => {}
         }
-        if self.signs && !is_proven && !is_signed(cx, key, &record) {
+        let local = cx.mesh().local();
+        if self.signs
+            && !is_proven
+            && !is_signed(key, &record, local.protocol_text(), &local.config().limits)
+        {
             self.counts.unsigned += 1;
             return Verdict::Forged;
         }
@@ -443,12 +448,4 @@ impl Store {
             expiry: stamp.expiry().map(Time::from_secs),
         }
     }
-}
-
-/// Whether the owner of a record has signed it.
-fn is_signed(cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
-    let Some(signature) = &record.signature else { return false };
-    let message = store_message(key, record, &limits(cx));
-    let mesh: &Mesh = cx.mesh();
-    message.is_some_and(|message| mesh.is_signed(&message, signature))
 }

@@ -102,7 +102,12 @@ async fn simultaneous_deltas_and_updates_reach_all_nodes(builder: fn() -> SyncBu
         // Without an await, so that neither node hears of the other's.
         for number in first..first + 10 {
             let delta = [(number.into(), 1.into())];
-            node.mesh().protocol::<rs2p_sync::Replica>().unwrap().with(|sync, cx| sync.apply_delta(cx, "map", &delta)).unwrap().unwrap();
+            node.mesh()
+                .protocol::<rs2p_sync::Replica>()
+                .unwrap()
+                .with(|sync, cx| sync.apply_delta(cx, "map", &delta))
+                .unwrap()
+                .unwrap();
         }
     }
     one.update([("a", "1"), ("b", "2")]).await.unwrap();
@@ -421,6 +426,34 @@ async fn values_of_any_type_are_read_and_written() {
     assert_eq!(node.get_as::<Limits>("none").unwrap(), None);
     node.set("limits", 5).await.unwrap();
     assert!(node.get_as::<Limits>("limits").is_err());
+}
+
+#[tokio::test]
+async fn a_member_cannot_write_in_the_name_of_another_if_members_sign() {
+    use rs2p_wire::{MainFlag, Value};
+    let key = rs2p_base::NetworkKey::generate().unwrap().with_signatures(true);
+    let start = async || SyncSocket::builder().key(key.clone()).start().await.unwrap();
+    let (node, forger) = (start().await, start().await);
+    node.set("key", "genuine").await.unwrap();
+    forger.connect(node.address().unwrap()).await.unwrap();
+    until(&forger, |forger| forger.contains("key").unwrap()).await;
+    let meta = node.entry("key").unwrap().unwrap().meta;
+    let owner = Value::Binary(meta.owner.text().into());
+    let mut payload = vec![0x2b.into(), Value::Array(vec![owner]), "key".into(), "forged".into()];
+    let (term, time) = (meta.term + 1, meta.timestamp);
+    payload.extend([0, term, time, time, 0, 3_600, 0].map(Value::from));
+    payload.push(Value::Binary(vec![7; 96]));
+    for kind in [MainFlag::Broadcast, MainFlag::Whisper] {
+        let sent = forger.mesh().protocol::<rs2p_sync::Replica>().unwrap().with(|_, cx| {
+            let now = cx.now();
+            cx.mesh().broadcast_payload(now, kind, &payload)
+        });
+        sent.unwrap().unwrap();
+    }
+    forger.set("last", 1).await.unwrap();
+    until(&node, |node| node.contains("last").unwrap()).await;
+    assert_eq!(node.status().unwrap().counts.unsigned, 2);
+    assert_eq!(text(&node, "key").as_deref(), Some("genuine"));
 }
 
 /// What a later release would announce.

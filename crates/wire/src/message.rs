@@ -39,6 +39,7 @@ pub struct Message {
     head: Head,
     /// Whether the payload has passed [`validate`](Self::validate).
     is_validated: bool,
+    is_verified: bool,
 }
 
 /// What stands before the payload, read once.
@@ -108,7 +109,7 @@ impl Message {
 
     /// A frame of this node's own, and what its body begins with.
     pub(crate) fn sealed(frame: Frame, head: Head) -> Self {
-        Self { frame, head, is_validated: false }
+        Self { frame, head, is_validated: false, is_verified: false }
     }
 
     /// Returns the same message with another id. It appends a number, which all nodes ignore.
@@ -125,7 +126,12 @@ impl Message {
         }
         let mut pieces = Pieces::copied(length, &plain[LENGTH..]);
         pieces.unsigned(nonce);
-        Ok(Self { frame: pieces.frame(), head: self.head, is_validated: self.is_validated })
+        Ok(Self {
+            frame: pieces.frame(),
+            head: self.head,
+            is_validated: self.is_validated,
+            is_verified: false,
+        })
     }
 
     /// Appends the author's signature, which nodes without support for it ignore. The signature
@@ -164,7 +170,12 @@ impl Message {
         }
         let mut pieces = Pieces::copied(length, &plain[LENGTH..]);
         parts.iter().for_each(|part| pieces.bytes(part));
-        Ok(Self { frame: pieces.frame(), head: self.head, is_validated: self.is_validated })
+        Ok(Self {
+            frame: pieces.frame(),
+            head: self.head,
+            is_validated: self.is_validated,
+            is_verified: false,
+        })
     }
 
     /// Returns the signed bytes, their path and the signature of their batch, which is not verified.
@@ -194,7 +205,7 @@ impl Message {
     #[inline(always)]
     pub fn parse(frame: Frame) -> Result<Self, MessageError> {
         let head = Head::read(frame.body())?;
-        Ok(Self { frame, head, is_validated: false })
+        Ok(Self { frame, head, is_validated: false, is_verified: false })
     }
 
     /// The same message in memory of its own: see [`Frame::detach`].
@@ -330,6 +341,20 @@ impl Message {
         self.validate(limits)?;
         self.is_validated = true;
         Ok(self)
+    }
+
+    /// Records that this node has verified the signatures in the message. It does not travel with the message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_verified(self) -> Self {
+        Self { is_verified: true, ..self }
+    }
+
+    /// Whether it has passed [`into_verified`](Self::into_verified).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_verified(&self) -> bool {
+        self.is_verified
     }
 
     /// The encoded message, byte for byte as its author wrote it.

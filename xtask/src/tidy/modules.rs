@@ -40,6 +40,7 @@ const SYNC: Layers = &[
     &["compare", "legacy", "clock_repair"],
     &["catch_up"],
     &["store"],
+    &["proof"],
     &["messages", "table", "journal"],
     &["record"],
     &["context", "config", "delta", "error", "event", "merkle", "options", "shares", "status"],

@@ -10,6 +10,11 @@ use crate::link::handshake::Handshake;
 use crate::machine::CloseReason;
 use crate::node_id::NodeId;
 
+/// Verifies the signatures inside a protocol's message, for a context. A broadcast has the valid signature of its
+/// sender by then. `false` leaves the decision to the protocol.
+#[doc(hidden)]
+pub type Verifier = fn(&Message, &str, &Limits) -> bool;
+
 /// Verifies that the messages on one link come from their claimed senders. Drivers call it for each
 /// message.
 #[derive(Clone, Debug)]

@@ -32,6 +32,7 @@ use super::receive_memory::ReceiveMemory;
 use super::send_queue::{Full, Queued, SendMemory, SendQueue};
 use super::transport::{Connection, Transport};
 use super::udp::{Batch, Udp};
+use super::verification::Verification;
 use super::write_link::Outbound;
 use crate::endpoint::Endpoint;
 use crate::limit::PeerLimit;
@@ -44,6 +45,7 @@ use rs2p_wire::RawFrame;
 pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) clock: Clock,
     pub(super) config: NetConfig,
+    pub(super) verification: Option<Verification>,
     pub(super) traffic: Traffic,
     slots: Arc<LinkSlots>,
     pub(super) receive_memory: Arc<ReceiveMemory>,
@@ -102,6 +104,7 @@ where
         transport: Arc<dyn Transport>,
         datagrams: Vec<Arc<Udp>>,
         config: NetConfig,
+        verification: Option<Verification>,
     ) -> Self {
         let typed = Arc::new(Driver {
             state: MachineLock::new(State {
@@ -117,6 +120,7 @@ where
             send_memory: SendMemory::new(config.send_memory),
             decompressions: Semaphore::new(1),
             config,
+            verification,
             traffic: Traffic::default(),
             room: Arc::default(),
             flushed: Notify::new(),

@@ -57,6 +57,7 @@ mod tcp;
 mod tls;
 mod transport;
 mod udp;
+mod verification;
 #[cfg(feature = "websocket")]
 mod websocket;
 mod write_link;

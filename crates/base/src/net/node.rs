@@ -22,6 +22,8 @@ use super::problems::NetProblem;
 use super::receive;
 use super::transport::{Connection, Incoming, Listener, Transport};
 use super::udp::Udp;
+use super::verification::Verification;
+use crate::crypto::authentication::Verifier;
 use crate::endpoint::Endpoint;
 use crate::limit::LimitReport;
 use crate::link::out_frame::OutFrame;
@@ -34,6 +36,7 @@ use rs2p_machine::{Machine, RequestId};
 pub struct NodeBuilder {
     transport: Arc<dyn Transport>,
     config: NetConfig,
+    verifier: Option<Verifier>,
     listeners: Vec<(Box<dyn Listener>, SocketAddr)>,
     /// Those of other transports.
     others: Vec<(Box<dyn Listener>, SocketAddr)>,
@@ -47,6 +50,7 @@ impl NodeBuilder {
         Self {
             transport: Arc::new(transport),
             config: NetConfig::default(),
+            verifier: None,
             listeners: Vec::new(),
             others: Vec::new(),
             datagrams: Vec::new(),
@@ -57,6 +61,14 @@ impl NodeBuilder {
     #[must_use]
     pub fn config(mut self, config: NetConfig) -> Self {
         self.config = config;
+        self
+    }
+
+    /// Sets what the task of a link verifies in a network that signs, before it takes the lock of the machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn verifier(mut self, verifier: Option<Verifier>) -> Self {
+        self.verifier = verifier;
         self
     }
 
@@ -122,10 +134,13 @@ impl NodeBuilder {
         M: Machine<Payload = OutFrame> + Send + 'static,
         M::Event: Clone + Send + 'static,
     {
-        let Self { transport, config, mut listeners, others, datagrams } = self;
+        let Self { transport, config, verifier, mut listeners, others, datagrams } = self;
         listeners.extend(others);
         let sockets = datagrams.iter().map(|(socket, _)| socket.clone()).collect();
-        let driver = TypedDriver::new(machine, transport, sockets, config);
+        let signed_for = config.signed_for.clone();
+        let verification =
+            verifier.zip(signed_for).map(|(it, context)| Verification::new(it, context));
+        let driver = TypedDriver::new(machine, transport, sockets, config, verification);
         spawn_tasks(&driver.any, listeners, datagrams);
         // The machine can have outputs from the start.
         driver.with(|_, _| {});

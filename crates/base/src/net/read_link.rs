@@ -337,6 +337,10 @@ impl Inbound {
                 // The id of a broadcast is needed several times: compute it once, outside the lock.
                 let is_whisper = message.kind() == MainFlag::Whisper;
                 let message = if is_whisper { message } else { message.with_digest() };
+                let message = match &self.driver.verification {
+                    Some(verification) => verification.mark(message, limits),
+                    None => message,
+                };
                 Input::Message { link, message }
             }
             Err(error) => {

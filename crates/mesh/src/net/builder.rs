@@ -336,7 +336,8 @@ impl MeshBuilder {
             self.mesh.signer = is_signed.then_some(identity);
             let net = NetConfig { limits, signed_for, ..self.net };
             let advertise = self.advertise.or_else(|| transport.advertised());
-            let mut builder = NodeBuilder::new(transport).config(net);
+            let mut builder =
+                NodeBuilder::new(transport).config(net).verifier(self.protocols.verifier());
             let address = match self.listen {
                 Some(listen) => Some(builder.listen(listen).await?),
                 None => None,

@@ -28,8 +28,13 @@ impl Machine for Echo {
 
 #[tokio::test]
 async fn a_stopped_node_waits_for_no_reader() {
-    let typed =
-        TypedDriver::new(Echo(false), Arc::new(Memory::new()), Vec::new(), NetConfig::default());
+    let typed = TypedDriver::new(
+        Echo(false),
+        Arc::new(Memory::new()),
+        Vec::new(),
+        NetConfig::default(),
+        None,
+    );
     let driver = &typed.any;
     let paced = StreamConfig { events: 1, backpressure: true, ..StreamConfig::default() };
     let (subscriber, _unread) = stream(paced, driver.room.clone(), |_| Some(()), |()| 0);
@@ -43,7 +48,7 @@ async fn a_stopped_node_waits_for_no_reader() {
 #[tokio::test]
 async fn a_flood_of_inputs_is_handled_in_parts() {
     let network = Arc::new(Memory::new());
-    let driver = TypedDriver::new(Echo(false), network, Vec::new(), NetConfig::default()).any;
+    let driver = TypedDriver::new(Echo(false), network, Vec::new(), NetConfig::default(), None).any;
     let (ours, _theirs) = tokio::io::duplex(64);
     let (reader, writer) = tokio::io::split(ours);
     let remote = SocketAddr::from(([127, 0, 0, 1], 1));

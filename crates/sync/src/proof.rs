@@ -1,0 +1,99 @@
+//! Verifies the signatures of records.
+//!
+//! The task that reads a link calls [`verify`], so that the node's lock is free meanwhile. Without its mark, as in
+//! the simulator or a browser, the store verifies each record that it is about to hold.
+
+use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
+
+use crate::messages::{RECORDS, Trailer, read_records, store_message};
+use crate::owner::Owners;
+use crate::record::Record;
+use crate::shares::Source;
+
+/// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
+/// record that results from a delta or a new lease, since it depends on the value in the store.
+pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool {
+    let is_broadcast = message.kind() == MainFlag::Broadcast;
+    match message.sub_flag() {
+        Some(SubFlag::Store) => is_broadcast && is_own_proof(message, limits) == Some(true),
+        Some(SubFlag::Delta) => is_broadcast,
+        Some(SubFlag::Other(RECORDS)) => {
+            let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
+            records
+                .is_some_and(|all| all.iter().all(|(key, it)| is_signed(key, it, context, limits)))
+        }
+        _ => false,
+    }
+}
+
+/// Whether the owner of a record has signed it.
+pub(crate) fn is_signed(key: &[u8], record: &Record, context: &str, limits: &Limits) -> bool {
+    let Some(signature) = &record.signature else { return false };
+    let signer =
+        store_message(key, record, limits).and_then(|it| signature.signer(context, it.body()));
+    signer.is_some_and(|signer| record.stamp.owner.text() == signer.to_text().as_bytes())
+}
+
+/// Whether the signature of a broadcast is also that of its record. Other nodes rebuild the message from the
+/// record, so it has to be in exactly that form.
+fn is_own_proof(message: &Message, limits: &Limits) -> Option<bool> {
+    let (signed, _) = message.signature()?;
+    let mut payload = message.elements(limits).ok()?;
+    let (key, value) = (payload.nth(1)?.text_bytes()?, payload.next()?);
+    let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
+    let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
+    let record = Record::new(value, Trailer::read(message, limits, &owner)?.stamp, Source::OWN);
+    Some(store_message(key, &record, limits)?.body() == signed)
+}
+
+#[cfg(test)]
+mod tests {
+    use rs2p_base::Identity;
+    use rs2p_wire::{IdEncoding, MessageWriter};
+
+    use super::*;
+    use crate::messages::write_records;
+    use crate::owner::Owner;
+    use crate::stamp::Write;
+
+    /// A record of the node 1, which the node `signer` has signed for the key `key`.
+    fn record(signer: u8) -> Record {
+        let [owner, signer] = [1, signer].map(|number| Identity::from_secret([number; 32]));
+        let owner = Owner::new(owner.id(), IdEncoding::Bin);
+        let stamp = Write { owner: &owner, time: 1_500_000_000, lease: 0, ttl: 0 }.first();
+        let mut record = Record::new(None, stamp, Source::OWN);
+        let message = store_message(b"key", &record, &Limits::default()).unwrap();
+        record.signature = Some(Box::new(signer.sign("context", message.body())));
+        record
+    }
+
+    #[test]
+    fn one_forged_record_leaves_a_message_unverified() {
+        let limits = Limits::default();
+        let verifies = |records: &[(&[u8], &Record)]| {
+            let packets = 2 + 10 * records.len();
+            let mut writer =
+                MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "ada", 0, packets);
+            write_records(&mut writer, records);
+            verify(&writer.finish(&limits).unwrap(), "context", &limits)
+        };
+        let (genuine, forged) = (record(1), record(2));
+        let unsigned = Record { signature: None, ..genuine.clone() };
+        assert!(verifies(&[(b"key", &genuine)]));
+        for wrong in [(&b"key"[..], &forged), (b"key", &unsigned), (b"other", &genuine)] {
+            assert!(!verifies(&[(b"key", &genuine), wrong]));
+        }
+    }
+
+    #[test]
+    fn a_broadcast_proves_its_record_only_in_the_form_that_others_rebuild() {
+        let (limits, record) = (Limits::default(), record(1));
+        let signature = record.signature.as_ref().unwrap().to_bytes();
+        let verifies = |message: &Message| {
+            verify(&message.with_signature(&signature, &limits).unwrap(), "context", &limits)
+        };
+        let message = store_message(b"key", &record, &limits).unwrap();
+        assert!(verifies(&message));
+        assert!(!verifies(&message.with_nonce(1, &limits).unwrap()));
+    }
+}
