@@ -1,8 +1,9 @@
 //! Persists the changes of a running node.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,6 +51,8 @@ struct HandedOver {
     number: u64,
     /// Something up to this count can never be written.
     refused: Option<(u64, Arc<StoreError>)>,
+    /// The keys whose latest record is too large for the file.
+    lacking: BTreeMap<Bytes, TooLarge>,
     revocations: Bytes,
     known_peers: Option<Vec<u8>>,
     /// When they were last written, and how long that should do.
@@ -101,12 +104,17 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// The file cannot be written now, or the node has stopped before.
+    /// The file cannot be written now, or the node has stopped before. A record that is too large for
+    /// the file fails each call until the record is replaced or removed.
     pub async fn save(&self) -> Result<(), FollowError> {
-        let count = self.shared.node.change_count()?;
         self.shared.hand_over(None)?;
         self.shared.hand_over_peers(true)?;
-        self.saved(count).await
+        let (number, lacking) = {
+            let handed_over = self.shared.handed_over();
+            (handed_over.number, handed_over.lacks())
+        };
+        self.shared.writer.saved(number).await?;
+        lacking.map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Waits until the first `count` changes are durable. To wait for one change, pass the
@@ -116,6 +124,16 @@ impl Follower {
     ///
     /// The file cannot be written now, or the node has stopped before.
     pub async fn saved(&self, count: u64) -> Result<(), FollowError> {
+        self.written(count).await?;
+        match &self.shared.handed_over().refused {
+            Some((refused, error)) if count <= *refused => Err(error.clone().into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// As [`saved`](Self::saved), for a caller that checks the sizes of its records itself.
+    #[doc(hidden)]
+    pub async fn written(&self, count: u64) -> Result<(), FollowError> {
         let number = self.shared.hand_over(Some(count))?;
         Ok(self.shared.writer.saved(number).await?)
     }
@@ -155,7 +173,11 @@ impl Follower {
         // A node that has stopped has nothing new.
         let _ = self.shared.hand_over(None);
         let _ = self.shared.hand_over_peers(true);
-        self.shared.writer.close().await
+        self.shared.writer.close().await?;
+        let handed_over = self.shared.handed_over();
+        let Some(why) = handed_over.lacks() else { return Ok(()) };
+        let (path, changes) = (self.shared.writer.path().to_owned(), handed_over.lacking.len());
+        Err(Arc::new(StoreError::Unsaved { path, changes, why }))
     }
 }
 
@@ -165,12 +187,23 @@ impl fmt::Debug for Follower {
     }
 }
 
+impl HandedOver {
+    /// Why the file lacks a record, however long the caller waits.
+    fn lacks(&self) -> Option<Arc<StoreError>> {
+        self.lacking.values().next().map(|too_large| Arc::new((*too_large).into()))
+    }
+}
+
 impl Shared {
+    fn handed_over(&self) -> MutexGuard<'_, HandedOver> {
+        self.handed_over.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Gives the writer what has changed, unless it has got as many changes as `count`
     /// already. Returns the writer's number for them.
-    fn hand_over(&self, count: Option<u64>) -> Result<u64, FollowError> {
+    fn hand_over(&self, count: Option<u64>) -> Result<u64, Stopped> {
         // Held until the writer has got them: otherwise an older record could come last.
-        let mut handed_over = self.handed_over.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handed_over = self.handed_over();
         let is_incomplete = self.writer.take_incomplete();
         if is_incomplete || count.is_none_or(|count| count > handed_over.count) {
             let mut changes = Changes::new();
@@ -179,6 +212,7 @@ impl Shared {
                 changes.clear().append(self.label.clone());
                 changes.set_meta(REVOCATIONS, handed_over.revocations.clone());
                 handed_over.known_peers = None;
+                handed_over.lacking.clear();
             }
             // Usually the same buffer, which can be large.
             let is_new = |new: &Bytes| {
@@ -192,25 +226,20 @@ impl Shared {
             let unsaved = self.node.take_unsaved(is_incomplete)?;
             self.write(&mut handed_over, changes, unsaved)?;
         }
-        match &handed_over.refused {
-            Some((refused, error)) if count.is_some_and(|count| count <= *refused) => {
-                Err(error.clone().into())
-            }
-            _ => Ok(handed_over.number),
-        }
+        Ok(handed_over.number)
     }
 
     /// What the writer has got, if the node waits until it is on the disk: so many changes, and the
     /// writer's number for them.
     fn awaited(&self) -> Option<(u64, u64)> {
-        let handed_over = self.handed_over.lock().unwrap_or_else(PoisonError::into_inner);
+        let handed_over = self.handed_over();
         let is_awaited = self.node.awaits_disk().unwrap_or(false);
         is_awaited.then_some((handed_over.count, handed_over.number))
     }
 
     /// Gives the writer the known peers, if they have changed and it is time.
     fn hand_over_peers(&self, is_last: bool) -> Result<(), Stopped> {
-        let mut handed_over = self.handed_over.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handed_over = self.handed_over();
         let now = Instant::now();
         let pause = match handed_over.peers_written {
             Some((at, pause)) if !is_last && now < at + pause => return Ok(()),
@@ -242,15 +271,18 @@ impl Shared {
         }
         changes.set_meta(MEMORY, memory);
         for (key, record) in records {
-            if let Some(too_large) = TooLarge::check(&key, record.as_deref()) {
-                tracing::error!(%too_large, "a record cannot be stored");
-                handed_over.refused = Some((count, Arc::new(too_large.into())));
-                continue;
+            handed_over.lacking.remove(&key);
+            match (TooLarge::check(&key, record.as_deref()), record) {
+                (None, Some(record)) => _ = changes.put(key, record),
+                (None, None) => _ = changes.remove(key),
+                // The file has never had this key.
+                (Some(_), None) => {}
+                (Some(too_large), Some(_)) => {
+                    tracing::error!(%too_large, "a record cannot be stored");
+                    handed_over.refused = Some((count, Arc::new(too_large.into())));
+                    handed_over.lacking.insert(key, too_large);
+                }
             }
-            match record {
-                Some(record) => changes.put(key, record),
-                None => changes.remove(key),
-            };
         }
         // All sizes are checked, and any number may wait: it was closed.
         handed_over.number = self.writer.write(changes).map_err(|_| Stopped)?;
@@ -271,9 +303,7 @@ async fn run(weak: Weak<Shared>, wake: Arc<Notify>) {
         let _ = tokio::time::timeout(TICK, wake.notified()).await;
         let Some(shared) = weak.upgrade() else { return };
         let handed_over = shared.hand_over(None);
-        if shared.hand_over_peers(false).is_err()
-            || matches!(handed_over, Err(FollowError::Stopped(_)))
-        {
+        if shared.hand_over_peers(false).is_err() || handed_over.is_err() {
             // Whoever has a handle can still ask what became of the last changes.
             let _ = shared.writer.close().await;
             return;

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use rs2p_base::net::{Memory, Node, NodeBuilder, Stopped, StreamConfig};
 use rs2p_base::{Identity, Input, Machine, OutFrame, Output, Time};
 use rs2p_store::{
-    Alarm, FollowError, Follower, MAX_KEY_BYTES, NodeFile, Persistent, StoreError, Unsaved,
+    Alarm, FollowError, Follower, MAX_KEY_BYTES, MAX_VALUE_BYTES, NodeFile, Persistent, StoreError,
+    Unsaved,
 };
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
@@ -324,7 +325,25 @@ async fn a_record_that_is_too_large_is_reported_and_all_others_are_written() {
 
     let later = bench.call(|notes| notes.write("later", "3"));
     in_time(bench.follower.saved(later)).await.unwrap();
-    assert_eq!(bench.reopen().await.records.len(), 2);
+    in_time(bench.follower.save()).await.unwrap_err();
+    let error = in_time(bench.follower.close()).await.unwrap_err();
+    assert!(matches!(*error, StoreError::Unsaved { changes: 1, .. }), "{error}");
+    let file = NodeFile::open(path(bench.directory.path()), KIND).await.unwrap();
+    assert_eq!(file.records.len(), 2);
+}
+
+#[tokio::test]
+async fn saving_succeeds_again_when_a_record_that_is_too_large_is_replaced_or_removed() {
+    let bench = Bench::new().await;
+    let too_long = "k".repeat(MAX_KEY_BYTES + 1);
+    bench.call(|notes| notes.write(&too_long, "1"));
+    bench.call(|notes| notes.write("large", &"v".repeat(MAX_VALUE_BYTES + 1)));
+    in_time(bench.follower.save()).await.unwrap_err();
+    bench.call(|notes| notes.forget(&too_long));
+    in_time(bench.follower.save()).await.unwrap_err();
+    bench.call(|notes| notes.write("large", "2"));
+    in_time(bench.follower.save()).await.unwrap();
+    assert_eq!(bench.reopen().await.records.len(), 1);
 }
 
 #[tokio::test]
