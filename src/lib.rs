@@ -37,3 +37,5 @@ pub struct Readme;
 
 #[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
 mod former_names;
+#[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
+mod tests;

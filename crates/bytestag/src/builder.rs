@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 #[cfg(feature = "net")]
 use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
-use rs2p_base::{Endpoint, EndpointError};
+use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
@@ -32,18 +32,19 @@ use crate::node::{Boxed, DhtNode};
 use crate::port_mapping::{PortMapping, PortMappingConfig};
 use crate::shares::Shares;
 
-/// Configures and starts a node.
+/// Configures and starts a node. The order of the options does not matter.
 #[derive(Clone, Debug, Default)]
 pub struct DhtNodeBuilder {
     listen: Option<Endpoint>,
-    /// What is wrong with a seed.
-    seed_error: Option<EndpointError>,
+    /// What is wrong with an address.
+    invalid: Option<EndpointError>,
     id: Option<Key>,
     #[cfg(feature = "net")]
     store: Option<PathBuf>,
-    /// Whether the user has chosen a capacity.
-    has_capacity: bool,
-    config: DhtConfig,
+    seeds: Vec<Endpoint>,
+    is_client: bool,
+    capacity: Option<u64>,
+    config: Option<DhtConfig>,
     #[cfg(feature = "upnp")]
     port_mapping: Option<PortMappingConfig>,
 }
@@ -57,6 +58,16 @@ impl DhtNodeBuilder {
     #[must_use]
     pub fn listen(mut self, endpoint: Endpoint) -> Self {
         self.listen = Some(endpoint);
+        self
+    }
+
+    /// As [`listen`](Self::listen), with text or a socket address. Invalid text makes [`start`](Self::start) fail.
+    #[must_use]
+    pub fn listen_on(mut self, address: impl IntoEndpoint) -> Self {
+        match address.into_endpoint() {
+            Ok(endpoint) => self.listen = Some(endpoint),
+            Err(error) => self.invalid = Some(error),
+        }
         self
     }
 
@@ -82,8 +93,8 @@ impl DhtNodeBuilder {
     {
         for seed in seeds {
             match seed.try_into() {
-                Ok(seed) => self.config.seeds.push(seed),
-                Err(error) => self.seed_error = Some(error.into()),
+                Ok(seed) => self.seeds.push(seed),
+                Err(error) => self.invalid = Some(error.into()),
             }
         }
         self
@@ -93,7 +104,7 @@ impl DhtNodeBuilder {
     /// [`DhtConfig::is_client`].
     #[must_use]
     pub fn client(mut self) -> Self {
-        self.config.is_client = true;
+        self.is_client = true;
         self
     }
 
@@ -103,16 +114,15 @@ impl DhtNodeBuilder {
     /// disk space. It never uses the last GiB, or the last tenth of a disk smaller than 10 GiB.
     #[must_use]
     pub fn capacity(mut self, bytes: u64) -> Self {
-        self.has_capacity = true;
-        self.config.capacity = bytes;
+        self.capacity = Some(bytes);
         self
     }
 
-    /// Sets all protocol options. This replaces any seeds and capacity set earlier.
+    /// Sets all protocol options. [`seeds`](Self::seeds) adds to its seeds; [`capacity`](Self::capacity) and
+    /// [`client`](Self::client) take precedence.
     #[must_use]
     pub fn config(mut self, config: DhtConfig) -> Self {
-        self.has_capacity = true;
-        self.config = config;
+        self.config = Some(config);
         self
     }
 
@@ -153,8 +163,14 @@ impl DhtNodeBuilder {
 
     fn bind(self) -> Boxed<'static, Result<DhtNode, DhtStartError>> {
         Box::pin(async move {
-            let Self { listen, seed_error, id, mut config, .. } = self;
-            if let Some(error) = seed_error {
+            let Self { listen, invalid, id, seeds, is_client, capacity, config, .. } = self;
+            #[cfg(feature = "net")]
+            let has_capacity = capacity.is_some() || config.is_some();
+            let mut config = config.unwrap_or_default();
+            config.seeds.extend(seeds);
+            config.is_client |= is_client;
+            config.capacity = capacity.unwrap_or(config.capacity);
+            if let Some(error) = invalid {
                 return Err(error.into());
             }
             let listen = listen.unwrap_or_else(|| listen_for(&config.seeds));
@@ -184,7 +200,7 @@ impl DhtNodeBuilder {
             let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
             #[cfg(feature = "net")]
             let (dht, shares, save) = match saved {
-                Some(saved) => saved.restore(dht, id, self.has_capacity).await?,
+                Some(saved) => saved.restore(dht, id, has_capacity).await?,
                 None => (dht, shares, save),
             };
             let node = Arc::new(builder.start(dht));
@@ -310,7 +326,7 @@ const ID: &str = "id";
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DhtStartError {
-    /// A seed is neither an address nor a name with a port.
+    /// A seed or the listening address is neither an IP address nor a name with a port.
     #[error(transparent)]
     Seed(#[from] EndpointError),
     /// The address cannot be bound.

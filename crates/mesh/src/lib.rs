@@ -84,11 +84,13 @@ pub use init::MeshInit;
 pub use known_peers::{KnownPeer, KnownPeersError};
 pub use machine::Mesh;
 #[cfg(feature = "plain")]
-pub use net::builder::{MeshBuilder, StartError};
+pub use net::builder::MeshBuilder;
 #[cfg(feature = "plain")]
 pub use net::handle::Handle;
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;
+#[cfg(feature = "plain")]
+pub use net::start_error::StartError;
 pub use node::{MeshNode, NodeEvent};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
@@ -107,8 +109,9 @@ pub use rs2p_base::net::{
     Transport,
 };
 pub use rs2p_base::{
-    Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, LinkConfig,
-    LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, VersionMismatch,
+    Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, IntoEndpoint,
+    IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, NetworkId, NodeId, ProtocolVersion,
+    RequestId, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};

@@ -21,11 +21,14 @@ use crate::replica::Replica;
 use crate::replica::persist::RestoreError;
 use crate::socket::SyncSocket;
 
-/// Options of a node that is about to be started.
+/// Starts a node with a dictionary: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
+/// does not matter.
 pub struct SyncBuilder {
     mesh: MeshBuilder,
     subnet: String,
     sync: SyncConfig,
+    leasing: Option<bool>,
+    lease: Option<Duration>,
     #[cfg(feature = "net")]
     store: Option<PathBuf>,
     #[cfg(feature = "net")]
@@ -38,6 +41,8 @@ impl SyncBuilder {
             mesh: MeshSocket::builder(),
             subnet: "sync".to_owned(),
             sync: SyncConfig::default(),
+            leasing: None,
+            lease: None,
             #[cfg(feature = "net")]
             store: None,
             #[cfg(feature = "net")]
@@ -58,18 +63,18 @@ impl SyncBuilder {
     /// `true`.
     #[must_use]
     pub fn leasing(mut self, leasing: bool) -> Self {
-        self.sync.leasing = leasing;
+        self.leasing = Some(leasing);
         self
     }
 
     /// How long a write closes its key: see [`SyncConfig::lease`]. Default one hour.
     #[must_use]
     pub fn lease(mut self, lease: Duration) -> Self {
-        self.sync.lease = lease;
+        self.lease = Some(lease);
         self
     }
 
-    /// All options of the dictionary at once.
+    /// All options of the dictionary at once. Options that have their own method take precedence.
     #[must_use]
     pub fn sync_config(mut self, config: SyncConfig) -> Self {
         self.sync = config;
@@ -106,7 +111,10 @@ impl SyncBuilder {
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
+    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
+        self.mesh = self.mesh.merged();
+        self.sync.leasing = self.leasing.unwrap_or(self.sync.leasing);
+        self.sync.lease = self.lease.unwrap_or(self.sync.lease);
         Box::pin(async move {
             let subnet = format!("{}{}", self.subnet, u8::from(self.sync.leasing));
             let sync = Replica::new(self.sync);

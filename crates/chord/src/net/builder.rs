@@ -22,11 +22,16 @@ use crate::node::Chord;
 use crate::replica::GROUPS;
 use crate::replica::RestoreError;
 
-/// Options of a node that is about to be started.
+/// Starts a node with a DHT: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
+/// does not matter.
 pub struct ChordBuilder {
     mesh: MeshBuilder,
     subnet: String,
     chord: ChordConfig,
+    joins: Option<bool>,
+    creates: Option<bool>,
+    partition: Option<Partition>,
+    timeout: Option<Duration>,
     #[cfg(feature = "net")]
     store: Option<PathBuf>,
     #[cfg(feature = "net")]
@@ -39,6 +44,10 @@ impl ChordBuilder {
             mesh: MeshSocket::builder(),
             subnet: "chord".to_owned(),
             chord: ChordConfig::default(),
+            joins: None,
+            creates: None,
+            partition: None,
+            timeout: None,
             #[cfg(feature = "net")]
             store: None,
             #[cfg(feature = "net")]
@@ -58,32 +67,32 @@ impl ChordBuilder {
     /// Whether the node stores data, or is a client: see [`ChordConfig::joins`]. Default `true`.
     #[must_use]
     pub fn joins(mut self, joins: bool) -> Self {
-        self.chord.joins = joins;
+        self.joins = Some(joins);
         self
     }
 
     /// Whether the node creates a ring: see [`ChordConfig::creates`]. Default: if it has no seeds.
     #[must_use]
     pub fn creates(mut self, creates: bool) -> Self {
-        self.chord.creates = Some(creates);
+        self.creates = Some(creates);
         self
     }
 
     /// What a range does without a majority of its replicas. Default [`Partition::Availability`].
     #[must_use]
     pub fn partition(mut self, partition: Partition) -> Self {
-        self.chord.partition = partition;
+        self.partition = Some(partition);
         self
     }
 
     /// How long reads and writes may take: see [`ChordConfig::timeout`]. Default 10 s.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.chord.timeout = timeout;
+        self.timeout = Some(timeout);
         self
     }
 
-    /// All options of the DHT at once.
+    /// All options of the DHT at once. Options that have their own method take precedence.
     #[must_use]
     pub fn chord_config(mut self, config: ChordConfig) -> Self {
         self.chord = config;
@@ -119,7 +128,14 @@ impl ChordBuilder {
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
+    fn bind(
+        mut self,
+    ) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
+        self.mesh = self.mesh.merged();
+        self.chord.joins = self.joins.unwrap_or(self.chord.joins);
+        self.chord.creates = self.creates.or(self.chord.creates);
+        self.chord.partition = self.partition.unwrap_or(self.chord.partition);
+        self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         Box::pin(async move {
             // It joins only once it is dialling the peers of its last run, or it would consider itself alone.
             let joins = self.chord.joins;

@@ -1,40 +1,41 @@
 //! The builder that configures and starts a mesh node.
 
-use std::io;
-use std::iter;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::pin::Pin;
-use std::sync::Arc;
-use std::time::Duration;
+mod bind;
 
-use rs2p_base::net::{
-    ListenError, NetConfig, NodeBuilder, Stopped, StreamConfig, Tcp, Transport, WeakNode,
+use std::sync::Arc;
+
+use rs2p_base::net::{NetConfig, StreamConfig, Transport};
+use rs2p_base::{
+    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, NodeId,
 };
-use rs2p_base::{Endpoint, Identity, NetworkId, NodeId};
 #[cfg(feature = "net")]
-use rs2p_base::{NetworkKey, RevocationList, net::Noise};
+use rs2p_base::{NetworkKey, RevocationList};
 use rs2p_wire::Limits;
-use thiserror::Error;
 
 use crate::config::MeshConfig;
-use crate::init::MeshInit;
 use crate::net::handle::Handle;
-#[cfg(feature = "lan")]
-use crate::net::lan;
-use crate::net::socket::{Hosting, MeshSocket};
-use crate::node::MeshNode;
+use crate::net::pending::Pending;
+use crate::net::socket::MeshSocket;
+use crate::net::start_error::StartError;
 use crate::protocol::Protocol;
-use crate::protocols::Protocols;
 #[cfg(feature = "net")]
 use crate::revocations::Revocations;
 
-/// Configures and starts a mesh node.
+/// Configures and starts a node, and the [protocols](Self::protocol) that share it.
+///
+/// The order of the options does not matter: single options take precedence over whole structs, and lists add up.
+/// Of two values for the same option, the later one applies.
+#[derive(Default)]
 pub struct MeshBuilder {
-    listen: Option<Endpoint>,
+    /// Supplies the options that this builder leaves open.
+    base: Option<Box<Self>>,
+    listen: Option<Option<Endpoint>>,
     advertise: Option<Endpoint>,
-    subnet: String,
-    transport: Arc<dyn Transport>,
+    subnet: Option<String>,
+    transport: Option<Arc<dyn Transport>>,
     others: Vec<(Arc<dyn Transport>, Endpoint)>,
+    /// The first invalid address.
+    invalid: Option<EndpointError>,
     #[cfg(feature = "net")]
     key: Option<NetworkKey>,
     #[cfg(feature = "net")]
@@ -43,74 +44,58 @@ pub struct MeshBuilder {
     id: Option<NodeId>,
     signed: Option<bool>,
     #[cfg(feature = "lan")]
-    lan: bool,
+    lan: Option<bool>,
     rng_seed: Option<u64>,
-    mesh: MeshConfig,
-    net: NetConfig,
-    inbox: StreamConfig,
-    protocols: Protocols,
+    seeds: Vec<Endpoint>,
+    limits: Option<Limits>,
+    mesh: Option<MeshConfig>,
+    net: Option<NetConfig>,
+    inbox: Option<StreamConfig>,
+    protocols: Vec<Box<dyn Pending>>,
 }
 
 impl MeshBuilder {
     pub(crate) fn new() -> Self {
-        Self {
-            listen: Some(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0).into()),
-            advertise: None,
-            subnet: "mesh".to_owned(),
-            transport: Arc::new(Tcp),
-            others: Vec::new(),
-            #[cfg(feature = "net")]
-            key: None,
-            #[cfg(feature = "net")]
-            revoked: Vec::new(),
-            identity: None,
-            id: None,
-            signed: None,
-            #[cfg(feature = "lan")]
-            lan: false,
-            rng_seed: None,
-            mesh: MeshConfig::default(),
-            net: NetConfig::default(),
-            inbox: StreamConfig::default(),
-            protocols: Protocols::default(),
-        }
+        Self::default()
     }
 
-    /// Sets the listening endpoint. The node listens on all addresses that it resolves to. With
-    /// `None`, the node only dials. Default: a free port on 127.0.0.1.
+    /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
+    /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
     #[must_use]
-    pub fn listen(mut self, endpoint: impl Into<Option<Endpoint>>) -> Self {
-        self.listen = endpoint.into();
+    pub fn listen<Kind>(mut self, endpoint: impl IntoListenAddress<Kind>) -> Self {
+        self.listen = self.valid(endpoint.into_listen_address());
         self
     }
 
     /// Sets the address that the node advertises to peers. Default: the listening address or, if
     /// the node listens on all interfaces, the address of the default route.
     #[must_use]
-    pub fn advertise(mut self, address: impl Into<Endpoint>) -> Self {
-        self.advertise = Some(address.into());
+    pub fn advertise(mut self, address: impl IntoEndpoint) -> Self {
+        self.advertise = self.valid(address.into_endpoint());
         self
     }
 
     /// Sets the name of the network. Default: `mesh`, as in legacy peers.
     #[must_use]
     pub fn subnet(mut self, subnet: impl Into<String>) -> Self {
-        self.subnet = subnet.into();
+        self.subnet = Some(subnet.into());
         self
     }
 
     /// Sets the transport. Default: TCP.
     #[must_use]
     pub fn transport(mut self, transport: impl Transport) -> Self {
-        self.transport = Arc::new(transport);
+        self.transport = Some(Arc::new(transport));
         self
     }
 
     /// Also accepts peers over another transport, in the same network: browsers over `WebSocket`, for example.
     /// [`MeshSocket::addresses`] returns the address. Can be given several times.
     #[must_use]
-    pub fn listen_over(mut self, transport: impl Transport, endpoint: impl Into<Endpoint>) -> Self {
-        self.others.push((Arc::new(transport), endpoint.into()));
+    pub fn listen_over(mut self, transport: impl Transport, endpoint: impl IntoEndpoint) -> Self {
+        if let Some(endpoint) = self.valid(endpoint.into_endpoint()) {
+            self.others.push((Arc::new(transport), endpoint));
+        }
         self
     }
 
@@ -215,22 +200,23 @@ impl MeshBuilder {
     #[cfg(feature = "lan")]
     #[must_use]
     pub fn lan(mut self, lan: bool) -> Self {
-        self.lan = lan;
+        self.lan = Some(lan);
         self
     }
 
     /// Adds seeds: addresses that the node dials in the background to join the network, and keeps
     /// retrying.
     #[must_use]
-    pub fn seeds(mut self, seeds: impl IntoIterator<Item = Endpoint>) -> Self {
-        self.mesh.seeds.extend(seeds);
+    pub fn seeds(mut self, seeds: impl IntoEndpoints) -> Self {
+        let seeds = self.valid(seeds.into_endpoints());
+        self.seeds.extend(seeds.unwrap_or_default());
         self
     }
 
     /// Sets the limits for frames from peers.
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
-        self.mesh.link.limits = limits;
+        self.limits = Some(limits);
         self
     }
 
@@ -241,25 +227,26 @@ impl MeshBuilder {
         self
     }
 
-    /// Replaces all options of the mesh, including limits and seeds that were set before.
+    /// Sets all options of the mesh. [`limits`](Self::limits) overrides its limits, and [`seeds`](Self::seeds) adds to
+    /// its seeds.
     #[must_use]
     pub fn mesh_config(mut self, config: MeshConfig) -> Self {
-        self.mesh = config;
+        self.mesh = Some(config);
         self
     }
 
-    /// Replaces all options of the driver. [`limits`](Self::limits) overrides
+    /// Sets all options of the driver. [`limits`](Self::limits) overrides
     /// [`NetConfig::limits`].
     #[must_use]
     pub fn net_config(mut self, config: NetConfig) -> Self {
-        self.net = config;
+        self.net = Some(config);
         self
     }
 
     /// Sets the capacity of the queue for [`MeshSocket::recv`]. Default: 1,024 messages, 64 MiB.
     #[must_use]
     pub fn inbox(mut self, inbox: StreamConfig) -> Self {
-        self.inbox = inbox;
+        self.inbox = Some(inbox);
         self
     }
 
@@ -267,7 +254,7 @@ impl MeshBuilder {
     /// [`MeshSocket::protocol`] returns the handle to it.
     #[must_use]
     pub fn protocol<P: Protocol>(mut self, protocol: P) -> Self {
-        self.protocols = self.protocols.and(protocol);
+        self.add_protocol(Box::new(protocol));
         self
     }
 
@@ -282,92 +269,71 @@ impl MeshBuilder {
     /// Binds the listeners, and starts the node on the current tokio runtime.
     ///
     /// # Errors
-    /// The address is in use or does not belong to this machine; the transport, the local discovery
+    /// An address is invalid, in use or not of this machine; the transport, the local discovery
     /// or the system's random number generator fails; or the node cannot prove or sign for the
     /// given id.
     pub async fn start(self) -> Result<MeshSocket, StartError> {
-        self.bind().await
+        self.merged().bind().await
     }
 
-    /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<MeshSocket, StartError>> + Send>> {
-        Box::pin(async move {
-            let mut seed = [0; 8];
-            match self.rng_seed {
-                Some(given) => seed = given.to_le_bytes(),
-                None => getrandom::fill(&mut seed)?,
-            }
-            let identity = self.settle_identity(None)?;
-            let id = self.id.unwrap_or_else(|| identity.id());
-            let is_signed = self.signs();
-            if id != identity.id() && (is_signed || self.has_key()) {
-                return Err(StartError::Id);
-            }
+    /// Takes the options that this builder leaves open from `base`, once it is [merged](Self::merged).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn based_on(mut self, base: Self) -> Self {
+        let base = Self { base: self.base.take(), ..base.merged() };
+        self.base = Some(Box::new(base.merged()));
+        self
+    }
+
+    /// The builder with the options of its [base](Self::based_on).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn merged(mut self) -> Self {
+        fn both<T>(mut first: Vec<T>, second: Vec<T>) -> Vec<T> {
+            first.extend(second);
+            first
+        }
+        let Some(mut base) = self.base.take() else { return self };
+        if let (Some(_), Some(overridden)) = (&self.mesh, &mut base.mesh) {
+            base.seeds.append(&mut overridden.seeds);
+        }
+        self.protocols.into_iter().for_each(|protocol| base.add_protocol(protocol));
+        Self {
+            base: None,
+            listen: self.listen.or(base.listen),
+            advertise: self.advertise.or(base.advertise),
+            subnet: self.subnet.or(base.subnet),
+            transport: self.transport.or(base.transport),
+            others: both(base.others, self.others),
+            invalid: self.invalid.or(base.invalid),
             #[cfg(feature = "net")]
-            if let Some(key) = &self.key
-                && (key.admin().is_some() || !self.revoked.is_empty())
-            {
-                let lists = self.revoked.iter().chain(key.revocation_lists()).cloned();
-                let revocations = Revocations::with_lists(key.admin(), lists);
-                self.protocols = self.protocols.and(revocations);
-            }
+            key: self.key.or(base.key),
             #[cfg(feature = "net")]
-            if let Some(key) = &self.key {
-                self.mesh.capabilities.push(rs2p_base::Capability::NO_DIGEST);
-                self.mesh.capabilities.extend(key.capability(is_signed));
-                self.protocols.set_identity(&identity);
-            }
-            let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
-                #[cfg(feature = "net")]
-                if let Some(key) = &self.key {
-                    return Arc::new(Noise::new(transport, key.clone(), identity.clone()));
-                }
-                transport
-            };
-            let transport = encrypt(self.transport);
-            let others: Vec<(Arc<dyn Transport>, Endpoint)> =
-                self.others.into_iter().map(|(it, endpoint)| (encrypt(it), endpoint)).collect();
-            for transport in iter::once(&transport).chain(others.iter().map(|(other, _)| other)) {
-                transport.start(&identity).await.map_err(StartError::Transport)?;
-            }
-            let network = NetworkId::new(self.subnet, transport.encryption());
-            let limits = self.mesh.link.limits;
-            let signed_for = is_signed.then(|| network.protocol_id().to_string().into());
-            self.mesh.signer = is_signed.then_some(identity);
-            let net = NetConfig { limits, signed_for, ..self.net };
-            let advertise = self.advertise.or_else(|| transport.advertised());
-            let mut builder =
-                NodeBuilder::new(transport).config(net).verifier(self.protocols.verifier());
-            let address = match self.listen {
-                Some(listen) => Some(builder.listen(listen).await?),
-                None => None,
-            };
-            let mut addresses = builder.addresses();
-            for (transport, endpoint) in others {
-                addresses.push(builder.listen_over(&*transport, endpoint).await?);
-            }
-            // An address on all interfaces leads outside by one that may change.
-            let outside = match &advertise {
-                Some(_) => None,
-                None => builder.addresses().iter().copied().find(|it| it.ip().is_unspecified()),
-            };
-            let advertised =
-                advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
-            let seed = u64::from_le_bytes(seed);
+            revoked: both(base.revoked, self.revoked),
+            identity: self.identity.or(base.identity),
+            id: self.id.or(base.id),
+            signed: self.signed.or(base.signed),
             #[cfg(feature = "lan")]
-            let labels = self.lan.then(|| lan::labels(&network, self.key.as_ref()));
-            let init = MeshInit { id, network, advertised, config: self.mesh, seed };
-            let node = builder.start(MeshNode::new(init, self.protocols));
-            if let Some(outside) = outside {
-                tokio::spawn(follow_address(node.downgrade(), outside));
-            }
-            let socket = MeshSocket::new(node, id, address, addresses, self.inbox)?;
-            #[cfg(feature = "lan")]
-            if let Some(labels) = labels {
-                lan::start(&socket, labels).map_err(StartError::Lan)?;
-            }
-            Ok(socket)
-        })
+            lan: self.lan.or(base.lan),
+            rng_seed: self.rng_seed.or(base.rng_seed),
+            seeds: both(base.seeds, self.seeds),
+            limits: self.limits.or(base.limits),
+            mesh: self.mesh.or(base.mesh),
+            net: self.net.or(base.net),
+            inbox: self.inbox.or(base.inbox),
+            protocols: base.protocols,
+        }
+    }
+
+    /// It replaces a protocol of the same type.
+    fn add_protocol(&mut self, protocol: Box<dyn Pending>) {
+        self.protocols.retain(|other| other.protocol_type() != protocol.protocol_type());
+        self.protocols.push(protocol);
+    }
+
+    /// Keeps the error of an invalid address for [`start`](Self::start).
+    fn valid<T>(&mut self, address: Result<T, EndpointError>) -> Option<T> {
+        address.map_err(|error| self.invalid.get_or_insert(error)).ok()
     }
 
     const fn has_key(&self) -> bool {
@@ -376,80 +342,4 @@ impl MeshBuilder {
             _ => false,
         }
     }
-}
-
-/// Keeps announcing the address that leads outside, as long as the node runs: a machine may move to
-/// another network.
-async fn follow_address(node: WeakNode<Hosting>, listens: SocketAddr) {
-    let mut last = reachable(listens);
-    loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let Some(node) = node.upgrade() else { return };
-        // Without a route the machine is offline, and keeps its address for the time after. An address that
-        // others have set meanwhile stays until the machine moves.
-        let Some(address) = reachable(listens).filter(|address| last.as_ref() != Some(address))
-        else {
-            continue;
-        };
-        last = Some(address.clone());
-        let announce = |node: &mut Hosting, now| {
-            node.with_mesh(now, |mesh| mesh.set_advertised(now, Some(address)));
-        };
-        if node.call(announce).is_err() {
-            return;
-        }
-    }
-}
-
-/// How often a node looks whether its machine has another address.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
-
-/// The address to tell peers when the node listens on `address`. On all interfaces, that is the
-/// address of the one through which packets would leave.
-fn reachable(address: SocketAddr) -> Option<Endpoint> {
-    if !address.ip().is_unspecified() {
-        return Some(address.into());
-    }
-    // An address of documentation (RFC 5737, RFC 3849). Connecting a UDP socket asks the system
-    // for a route and sends nothing.
-    let (any, far): (IpAddr, IpAddr) = if address.is_ipv4() {
-        (Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::new(192, 0, 2, 1).into())
-    } else {
-        (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into())
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((far, 9)).ok()?;
-    let ip = socket.local_addr().ok()?.ip();
-    (!ip.is_unspecified()).then(|| SocketAddr::new(ip, address.port()).into())
-}
-
-/// Why a node failed to start.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum StartError {
-    /// The node cannot bind a listener.
-    #[error(transparent)]
-    Listen(#[from] ListenError),
-    /// The given id does not match the identity, and the network has a key or requires signatures.
-    #[error(
-        "in a network with a key or with signatures, the id of a node follows from its identity: give an \
-         identity instead of an id"
-    )]
-    Id,
-    /// Discovery on the local network failed to start.
-    #[cfg(feature = "lan")]
-    #[error("the local network cannot be searched: {0}")]
-    Lan(io::Error),
-    /// The node cannot read its stored revocations, so it would accept revoked nodes.
-    #[error("the store has revocations in a form that this version cannot read: use a newer one")]
-    Revocations,
-    /// The transport failed to start.
-    #[error("the transport cannot be used: {0}")]
-    Transport(io::Error),
-    /// The system's random number generator failed.
-    #[error("no random numbers from the system: {0}")]
-    Random(#[from] getrandom::Error),
-    /// The node stopped during its start.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
 }

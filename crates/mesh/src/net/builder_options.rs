@@ -6,19 +6,20 @@
 #[macro_export]
 macro_rules! mesh_options {
     ($this:ident.$mesh:ident) => {
-        /// Replaces all options of the mesh node, except for its [subnet](Self::subnet).
+        /// Takes the options and the protocols of another builder, except for its [subnet](Self::subnet).
+        /// Options that are set directly take precedence, in any order, and lists add up.
         #[must_use]
         pub fn mesh(mut $this, mesh: $crate::MeshBuilder) -> Self {
-            $this.$mesh = mesh;
+            $this.$mesh = $this.$mesh.based_on(mesh);
             $this
         }
 
-        /// Sets the listening endpoint. The node listens on all addresses that it resolves to. With
-        /// `None`, the node only dials. Default: a free port on 127.0.0.1.
+        /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
+        /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
         #[must_use]
-        pub fn listen(
+        pub fn listen<Kind>(
             mut $this,
-            endpoint: impl ::core::convert::Into<::core::option::Option<$crate::Endpoint>>,
+            endpoint: impl $crate::IntoListenAddress<Kind>,
         ) -> Self {
             $this.$mesh = $this.$mesh.listen(endpoint);
             $this
@@ -29,7 +30,7 @@ macro_rules! mesh_options {
         #[must_use]
         pub fn advertise(
             mut $this,
-            address: impl ::core::convert::Into<$crate::Endpoint>,
+            address: impl $crate::IntoEndpoint,
         ) -> Self {
             $this.$mesh = $this.$mesh.advertise(address);
             $this
@@ -49,7 +50,7 @@ macro_rules! mesh_options {
         pub fn listen_over(
             mut $this,
             transport: impl $crate::Transport,
-            endpoint: impl ::core::convert::Into<$crate::Endpoint>,
+            endpoint: impl $crate::IntoEndpoint,
         ) -> Self {
             $this.$mesh = $this.$mesh.listen_over(transport, endpoint);
             $this
@@ -87,7 +88,7 @@ macro_rules! mesh_options {
         #[must_use]
         pub fn seeds(
             mut $this,
-            seeds: impl ::core::iter::IntoIterator<Item = $crate::Endpoint>,
+            seeds: impl $crate::IntoEndpoints,
         ) -> Self {
             $this.$mesh = $this.$mesh.seeds(seeds);
             $this
@@ -107,14 +108,15 @@ macro_rules! mesh_options {
             $this
         }
 
-        /// Replaces all options of the mesh, including limits and seeds that were set before.
+        /// Sets all options of the mesh. [`limits`](Self::limits) overrides its limits, and [`seeds`](Self::seeds)
+        /// adds to its seeds.
         #[must_use]
         pub fn mesh_config(mut $this, config: $crate::MeshConfig) -> Self {
             $this.$mesh = $this.$mesh.mesh_config(config);
             $this
         }
 
-        /// Replaces all options of the driver. [`limits`](Self::limits) overrides
+        /// Sets all options of the driver. [`limits`](Self::limits) overrides
         /// `NetConfig::limits`.
         #[must_use]
         pub fn net_config(mut $this, config: $crate::NetConfig) -> Self {

@@ -1,0 +1,122 @@
+//! Starts the node that a builder describes.
+
+use std::iter;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
+use std::sync::Arc;
+
+#[cfg(feature = "net")]
+use rs2p_base::net::Noise;
+use rs2p_base::net::{NetConfig, NodeBuilder, Tcp, Transport};
+use rs2p_base::{Endpoint, NetworkId};
+
+use super::MeshBuilder;
+use crate::init::MeshInit;
+use crate::net::advertised::{follow_address, reachable};
+#[cfg(feature = "lan")]
+use crate::net::lan;
+use crate::net::socket::MeshSocket;
+use crate::net::start_error::StartError;
+use crate::node::MeshNode;
+use crate::protocol::Protocol as _;
+use crate::protocols::Protocols;
+#[cfg(feature = "net")]
+use crate::revocations::Revocations;
+
+impl MeshBuilder {
+    /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
+    pub(super) fn bind(
+        mut self,
+    ) -> Pin<Box<dyn Future<Output = Result<MeshSocket, StartError>> + Send>> {
+        Box::pin(async move {
+            if let Some(error) = self.invalid.take() {
+                return Err(error.into());
+            }
+            let mut config = self.mesh.take().unwrap_or_default();
+            config.seeds.append(&mut self.seeds);
+            config.link.limits = self.limits.unwrap_or(config.link.limits);
+            let mut protocols = Protocols::default();
+            for protocol in self.protocols.drain(..) {
+                protocols = protocol.add_to(protocols);
+            }
+            let mut seed = [0; 8];
+            match self.rng_seed {
+                Some(given) => seed = given.to_le_bytes(),
+                None => getrandom::fill(&mut seed)?,
+            }
+            let identity = self.settle_identity(None)?;
+            let id = self.id.unwrap_or_else(|| identity.id());
+            let is_signed = self.signs();
+            if id != identity.id() && (is_signed || self.has_key()) {
+                return Err(StartError::Id);
+            }
+            #[cfg(feature = "net")]
+            if let Some(key) = &self.key
+                && (key.admin().is_some() || !self.revoked.is_empty())
+            {
+                let lists = self.revoked.iter().chain(key.revocation_lists()).cloned();
+                let revocations = Revocations::with_lists(key.admin(), lists);
+                protocols = protocols.and(revocations);
+            }
+            #[cfg(feature = "net")]
+            if let Some(key) = &self.key {
+                config.capabilities.push(rs2p_base::Capability::NO_DIGEST);
+                config.capabilities.extend(key.capability(is_signed));
+                protocols.set_identity(&identity);
+            }
+            let encrypt = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
+                #[cfg(feature = "net")]
+                if let Some(key) = &self.key {
+                    return Arc::new(Noise::new(transport, key.clone(), identity.clone()));
+                }
+                transport
+            };
+            let transport = encrypt(self.transport.unwrap_or_else(|| Arc::new(Tcp)));
+            let others: Vec<(Arc<dyn Transport>, Endpoint)> =
+                self.others.into_iter().map(|(it, endpoint)| (encrypt(it), endpoint)).collect();
+            for transport in iter::once(&transport).chain(others.iter().map(|(other, _)| other)) {
+                transport.start(&identity).await.map_err(StartError::Transport)?;
+            }
+            let subnet = self.subnet.unwrap_or_else(|| "mesh".to_owned());
+            let network = NetworkId::new(subnet, transport.encryption());
+            let limits = config.link.limits;
+            let signed_for = is_signed.then(|| network.protocol_id().to_string().into());
+            config.signer = is_signed.then_some(identity);
+            let net = NetConfig { limits, signed_for, ..self.net.unwrap_or_default() };
+            let advertise = self.advertise.or_else(|| transport.advertised());
+            let mut builder =
+                NodeBuilder::new(transport).config(net).verifier(protocols.verifier());
+            let loopback = || Some(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0).into());
+            let address = match self.listen.unwrap_or_else(loopback) {
+                Some(listen) => Some(builder.listen(listen).await?),
+                None => None,
+            };
+            let mut addresses = builder.addresses();
+            for (transport, endpoint) in others {
+                addresses.push(builder.listen_over(&*transport, endpoint).await?);
+            }
+            // An address on all interfaces leads outside by one that may change.
+            let outside = match &advertise {
+                Some(_) => None,
+                None => builder.addresses().iter().copied().find(|it| it.ip().is_unspecified()),
+            };
+            let advertised =
+                advertise.or_else(|| builder.addresses().iter().copied().find_map(reachable));
+            let seed = u64::from_le_bytes(seed);
+            #[cfg(feature = "lan")]
+            let labels = (self.lan == Some(true)).then(|| lan::labels(&network, self.key.as_ref()));
+            let init = MeshInit { id, network, advertised, config, seed };
+            let node = builder.start(MeshNode::new(init, protocols));
+            if let Some(outside) = outside {
+                tokio::spawn(follow_address(node.downgrade(), outside));
+            }
+            let socket =
+                MeshSocket::new(node, id, address, addresses, self.inbox.unwrap_or_default())?;
+            #[cfg(feature = "lan")]
+            if let Some(labels) = labels {
+                lan::start(&socket, labels).map_err(StartError::Lan)?;
+            }
+            Ok(socket)
+        })
+    }
+}

@@ -1,0 +1,41 @@
+//! Why a node does not start.
+
+use std::io;
+
+use rs2p_base::EndpointError;
+use rs2p_base::net::{ListenError, Stopped};
+use thiserror::Error;
+
+/// Why a node failed to start.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The node cannot bind a listener.
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    /// The given id does not match the identity, and the network has a key or requires signatures.
+    #[error(
+        "in a network with a key or with signatures, the id of a node follows from its identity: give an \
+         identity instead of an id"
+    )]
+    Id,
+    /// Discovery on the local network failed to start.
+    #[cfg(feature = "lan")]
+    #[error("the local network cannot be searched: {0}")]
+    Lan(io::Error),
+    /// The node cannot read its stored revocations, so it would accept revoked nodes.
+    #[error("the store has revocations in a form that this version cannot read: use a newer one")]
+    Revocations,
+    /// The transport failed to start.
+    #[error("the transport cannot be used: {0}")]
+    Transport(io::Error),
+    /// The system's random number generator failed.
+    #[error("no random numbers from the system: {0}")]
+    Random(#[from] getrandom::Error),
+    /// The node stopped during its start.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+    /// The text of an address is invalid.
+    #[error(transparent)]
+    Address(#[from] EndpointError),
+}
