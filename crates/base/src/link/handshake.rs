@@ -28,12 +28,14 @@ impl Capability {
 
     /// All links of the node authenticate their data, so a frame for it alone needs no digest.
     /// Nodes with a network key announce it.
-    pub const NO_DIGEST: Self = Self(3);
+    pub const NO_DIGEST: Self = Self(0xb2);
 
-    /// The [kind](crate::KeyKind) of the node's key. Peers refuse each other because of these, so they are outside
-    /// of the numbers that programs can use.
+    /// The [kind](crate::KeyKind) of the node's key.
     pub(crate) const SIGNING_KEY: Self = Self(0xb0);
     pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
+
+    /// Links act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
+    const RESERVED: [Self; 3] = [Self::SIGNING_KEY, Self::TRUSTING_KEY, Self::NO_DIGEST];
 
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.
     const CODES: Range<u64> = 0x40..0x80;
@@ -57,8 +59,8 @@ impl Capability {
     /// Decodes a number in a peer's list. Returns `None` if it is not a capability.
     #[must_use]
     pub fn from_code(code: u64) -> Option<Self> {
-        let is_key = [Self::SIGNING_KEY, Self::TRUSTING_KEY].map(Self::code).contains(&code);
-        (is_key || Self::CODES.contains(&code)).then(|| Self((code - Self::CODES.start) as u8))
+        let is_reserved = Self::RESERVED.map(Self::code).contains(&code);
+        (is_reserved || Self::CODES.contains(&code)).then(|| Self((code - Self::CODES.start) as u8))
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Handshake, HandshakeError, LinkConfig, NodeIdError, Origin};
+use rs2p_base::{
+    Capability, CloseReason, Handshake, HandshakeError, KeyKind, LinkConfig, NodeIdError, Origin,
+};
 use rs2p_wire::base58::Base58Error;
 use rs2p_wire::{
     Compression, EncodeError, IdEncoding, Limits, MainFlag, Message, SubFlag, Value, base58,
@@ -10,7 +12,8 @@ use rs2p_wire::{
 
 use crate::harness::{End, Told};
 use crate::{
-    DIALLED, OURS, at, bytes, encodings, frame, greeting, id, message, node, node_with, whisper,
+    DIALLED, OURS, at, bytes, encodings, frame, greeting, handshakes, id, message, node, node_with,
+    rs2p_greeting, whisper,
 };
 
 #[test]
@@ -43,6 +46,28 @@ fn the_name_of_another_network_is_quoted_to_a_bounded_length() {
         end.closed(),
         Some(CloseReason::OtherNetwork { theirs, .. }) if **theirs == *"é".repeat(64)
     ));
+}
+
+#[test]
+fn a_peer_that_compares_no_kinds_of_keys_is_refused_as_if_by_another_network() {
+    for (code, ours) in [(0xf0, KeyKind::Signing), (0xf1, KeyKind::Trusting)] {
+        let local = (*node(OURS)).clone().with_capability(Capability::from_code(code).unwrap());
+        let mut end = End::open(Origin::Accepted, &local.into(), None);
+        end.receive(at(1), &frame(&rs2p_greeting()));
+        let [answer] = &handshakes(&end.take_sent())[..] else { panic!("one handshake") };
+        assert!(answer.protocol.contains("upgrade this node"), "{}", answer.protocol);
+        let reason = CloseReason::OtherKeyKind { ours, theirs: KeyKind::Format1 };
+        assert_eq!(end.told, [Told::Closed(reason)]);
+    }
+}
+
+#[test]
+fn no_capability_of_a_program_counts_as_a_kind_of_key_or_omits_digests() {
+    for capability in (0..64).map(Capability::new) {
+        assert_ne!(capability, Capability::NO_DIGEST);
+        let local = (*node(OURS)).clone().with_capability(capability);
+        assert_eq!(local.key_kind(), KeyKind::Format1);
+    }
 }
 
 #[test]
