@@ -346,6 +346,37 @@ async fn signed_broadcasts_are_relayed_and_equal_ones_remain_distinct() {
     assert_eq!(ids.len(), 3);
 }
 
+/// Its verifier accepts the messages that end with the packet 1.
+struct Verifying;
+
+impl rs2p_mesh::Protocol for Verifying {
+    const NAME: &'static str = "verifying";
+    type Event = ();
+    type Timer = ();
+
+    fn on_message(&mut self, _: &mut rs2p_mesh::Context<'_, Self>, _: &rs2p_mesh::Received) {}
+
+    fn verifier(&self) -> Option<rs2p_base::Verifier> {
+        Some(|message, _, limits| message.payload(limits).unwrap().last() == Some(&1.into()))
+    }
+}
+
+#[tokio::test]
+async fn links_run_the_verifier_of_a_protocol_if_members_sign() {
+    for key in kinds() {
+        let network = Memory::new();
+        let builder = MeshSocket::builder().transport(network.clone()).key(key.clone());
+        let node = builder.protocol(Verifying).start().await.unwrap();
+        let sender = start(network, Some(key.clone())).await;
+        connect(&sender, &node).await.unwrap();
+        for number in [1, 2] {
+            sender.send([number.into()]).await.unwrap();
+            let received = timeout(SOON, node.recv()).await.unwrap().unwrap();
+            assert_eq!(received.message().is_verified(), key.signs() && number == 1);
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_whisper_lacks_its_digest_only_for_a_peer_that_has_announced_that() {
     let network = Memory::new();
