@@ -36,7 +36,7 @@
 //!
 //! - By default, links are not encrypted, and any node can send under the id of another node. With
 //!   a network key (`MeshBuilder::key`), links are encrypted, ids are authenticated, and broadcasts
-//!   are signed.
+//!   are signed unless the key trusts its members.
 //! - Messages are not stored: nodes that are not connected do not receive them later.
 //! - By default, a broadcast has at most 1 MiB, and a message to one node 16 MiB. [`MeshConfig`]
 //!   limits peers, addresses and memory.
