@@ -20,6 +20,7 @@ use crate::context::Cx;
 use crate::error::SendError;
 use crate::event::{PeerKind, Receipt};
 use crate::membership::Peers;
+use crate::status::BROADCAST_RATE;
 
 /// The broadcasts that a node has seen, and what it needs to send its own.
 #[derive(Debug)]
@@ -182,6 +183,7 @@ impl Broadcast {
         // A node with a single peer relays nothing.
         if peers.len() > 1 && !peers.charge(now, from, cx.bounds.broadcast_interval) {
             cx.counts.over_rate += 1;
+            cx.report_limit(now, &BROADCAST_RATE, peers.link_to(from));
             return false;
         }
         let is_new = self.seen.insert(now, clock, written, &id);

@@ -158,3 +158,9 @@ pub(crate) const BROADCAST_SIZE: PeerLimit = PeerLimit::new(
     "dropped a broadcast that is too large",
     "use the same limit on all nodes (in Rust: `MeshConfig::max_broadcast`)",
 );
+
+pub(crate) const BROADCAST_RATE: PeerLimit = PeerLimit::new(
+    "broadcast_rate",
+    "dropped a broadcast, because its peer sends too many",
+    "send fewer (in Rust: `MeshConfig::broadcast_rate`)",
+);

@@ -75,6 +75,8 @@ fn a_peer_can_pass_on_so_many_new_broadcasts_in_a_second_and_others_are_not_affe
     burst(&mut net, 0, 1_000);
     net.run_for(500);
     assert_eq!((counts(&net, 1).relayed, counts(&net, 1).over_rate), (100, 900));
+    let report = &net.mesh(1).status(net.now).limits[0];
+    assert_eq!((report.limit.name, report.count), ("broadcast_rate", 900));
     assert_eq!(counts(&net, 4).relayed, 100);
     net.texts(4);
     net.call(2, |mesh, now| mesh.broadcast(now, ["by another".into()])).unwrap();
