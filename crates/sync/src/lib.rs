@@ -68,6 +68,7 @@ mod journal;
 mod key;
 mod leases;
 mod legacy;
+mod limits;
 #[cfg(feature = "plain")]
 mod lock;
 mod merges;

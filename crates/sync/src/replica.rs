@@ -186,8 +186,13 @@ impl Protocol for Replica {
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        let host = cx.mesh().link(peer.link).map(|link| link.remote().host());
-        self.store.sources.insert(peer.id, Source::host(&host.unwrap_or_default()));
+        let source = if cx.mesh().has_key() {
+            Source::member(peer.id)
+        } else {
+            let host = cx.mesh().link(peer.link).map(|link| link.remote().host());
+            Source::host(&host.unwrap_or_default())
+        };
+        self.store.sources.insert(peer.id, source);
         let compares = compares(cx, peer.link);
         self.comparisons.catch_up.on_connected(cx, peer, !compares);
         if compares {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use rs2p_base::NodeId;
+
 use crate::key::position;
 
-/// Who brought a record: a digest of the host at the other end of a link.
+/// Who brought a record: a digest of the host at the other end of a link, or of the id of a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Source(u64);
 
@@ -15,6 +17,11 @@ impl Source {
     /// The peers at this host.
     pub(crate) fn host(host: &str) -> Self {
         Self(position(host.as_bytes()).max(1))
+    }
+
+    /// A peer that has proved the network key. Several can share the address of a proxy.
+    pub(crate) fn member(id: NodeId) -> Self {
+        Self::host(&id.to_string())
     }
 }
 

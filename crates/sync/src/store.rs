@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rs2p_base::{NodeId, Time, VecMap};
+use rs2p_base::{NodeId, PeerLimit, Time, VecMap};
 use rs2p_mesh::Received;
 use rs2p_wire::RawValue;
 
@@ -13,6 +13,7 @@ use crate::error::WriteError;
 use crate::event::{Meta, SyncEvent};
 use crate::journal::Journal;
 use crate::key::{Key, to_bytes};
+use crate::limits;
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::proof::is_signed;
@@ -149,7 +150,7 @@ impl Store {
         let clock = clock(cx);
         let latest = self.latest(clock);
         if stamp.time > latest || stamp.term > highest_term(latest, self.config.leasing) {
-            return self.refuse_ahead();
+            return self.refuse_ahead(cx, record.source);
         }
         // What others wrote in the future, every record can replace. Its own writes, this node makes again.
         let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
@@ -175,11 +176,9 @@ impl Store {
         self.take(cx, key, record)
     }
 
-    /// Counts a write that is dated too far in the future. The first one is logged.
-    pub(crate) fn refuse_ahead(&mut self) -> Verdict {
-        if self.counts.ahead == 0 {
-            tracing::warn!("rejected a write dated in the future: check the clocks of all nodes");
-        }
+    /// Counts and reports a write that is dated too far in the future.
+    pub(crate) fn refuse_ahead(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
+        self.report(cx, &limits::AHEAD, source);
         self.counts.ahead += 1;
         Verdict::Refused
     }
@@ -196,11 +195,8 @@ impl Store {
         {
             return Verdict::Known;
         }
-        if !self.has_room(cx, key, &record) {
-            if self.counts.no_room == 0 {
-                let keys = self.table.len();
-                tracing::warn!(keys, "rejected keys of other nodes: they exceed a limit");
-            }
+        if let Some(limit) = self.exceeded_limit(cx, key, &record) {
+            self.report(cx, limit, record.source);
             self.counts.no_room += 1;
             return Verdict::Refused;
         }
@@ -209,12 +205,25 @@ impl Store {
         Verdict::Taken
     }
 
-    /// Whether a write of another node is within all limits, and within the share of those at its address.
-    fn has_room(&self, cx: &mut Cx<'_>, key: &[u8], record: &Record) -> bool {
+    fn report(&self, cx: &mut Cx<'_>, limit: &'static PeerLimit, source: Source) {
+        let peer = self.sources.iter().find(|(_, it)| **it == source).map(|(peer, _)| *peer);
+        let now = cx.now();
+        cx.mesh().report_limit(now, limit, peer);
+    }
+
+    /// The limit that a write of another node exceeds, if any. The share of its source is one.
+    fn exceeded_limit(
+        &self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        record: &Record,
+    ) -> Option<&'static PeerLimit> {
         let config = &self.config;
-        let length = record.value.as_ref().map_or(0, RawValue::len);
-        if key.len() > config.max_key || length > self.largest_value(cx, key) {
-            return false;
+        if key.len() > config.max_key {
+            return Some(&limits::KEY);
+        }
+        if record.value.as_ref().map_or(0, RawValue::len) > self.largest_value(cx, key) {
+            return Some(&limits::VALUE);
         }
         let held = self.table.get(key);
         let size = record.size(key);
@@ -230,11 +239,15 @@ impl Store {
             if keys > 0 && share.records + keys > (config.max_keys / 2).max(1)
                 || bytes > 0 && share.bytes + bytes > config.max_bytes / 2
             {
-                return false;
+                return Some(&limits::SHARE);
             }
         }
         let (keys, bytes) = growth(held.filter(|held| held.live().is_some()));
-        record.value.is_none() || self.check_room(keys, bytes).is_ok()
+        record.value.as_ref()?;
+        Some(match self.check_room(keys, bytes).err()? {
+            WriteError::TooManyKeys { .. } => &limits::KEYS,
+            _ => &limits::BYTES,
+        })
     }
 
     /// Bytes that a value of this key may have, so that it fits into every message that contains it.

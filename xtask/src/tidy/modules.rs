@@ -45,7 +45,7 @@ const SYNC: Layers = &[
     &["record"],
     &["context", "config", "delta", "error", "event", "merkle", "options", "shares", "status"],
     &["stamp"],
-    &["key", "owner"],
+    &["key", "limits", "owner"],
 ];
 
 /// A handle and its builder return each other, and the type of a context names its protocol.

@@ -88,7 +88,7 @@ fn take_legacy(
         return Verdict::Refused;
     }
     if time > store.latest(clock) {
-        return store.refuse_ahead();
+        return store.refuse_ahead(cx, store.source(received));
     }
     let lease = if store.config.leasing { LEASE } else { 0 };
     let stamp = store.stamp(key, &Write { owner, time, lease, ttl: 0 }, clock);

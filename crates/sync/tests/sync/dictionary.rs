@@ -308,6 +308,9 @@ fn the_writes_of_others_are_refused_at_the_same_bounds_and_counted() {
     bench.set_by(peer, 7, 0, "b", text(40));
     bench.set_by(peer, 7, 0, "c", 1);
     assert_eq!(bench.status().counts.no_room, 4);
+    let reports = bench.call(|_, cx| cx.mesh().status(Time::from_secs(BEGIN)).limits);
+    let names: Vec<_> = reports.iter().map(|report| report.limit.name).collect();
+    assert_eq!(names, ["sync.max_value", "sync.max_bytes", "sync.max_key", "sync.max_keys"]);
     assert_eq!(bench.sync().keys(), ["a", "b"]);
     bench.set_by(peer, 7, 0, "a", Value::Nil);
     bench.set_by(peer, 7, 0, "c", text(98));

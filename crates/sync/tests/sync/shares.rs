@@ -28,6 +28,8 @@ fn peers_at_one_address_get_half_of_the_room_and_the_user_can_always_write() {
         let mut bench = Bench::new(config());
         let taken = fill(&mut bench, "junk", value);
         assert!((most - 1..=most).contains(&taken), "{taken}");
+        let reports = bench.call(|_, cx| cx.mesh().status(START).limits);
+        assert!(reports[0].limit.name == "sync.share" && reports[0].peer.is_some(), "{reports:?}");
         bench.set("hello", "world");
         assert!(fill(&mut bench, "other", value) >= most - 2, "another address");
         // Its leases end after a day, and can be overridden before.

@@ -1,0 +1,40 @@
+//! The limits that refuse writes of other nodes, as the log and the status name them.
+
+use rs2p_base::PeerLimit;
+
+pub(crate) const KEY: PeerLimit = PeerLimit::new(
+    "sync.max_key",
+    "dropped a write whose key is too long",
+    "use the same limit on all nodes (in Rust: `SyncConfig::max_key`)",
+);
+
+pub(crate) const VALUE: PeerLimit = PeerLimit::new(
+    "sync.max_value",
+    "dropped a write whose value is too large",
+    "use the same --max-value on all nodes (in Rust: `SyncConfig::max_value`)",
+);
+
+pub(crate) const KEYS: PeerLimit = PeerLimit::new(
+    "sync.max_keys",
+    "dropped a write, because the dictionary has too many keys",
+    "delete keys, or raise --max-keys on all nodes (in Rust: `SyncConfig::max_keys`)",
+);
+
+pub(crate) const BYTES: PeerLimit = PeerLimit::new(
+    "sync.max_bytes",
+    "dropped a write, because the dictionary is full",
+    "delete keys, or raise --max-bytes on all nodes (in Rust: `SyncConfig::max_bytes`)",
+);
+
+pub(crate) const SHARE: PeerLimit = PeerLimit::new(
+    "sync.share",
+    "dropped a write, because its peer has filled half of the dictionary",
+    "raise --max-keys and --max-bytes on all nodes (in Rust: `SyncConfig::max_keys`, \
+     `SyncConfig::max_bytes`)",
+);
+
+pub(crate) const AHEAD: PeerLimit = PeerLimit::new(
+    "sync.max_ahead",
+    "dropped a write that is dated in the future",
+    "check the clocks of all nodes",
+);
