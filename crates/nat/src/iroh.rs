@@ -4,7 +4,11 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use ::iroh::endpoint::{Connection as Quic, QuicTransportConfig, RecvStream, SendStream, presets};
+use ::iroh::dns::DnsResolver;
+use ::iroh::endpoint::{
+    Connection as Quic, IncomingAddr, PortmapperConfig, QuicTransportConfig, RecvStream,
+    SendStream, presets,
+};
 use ::iroh::{Endpoint as Iroh1, EndpointAddr, EndpointId, RelayMode, RelayUrl, SecretKey};
 use async_trait::async_trait;
 use rs2p_base::net::{Connection, Incoming, Listener, Transport};
@@ -38,34 +42,53 @@ use tokio::time::{Instant, timeout_at};
 #[derive(Clone, Debug, Default)]
 pub struct Iroh {
     relay: Option<RelayUrl>,
+    port_mapping: bool,
     endpoint: Arc<OnceCell<Iroh1>>,
 }
 
 impl Iroh {
-    /// Finds nodes through the public relays and name servers of iroh's authors.
+    /// Finds nodes through the public relays and name servers of iroh's authors, below `iroh.link`. If the
+    /// system's name servers fail, it asks those of Cloudflare, Google and Quad9.
+    /// `docs/operations/service.md` lists what each server learns.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Finds nodes through a relay of your own, such as `https://relay.example.org`, and uses no other
-    /// servers. All nodes of the network need the same one. [`iroh-relay`](https://docs.rs/iroh-relay) runs it.
+    /// Finds nodes through a relay of your own, such as `https://relay.example.org`, and contacts no other
+    /// servers than the system's name servers. All nodes of the network need the same one. [`iroh-relay`](https://docs.rs/iroh-relay) runs it.
     ///
     /// # Errors
     /// The text is no URL.
     pub fn with_relay(url: &str) -> io::Result<Self> {
         let wrong =
             |error| io::Error::new(io::ErrorKind::InvalidInput, format!("`{url}`: {error}"));
-        Ok(Self { relay: Some(url.parse().map_err(wrong)?), endpoint: Arc::default() })
+        Ok(Self { relay: Some(url.parse().map_err(wrong)?), ..Self::default() })
+    }
+
+    /// Sets whether the node asks the router to forward its UDP port, by UPnP. More links can then be
+    /// direct. Default `false`.
+    #[must_use]
+    pub const fn port_mapping(mut self, port_mapping: bool) -> Self {
+        self.port_mapping = port_mapping;
+        self
     }
 
     async fn bind(&self, identity: &Identity) -> io::Result<Iroh1> {
         let builder = match &self.relay {
             None => Iroh1::builder(presets::N0),
             Some(relay) => {
-                Iroh1::builder(presets::Minimal).relay_mode(RelayMode::custom([relay.clone()]))
+                let resolver = DnsResolver::builder().with_system_defaults().disable_fallback();
+                Iroh1::builder(presets::Minimal)
+                    .relay_mode(RelayMode::custom([relay.clone()]))
+                    .dns_resolver(resolver.build())
             }
         };
+        let builder = builder.portmapper_config(if self.port_mapping {
+            PortmapperConfig::default()
+        } else {
+            PortmapperConfig::Disabled
+        });
         let key = SecretKey::from_bytes(&identity.to_secret());
         let builder = builder.secret_key(key).alpns(vec![ALPN.to_vec()]).transport_config(limits());
         builder.bind().await.map_err(io::Error::other)
@@ -144,9 +167,14 @@ impl Listener for IrohListener {
 
     async fn accept(&mut self) -> io::Result<Incoming> {
         let incoming = self.0.accept().await.ok_or(io::ErrorKind::BrokenPipe)?;
-        let quic = incoming.await.map_err(io::Error::other)?;
-        let remote = pseudo_address(&quic.remote_id());
+        let remote = match incoming.remote_addr() {
+            IncomingAddr::Ip(address) => address,
+            IncomingAddr::Relay { endpoint_id, .. } => pseudo_address(endpoint_id.as_bytes()),
+            // The endpoint has no other transports.
+            _ => pseudo_address(&[0; 32]),
+        };
         let opening = async move {
+            let quic = incoming.await.map_err(io::Error::other)?;
             let (writer, reader) = quic.accept_bi().await?;
             Ok(connection(&quic, reader, writer))
         };
@@ -161,10 +189,10 @@ fn connection(quic: &Quic, reader: RecvStream, writer: SendStream) -> Connection
     connection
 }
 
-/// Limits count links by address, and here each key is an address: a network of its own (RFC 4193).
-fn pseudo_address(id: &EndpointId) -> SocketAddr {
+/// Limits count links by address, and a relay reveals only the key. Each key is a network of its own (RFC 4193).
+fn pseudo_address(key: &[u8; 32]) -> SocketAddr {
     let mut ip = [0; 16];
-    ip.copy_from_slice(&id.as_bytes()[..16]);
+    ip.copy_from_slice(&key[..16]);
     ip[0] = 0xfd;
     SocketAddr::new(Ipv6Addr::from(ip).into(), 0)
 }
