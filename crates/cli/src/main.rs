@@ -18,6 +18,7 @@ mod inspect;
 mod json;
 mod kad;
 mod key;
+mod limits;
 mod mesh;
 mod network;
 mod pages;

@@ -103,13 +103,14 @@ pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Fai
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Failure::failed)?),
         TransportName::Ws => Arc::new(websocket(options)),
         #[cfg(feature = "nat")]
-        TransportName::Iroh => match &options.relay {
-            Some(url) => Arc::new(
-                Iroh::with_relay(url)
+        TransportName::Iroh => {
+            let iroh = match &options.relay {
+                Some(url) => Iroh::with_relay(url)
                     .map_err(|error| Failure::Usage(format!("--relay is no URL: {error}")))?,
-            ),
-            None => Arc::new(Iroh::new()),
-        },
+                None => Iroh::new(),
+            };
+            Arc::new(iroh.port_mapping(options.port_forwarding))
+        }
     })
 }
 

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use rs2p_base::CloseReason;
+use rs2p_base::IpScope;
 use serde_json::Value as Json;
 
 use super::Report;
@@ -147,7 +148,7 @@ fn check_reach(report: &mut Report, name: &str, listen: &str, observed: &str, fr
         from => format!("others have only connected to {listen} from this {from}"),
     };
     let advice = match seen {
-        Some(ip) if !is_own && !is_private(ip) => format!(
+        Some(ip) if !is_own && !IpScope::of(ip).is_local() => format!(
             "peers see it at {ip}, probably a router: have that forward the port, and announce it with \
              --advertise {ip}:PORT; or start all nodes with --transport iroh"
         ),
@@ -156,13 +157,6 @@ fn check_reach(report: &mut Report, name: &str, listen: &str, observed: &str, fr
         }
     };
     report.doubtful(name, text, advice);
-}
-
-fn is_private(ip: IpAddr) -> bool {
-    match ip.to_canonical() {
-        IpAddr::V4(ip) => ip.is_private() || ip.is_loopback() || ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_loopback() || ip.is_unicast_link_local(),
-    }
 }
 
 /// With less room than this a store fails soon.

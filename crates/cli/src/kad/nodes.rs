@@ -75,7 +75,9 @@ impl KadNode {
     pub(super) fn status(&self) -> Answer {
         let status = self.node.status()?;
         let now = self.node.machine().call(|_, now| now)?;
-        let problems = self.node.machine().problems().borrow().clone();
+        let limits = self.node.limits()?;
+        let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
+        problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
         let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
         let counts = status.counts;
         let shared = self.node.shared().len();
@@ -89,7 +91,8 @@ impl KadNode {
             .field("isolated_since", status.isolated_since.map(Time::as_secs))
             .field("duplicate_id", status.same_id.map(|address| address.to_string()))
             .field("seen_from", status.seen_from.map(|ip| ip.to_string()))
-            .field("problems", problems.iter().map(ToString::to_string).collect::<Json>())
+            .field("problems", problems.clone())
+            .field("limits", crate::limits::to_json(&limits))
             .field("own_values", status.own_values)
             .field("foreign_values", status.foreign_values)
             .field("foreign_bytes", status.foreign_bytes)
@@ -161,7 +164,6 @@ impl KadNode {
         let duplicate = status.same_id.map(|address| {
             format!("another node runs under this node's id at {address}: was its store copied?")
         });
-        let problems = problems.iter().map(ToString::to_string);
         for problem in isolated.into_iter().chain(duplicate).chain(problems) {
             output = output.line([(Style::Bad, "problem   ".into()), (Style::Plain, problem)]);
         }

@@ -167,7 +167,10 @@ impl MeshPart {
         let key = options.key.as_ref().map(read).transpose()?;
         let encryption = network::encryption(options);
         #[cfg(feature = "nat")]
-        let port_mapping = options.port_forwarding.then(|| rs2p_nat::PortMapping::open(&socket));
+        // iroh maps its own port.
+        let port_mapping = (options.port_forwarding
+            && options.transport != crate::settings::TransportName::Iroh)
+            .then(|| rs2p_nat::PortMapping::open(&socket));
         Ok(Self {
             #[cfg(feature = "nat")]
             port_mapping: port_mapping.into(),
@@ -436,6 +439,8 @@ impl MeshPart {
     ) -> Result<Output, CommandError> {
         let (mut status, traffic) = self.socket.status()?;
         let now = self.socket.node().call(|_, now| now)?;
+        status.recent_errors.extend(status.limits.iter().map(|it| (it.last, it.to_string())));
+        status.recent_errors.sort_by_key(|(time, _)| *time);
         let of_this_machine = self.socket.node().problems();
         status
             .recent_errors

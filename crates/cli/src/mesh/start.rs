@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use rs2p_base::net::ListenError;
-use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
+use rs2p_base::net::{ListenError, NetConfig};
+use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
 use crate::failure::Failure;
 use crate::network;
@@ -18,7 +18,7 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
         listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into();
     }
     network::check_listening(options, &listen).await?;
-    let builder = MeshSocket::builder().listen(listen).subnet(&*options.subnet);
+    let builder = limited(options).listen(listen).subnet(&*options.subnet);
     let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
     if let Some(address) = &options.websocket {
         builder = builder.listen_over(network::websocket(options), address.clone());
@@ -33,6 +33,20 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
         builder = builder.advertise(address.clone());
     }
     Ok(builder)
+}
+
+/// A builder with the limits of the options.
+fn limited(options: &MeshOptions) -> MeshBuilder {
+    let (mut mesh, mut net) = (MeshConfig::default(), NetConfig::default());
+    if let Some(peers) = options.max_peers {
+        mesh.max_peers = peers.get();
+        // A node that has all its peers needs further links, to refer newcomers to others.
+        net.max_links = net.max_links.max(peers.get().saturating_mul(2));
+    }
+    if let Some(links) = options.max_links_per_address {
+        net.max_links_per_address = links.get();
+    }
+    MeshSocket::builder().mesh_config(mesh).net_config(net)
 }
 
 /// Why a node does not start, and what can be done.

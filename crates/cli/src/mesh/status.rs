@@ -5,8 +5,8 @@ use rs2p_base::{KeyKind, NetworkKey, NodeId, Time};
 use rs2p_mesh::{MeshStatus, ProtocolVersion, Scope, VersionMismatch};
 use serde_json::{Value as Json, json};
 
-use crate::network;
 use crate::session::{Output, Style, row};
+use crate::{limits, network};
 
 /// For programs.
 pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &TrafficCount) -> Output {
@@ -18,6 +18,7 @@ pub(super) fn status_fields(output: Output, status: &MeshStatus, traffic: &Traff
     output
         .field("versions", versions_json(&status.versions))
         .field("incompatible", incompatible.collect::<Json>())
+        .field("limits", limits::to_json(&status.limits))
         .field("peers", status.peers)
         .field("outgoing", status.outgoing)
         .field("opening", status.opening)

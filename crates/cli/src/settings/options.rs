@@ -1,5 +1,6 @@
 //! The options of the commands that run a node. Each is declared here and nowhere else.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -140,7 +141,7 @@ pub(crate) struct MeshOptions {
     pub(crate) relay: Option<String>,
 
     /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP), and announce the address outside;
-    /// listen on 0.0.0.0 for that
+    /// listen on 0.0.0.0 for that, or use --transport iroh
     #[cfg(feature = "nat")]
     #[arg(long, env = "RS2P_PORT_FORWARDING")]
     pub(crate) port_forwarding: bool,
@@ -153,6 +154,15 @@ pub(crate) struct MeshOptions {
     /// --transport ws; several as with --connect; `*` for all [default: only pages from loopback hosts]
     #[arg(long, env = "RS2P_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',')]
     pub(crate) allow_origin: Vec<WebOrigin>,
+
+    /// Largest number of peers; further nodes that connect are referred to other peers [default: 512]
+    #[arg(long, env = "RS2P_MAX_PEERS", value_name = "COUNT")]
+    pub(crate) max_peers: Option<NonZeroUsize>,
+
+    /// Largest number of connections from one address, such as that of a proxy; those that have proved the
+    /// network key do not count [default: 16]
+    #[arg(long, env = "RS2P_MAX_LINKS_PER_ADDRESS", value_name = "COUNT")]
+    pub(crate) max_links_per_address: Option<NonZeroUsize>,
 
     #[command(flatten)]
     pub(crate) node: NodeOptions,

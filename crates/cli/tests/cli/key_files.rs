@@ -122,25 +122,7 @@ fn a_key_that_others_can_access_is_used_with_a_warning_and_rotated_into_a_privat
 #[cfg(target_os = "linux")]
 #[test]
 fn nodes_one_step_of_a_rotation_apart_find_each_other_in_the_local_network() {
-    use std::process::Command;
-    const INSIDE: &str = "TEST_IS_IN_NAMESPACE";
-    const NETWORK: &str = "ip link set lo up; ip link add v0 type veth peer name v1; \
-        ip address add 10.9.0.1/24 dev v0; ip link set v0 up; ip link set v1 up; exec \"$@\"";
-    if std::env::var_os(INSIDE).is_none() {
-        let inside = || {
-            let mut command = Command::new("unshare");
-            command.args(["-rn", "sh", "-ec", NETWORK, "sh"]).env(INSIDE, "1");
-            command
-        };
-        if !inside().arg("true").output().is_ok_and(|done| done.status.success()) {
-            let note =
-                b"skipped --lan during a rotation: this user cannot create a network namespace\n";
-            return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
-        }
-        let name = std::thread::current().name().unwrap().to_owned();
-        let done = inside().arg(std::env::current_exe().unwrap()).args(["--exact", &name]).output();
-        let done = done.unwrap();
-        assert!(text(&done.stdout).contains("ok. 1 passed"), "{}", text(&done.stdout));
+    if !super::namespace::is_inside() {
         return;
     }
     let keys = Keys::new();

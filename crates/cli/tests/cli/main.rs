@@ -12,8 +12,11 @@ mod fleet;
 mod inspect;
 mod kad;
 mod key_files;
+mod limits;
 #[cfg(target_os = "linux")]
 mod manual;
+#[cfg(target_os = "linux")]
+mod namespace;
 mod network;
 mod node;
 mod options;
