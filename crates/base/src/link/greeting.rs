@@ -26,6 +26,12 @@ impl Link {
             Err(error) => return self.close(now, CloseReason::Handshake(error)),
         };
         if *handshake.protocol != **self.local.protocol_text() {
+            // A setting can be part of the subnet, and explains more than two protocol ids.
+            let mut mismatches =
+                self.local.versions().iter().filter_map(|it| it.agree(&handshake).err());
+            if let Some(setting) = mismatches.find(|it| it.is_setting) {
+                return self.refuse_version(now, handshake.encoding, setting);
+            }
             let ours = self.local.protocol_text().clone();
             let theirs = handshake.protocol.chars().take(64).collect::<String>().into();
             return self.refuse_in(

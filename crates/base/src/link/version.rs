@@ -17,6 +17,7 @@ pub struct ProtocolVersion {
     name: &'static str,
     version: u8,
     oldest: u8,
+    is_setting: bool,
     unannounced: fn(&Handshake) -> Option<u8>,
 }
 
@@ -28,7 +29,14 @@ impl ProtocolVersion {
     /// Creates the range that contains only this version of the named protocol.
     #[must_use]
     pub const fn new(name: &'static str, version: u8) -> Self {
-        Self { name, version, oldest: version, unannounced: |_| Some(1) }
+        Self { name, version, oldest: version, is_setting: false, unannounced: |_| Some(1) }
+    }
+
+    /// A switch that has to be equal on all nodes that announce it, as version 0 or 1.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn setting(name: &'static str, is_on: bool) -> Self {
+        Self { is_setting: true, ..Self::new(name, is_on as u8).if_unannounced(|_| None) }
     }
 
     /// Extends the range down to version `oldest`.
@@ -108,6 +116,7 @@ impl ProtocolVersion {
                 release: (!announces_versions(peer)).then_some(release),
                 node: peer.id,
                 address: peer.address.clone(),
+                is_setting: self.is_setting,
             })
         })
     }
@@ -134,14 +143,23 @@ pub struct VersionMismatch {
     pub node: NodeId,
     /// The other node's address, if known.
     pub address: Option<Endpoint>,
+    /// Whether a setting differs instead: `protocol` is its name, and the versions are 1 for on and 0 for off.
+    pub is_setting: bool,
 }
 
 impl fmt::Display for VersionMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { protocol, ours, theirs, release, node, address } = self;
+        let Self { protocol, ours, theirs, release, node, address, is_setting } = self;
         match address {
             Some(address) => write!(f, "the node at {address}")?,
             None => write!(f, "the node {node}")?,
+        }
+        if *is_setting {
+            let [theirs, ours] = [theirs, ours].map(|it| if *it == 0 { "off" } else { "on" });
+            return write!(
+                f,
+                " has {protocol} {theirs}, and this node has it {ours}: use the same on all nodes"
+            );
         }
         write!(f, " speaks {protocol} version {theirs}")?;
         if let Some(release) = release {
