@@ -30,7 +30,8 @@
 //! | [`Topics`] | a protocol for messages by topic |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! network keys, and needs no C compiler.
+//! network keys, and needs no C compiler. The feature `store` adds a file for the node and its
+//! [`Durable`] protocols.
 //!
 //! # Limits
 //!
@@ -85,13 +86,21 @@ pub use known_peers::{KnownPeer, KnownPeersError};
 pub use machine::Mesh;
 #[cfg(feature = "plain")]
 pub use net::builder::MeshBuilder;
+#[cfg(feature = "store")]
+#[doc(hidden)]
+pub use net::file::ProtocolFile;
 #[cfg(feature = "plain")]
 pub use net::handle::Handle;
+#[cfg(feature = "plain")]
+pub use net::saving::SaveError;
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
 pub use net::start_error::StartError;
 pub use node::{MeshNode, NodeEvent};
+#[doc(hidden)]
+pub use protocol::durable::Placement;
+pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
@@ -115,4 +124,6 @@ pub use rs2p_base::{
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};
+#[cfg(feature = "store")]
+pub use rs2p_store::StoreError;
 pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};

@@ -1,5 +1,7 @@
 //! Protocols that run on a mesh, and their interface to the node.
 
+pub(crate) mod durable;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use rand::Rng;
 use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
 use rs2p_wire::{MainFlag, MessageId, Value};
 
+use self::durable::Durability;
 use crate::error::{DeliverError, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
 use crate::init::MeshInit;
@@ -81,6 +84,10 @@ pub trait Protocol: Sized + Send + 'static {
     /// all versions from this one on, and to send what [its peer](Context::version_with) understands.
     const OLDEST_VERSION: u8 = Self::VERSION;
 
+    /// Set it to `Some(Durability::new())` if the protocol implements [`Durable`](crate::Durable). A node with a file
+    /// then keeps its state.
+    const DURABILITY: Option<Durability<Self>> = None;
+
     /// The events that the protocol reports to the application.
     type Event: Clone + fmt::Debug + Send + Sync + 'static;
 
@@ -143,6 +150,12 @@ pub trait Protocol: Sized + Send + 'static {
     /// result, so only the first protocol of a node that has a verifier gets it.
     #[doc(hidden)]
     fn verifier(&self) -> Option<Verifier> {
+        None
+    }
+
+    /// A [setting](ProtocolVersion::setting) that has to be equal on all nodes of a network.
+    #[doc(hidden)]
+    fn network_setting(&self) -> Option<ProtocolVersion> {
         None
     }
 

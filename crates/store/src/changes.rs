@@ -149,7 +149,9 @@ pub struct TooLarge {
 
 impl TooLarge {
     /// Whether this key, or its value, is too large.
-    pub(crate) fn check(key: &[u8], value: Option<&[u8]>) -> Option<Self> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check(key: &[u8], value: Option<&[u8]>) -> Option<Self> {
         let key = Self { what: "key", size: key.len(), limit: MAX_KEY_BYTES };
         let size = value.map_or(0, <[u8]>::len);
         let value = Self { what: "value", size, limit: MAX_VALUE_BYTES };

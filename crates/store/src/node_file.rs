@@ -81,6 +81,19 @@ impl NodeFile {
         .await
     }
 
+    /// The kind that the file has now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kind(&self) -> &str {
+        self.store.kind()
+    }
+
+    /// Sets the kind as which [`follow`](Self::follow) rewrites the file. With `None`, the file stays as it is.
+    #[doc(hidden)]
+    pub fn migrate_to(&mut self, kind: Option<String>) {
+        self.new_kind = kind;
+    }
+
     /// Migrates the file if it is of an earlier kind, writes the node's identity and network, and
     /// then persists all changes. The node must record its changes from its start; those before
     /// this call are written, too. A failing disk is an error only if the file has to be migrated.
@@ -167,9 +180,10 @@ fn content(mut content: Changes, state: Unsaved, known_peers: Option<&[u8]>) -> 
         content.set_meta(PEERS, peers);
     }
     for (key, record) in state.records {
-        if let Some(record) = record {
-            content.put(key, record);
-        }
+        match record {
+            Some(record) => content.put(key, record),
+            None => content.remove(key),
+        };
     }
     content
 }

@@ -50,15 +50,21 @@ impl Purpose {
                 Ok((Store::open(path, &found)?, true))
             }
             Err(StoreError::OtherKind { path, found, expected }) => {
-                Err(match (format_of(&found), format_of(&expected)) {
-                    (Some((name, found)), Some((own, known))) if name == own && found > known => {
-                        StoreError::NewerFormat { path, found, known }
-                    }
-                    _ => StoreError::OtherKind { path, found, expected },
+                Err(match self.newer_format(&found) {
+                    Some((found, known)) => StoreError::NewerFormat { path, found, known },
+                    None => StoreError::OtherKind { path, found, expected },
                 })
             }
             opened => Ok((opened?, false)),
         }
+    }
+
+    /// The format of a kind, and the highest one that is opened under that name, if the former is higher.
+    fn newer_format(&self, kind: &str) -> Option<(u8, u8)> {
+        let (name, found) = format_of(kind)?;
+        let opened = self.migrated.iter().chain([&self.kind]).filter_map(|kind| format_of(kind));
+        let known = opened.filter(|it| it.0 == name).map(|it| it.1).max()?;
+        (found > known).then_some((found, known))
     }
 
     /// Checks the key against the [`fingerprints`](Self::fingerprints) that a file has recorded.

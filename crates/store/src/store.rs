@@ -109,6 +109,11 @@ impl Store {
         }
     }
 
+    #[cfg(feature = "follow")]
+    pub(crate) fn kind(&self) -> &str {
+        &self.kind
+    }
+
     /// The file.
     #[must_use]
     pub fn path(&self) -> &Path {

@@ -7,16 +7,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(feature = "net")]
-use rs2p_mesh::{Context, KnownPeer};
 use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
 #[cfg(feature = "net")]
-use rs2p_store::{FollowError, NodeFile, StoreError};
+use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
 
 use crate::config::SyncConfig;
-#[cfg(feature = "net")]
-use crate::disk;
 use crate::replica::Replica;
 use crate::replica::persist::RestoreError;
 use crate::socket::SyncSocket;
@@ -29,10 +25,6 @@ pub struct SyncBuilder {
     sync: SyncConfig,
     leasing: Option<bool>,
     lease: Option<Duration>,
-    #[cfg(feature = "net")]
-    store: Option<PathBuf>,
-    #[cfg(feature = "net")]
-    adopts_store: bool,
 }
 
 impl SyncBuilder {
@@ -43,10 +35,6 @@ impl SyncBuilder {
             sync: SyncConfig::default(),
             leasing: None,
             lease: None,
-            #[cfg(feature = "net")]
-            store: None,
-            #[cfg(feature = "net")]
-            adopts_store: false,
         }
     }
 
@@ -87,7 +75,7 @@ impl SyncBuilder {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
-        self.store = Some(path.into());
+        self.mesh = self.mesh.store(path);
         self
     }
 
@@ -96,7 +84,7 @@ impl SyncBuilder {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
-        self.adopts_store = adopts;
+        self.mesh = self.mesh.adopt_store(adopts);
         self
     }
 
@@ -112,46 +100,27 @@ impl SyncBuilder {
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
-        self.mesh = self.mesh.merged();
         self.sync.leasing = self.leasing.unwrap_or(self.sync.leasing);
         self.sync.lease = self.lease.unwrap_or(self.sync.lease);
         Box::pin(async move {
-            let subnet = format!("{}{}", self.subnet, u8::from(self.sync.leasing));
-            let sync = Replica::new(self.sync);
-            #[cfg(feature = "net")]
-            if let Some(path) = self.store {
-                let purpose = disk::purpose(&subnet, &self.mesh, self.adopts_store);
-                let file = NodeFile::open_for(path, purpose).await?;
-                return resume(self.mesh.subnet(subnet), sync, file, self.adopts_store).await;
-            }
-            Ok(SyncSocket::new(self.mesh.subnet(subnet).host(sync).await?))
+            let mesh = self.mesh.subnet(self.subnet).shortcut().append_settings();
+            Ok(SyncSocket::new(mesh.host(Replica::new(self.sync)).await.map_err(classify)?))
         })
     }
 }
 
-/// Starts a node with what its file contains.
-#[cfg(feature = "net")]
-async fn resume(
-    mut mesh: MeshBuilder,
-    mut sync: Replica,
-    mut file: NodeFile,
-    adopts_store: bool,
-) -> Result<SyncSocket, SyncStartError> {
-    mesh.keep_revocations(&file.revocations, adopts_store)?;
-    sync.keep_changes();
-    sync.restore(file.memory.as_deref(), std::mem::take(&mut file.records))?;
-    file.id.take_if(|id| !mesh.keep_id(*id));
-    let identity = mesh.settle_identity(file.identity.clone())?;
-    let sync = mesh.host(sync).await?;
-    let known = file.known_peers.as_deref().map(KnownPeer::decode);
-    let known = known.and_then(Result::ok).unwrap_or_default();
-    let remember = |_: &mut Replica, cx: &mut Context<'_, Replica>| {
-        let now = cx.now();
-        cx.mesh().remember(now, known);
-    };
-    sync.with(remember).map_err(StartError::from)?;
-    let follower = Some(file.follow(disk::Running(sync.clone()), identity).await?);
-    Ok(SyncSocket { follower, ..SyncSocket::new(sync) })
+fn classify(error: StartError) -> SyncStartError {
+    match error {
+        #[cfg(feature = "net")]
+        StartError::Store(error) => SyncStartError::Store(error),
+        #[cfg(feature = "net")]
+        StartError::Migration(error) => SyncStartError::Id(error),
+        StartError::Restore { protocol, source } => match source.downcast() {
+            Ok(error) => SyncStartError::Restore(*error),
+            Err(source) => StartError::Restore { protocol, source }.into(),
+        },
+        error => error.into(),
+    }
 }
 
 /// Why a node does not start.

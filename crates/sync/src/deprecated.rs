@@ -34,9 +34,9 @@ impl Owner {
 impl crate::socket::SyncSocket {
     #[deprecated(note = "use `store_problems`")]
     pub async fn store_failed(&self) -> std::sync::Arc<rs2p_store::StoreError> {
-        match &self.follower {
-            #[expect(deprecated, reason = "both names are of the same release")]
-            Some(follower) => follower.failed().await,
+        let problem = self.store_problems().wait_for(Option::is_some).await.map(|it| it.clone());
+        match problem.ok().flatten() {
+            Some(problem) => problem,
             None => std::future::pending().await,
         }
     }

@@ -114,6 +114,8 @@ fn compares(cx: &mut Context<'_, Replica>, link: LinkId) -> bool {
 impl Protocol for Replica {
     const NAME: &'static str = "sync";
     const VERSION: u8 = 2;
+    #[cfg(feature = "net")]
+    const DURABILITY: Option<rs2p_mesh::Durability<Self>> = Some(rs2p_mesh::Durability::new());
     type Event = SyncEvent;
     type Timer = Timer;
 
@@ -145,6 +147,10 @@ impl Protocol for Replica {
 
     fn verifier(&self) -> Option<Verifier> {
         Some(proof::verify)
+    }
+
+    fn network_setting(&self) -> Option<ProtocolVersion> {
+        Some(ProtocolVersion::setting("leasing", self.store.config.leasing))
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {

@@ -12,9 +12,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
-use rs2p_mesh::{Context, Handle, MeshError, MeshSocket, SendError};
+use rs2p_mesh::{Context, Handle, MeshError, MeshSocket, SaveError, SendError};
 #[cfg(feature = "net")]
-use rs2p_store::{Follower, StoreError};
+use rs2p_store::StoreError;
 use rs2p_wire::Value;
 #[cfg(feature = "net")]
 use tokio::sync::watch;
@@ -55,8 +55,6 @@ pub use self::error::SyncError;
 #[derive(Clone)]
 pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,
-    #[cfg(feature = "net")]
-    pub(crate) follower: Option<Follower>,
     /// Whether writes override leases of other nodes.
     pub(crate) forces: bool,
 }
@@ -87,12 +85,7 @@ impl SyncSocket {
     /// ```
     #[must_use]
     pub fn new(sync: Handle<Replica>) -> Self {
-        Self {
-            sync,
-            #[cfg(feature = "net")]
-            follower: None,
-            forces: false,
-        }
+        Self { sync, forces: false }
     }
 
     /// The node's id: the owner of what it writes.
@@ -465,10 +458,7 @@ impl SyncSocket {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
-        match &self.follower {
-            Some(follower) => follower.problems(),
-            None => watch::channel(None).1,
-        }
+        self.mesh().store_problems()
     }
 
     /// How the node is doing.
@@ -486,32 +476,35 @@ impl SyncSocket {
     /// A node that is dropped or killed keeps its leases, and has them still when it comes back under
     /// the same id.
     ///
+    /// While a handle to the whole node or to another of its protocols is open, the node only saves, and
+    /// keeps running: see [`Handle::close`].
+    ///
     /// # Errors
     /// [`SyncError::Unsaved`]: some changes are not in the file.
     pub async fn close(&self) -> Result<(), SyncError> {
         // A node that has stopped releases nothing.
         let _ = self.sync.with(|sync, cx| sync.release_all(cx));
-        #[cfg(feature = "net")]
-        if let Some(follower) = &self.follower {
-            let saved = follower.close().await;
-            self.mesh().close().await;
-            return saved.map_err(SyncError::Unsaved);
-        }
-        self.mesh().close().await;
-        Ok(())
+        self.sync.close().await.map_err(|error| match error {
+            #[cfg(feature = "net")]
+            SaveError::Store(error) => SyncError::Unsaved(error),
+            _ => Stopped.into(),
+        })
     }
 
-    /// Waits until all changes of this moment are on the disk, those of others too. Without a file
-    /// there is nothing to wait for.
+    /// Waits until all changes of this moment are on the disk, those of others too. It does nothing
+    /// if [`builder`](Self::builder) has started the node without a store.
     ///
     /// # Errors
-    /// The disk fails, or the node has stopped.
+    /// The disk fails, the node has stopped, or another builder has started it without a store.
     pub async fn save(&self) -> Result<(), SyncError> {
-        #[cfg(feature = "net")]
-        if let Some(follower) = &self.follower {
-            follower.save().await?;
+        match self.mesh().save().await {
+            Ok(()) => Ok(()),
+            #[cfg(feature = "net")]
+            Err(SaveError::Store(error)) => Err(SyncError::NotSaved(error)),
+            Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
+            Err(_) if self.sync.is_shortcut() => Ok(()),
+            Err(_) => Err(SyncError::NoStore),
         }
-        Ok(())
     }
 
     /// Makes a write, and waits until it is on the disk.
@@ -528,7 +521,7 @@ impl SyncSocket {
     pub(crate) fn saved(&self, count: u64) -> Saved {
         Saved {
             #[cfg(feature = "net")]
-            follower: self.follower.clone(),
+            file: self.sync.file(),
             count,
         }
     }
@@ -561,7 +554,7 @@ const JOINING: Duration = Duration::from_secs(5);
 #[must_use = "the write is on the disk once `wait` returns"]
 pub struct Saved {
     #[cfg(feature = "net")]
-    follower: Option<Follower>,
+    file: Option<rs2p_mesh::ProtocolFile>,
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a store waits"))]
     count: u64,
 }
@@ -574,8 +567,8 @@ impl Saved {
     /// The disk fails at the moment, or the node has stopped before.
     pub async fn wait(self) -> Result<(), SyncError> {
         #[cfg(feature = "net")]
-        if let Some(follower) = &self.follower {
-            follower.saved(self.count).await?;
+        if let Some(file) = &self.file {
+            file.saved(self.count).await?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-wire", &[]),
     ("rs2p-base", &["rs2p-machine", "rs2p-wire"]),
     ("rs2p-store", &["rs2p-base"]),
-    ("rs2p-mesh", &["rs2p-wire", "rs2p-base"]),
+    ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-store"]),
     ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-kad", &["rs2p-machine"]),

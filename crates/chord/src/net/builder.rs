@@ -7,19 +7,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::net::Stopped;
-use rs2p_mesh::{Handle, KnownPeer, MeshBuilder, MeshSocket, StartError};
+use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
 #[cfg(feature = "net")]
-use rs2p_store::{FollowError, NodeFile, StoreError};
+use rs2p_store::StoreError;
 use thiserror::Error;
 
 use crate::config::{ChordConfig, Partition};
-#[cfg(feature = "net")]
-use crate::net::disk;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
-#[cfg(feature = "net")]
-use crate::replica::GROUPS;
 use crate::replica::RestoreError;
 
 /// Starts a node with a DHT: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
@@ -32,10 +27,6 @@ pub struct ChordBuilder {
     creates: Option<bool>,
     partition: Option<Partition>,
     timeout: Option<Duration>,
-    #[cfg(feature = "net")]
-    store: Option<PathBuf>,
-    #[cfg(feature = "net")]
-    adopts_store: bool,
 }
 
 impl ChordBuilder {
@@ -48,10 +39,6 @@ impl ChordBuilder {
             creates: None,
             partition: None,
             timeout: None,
-            #[cfg(feature = "net")]
-            store: None,
-            #[cfg(feature = "net")]
-            adopts_store: false,
         }
     }
 
@@ -104,7 +91,7 @@ impl ChordBuilder {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
-        self.store = Some(path.into());
+        self.mesh = self.mesh.store(path);
         self
     }
 
@@ -113,7 +100,7 @@ impl ChordBuilder {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
-        self.adopts_store = adopts;
+        self.mesh = self.mesh.adopt_store(adopts);
         self
     }
 
@@ -131,71 +118,29 @@ impl ChordBuilder {
     fn bind(
         mut self,
     ) -> Pin<Box<dyn Future<Output = Result<ChordSocket, ChordStartError>> + Send>> {
-        self.mesh = self.mesh.merged();
         self.chord.joins = self.joins.unwrap_or(self.chord.joins);
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         Box::pin(async move {
-            // It joins only once it is dialling the peers of its last run, or it would consider itself alone.
-            let joins = self.chord.joins;
-            let chord = Chord::new(ChordConfig { joins: false, ..self.chord });
-            #[cfg(feature = "net")]
-            if let Some(path) = self.store {
-                let purpose = disk::purpose(&self.subnet, &self.mesh).adopts(self.adopts_store);
-                let file = NodeFile::open_for(path, purpose).await?;
-                let mesh = self.mesh.subnet(self.subnet);
-                return resume(mesh, chord, joins, file, self.adopts_store).await;
-            }
-            Ok(ChordSocket::new(
-                host(self.mesh.subnet(self.subnet), chord, joins, Vec::new()).await?,
-            ))
+            let mesh = self.mesh.subnet(self.subnet).shortcut();
+            Ok(ChordSocket::new(mesh.host(Chord::new(self.chord)).await.map_err(classify)?))
         })
     }
 }
 
-/// Starts a node with what its file contains.
-#[cfg(feature = "net")]
-async fn resume(
-    mut mesh: MeshBuilder,
-    mut chord: Chord,
-    joins: bool,
-    mut file: NodeFile,
-    adopts_store: bool,
-) -> Result<ChordSocket, ChordStartError> {
-    let known = file.known_peers.as_deref();
-    let known = known.and_then(|known| KnownPeer::decode(known).ok()).unwrap_or_default();
-    mesh.keep_revocations(&file.revocations, adopts_store)?;
-    if file.id.take_if(|id| !mesh.keep_id(*id)).is_some() {
-        // They name nodes by ids that no longer exist, and would never have a majority again.
-        file.records.retain(|(name, _)| name != GROUPS);
+fn classify(error: StartError) -> ChordStartError {
+    match error {
+        #[cfg(feature = "net")]
+        StartError::Store(error) => ChordStartError::Store(error),
+        #[cfg(feature = "net")]
+        StartError::Migration(error) => ChordStartError::Id(error),
+        StartError::Restore { protocol, source } => match source.downcast() {
+            Ok(error) => ChordStartError::Restore(*error),
+            Err(source) => StartError::Restore { protocol, source }.into(),
+        },
+        error => error.into(),
     }
-    chord.restore(std::mem::take(&mut file.records))?;
-    chord.acknowledge_saved();
-    let identity = mesh.settle_identity(file.identity.clone())?;
-    let chord = host(mesh, chord, joins, known).await?;
-    let follower = file.follow(disk::Running(chord.clone()), identity).await;
-    let follower = follower.map_err(|error| match error {
-        FollowError::Stopped(_) => ChordStartError::Start(Stopped.into()),
-        FollowError::Store(error) => ChordStartError::Id(error),
-    })?;
-    Ok(ChordSocket { chord, follower: Some(follower) })
-}
-
-/// Starts a node, dials the known peers, and then joins.
-async fn host(
-    mesh: MeshBuilder,
-    chord: Chord,
-    joins: bool,
-    known: Vec<KnownPeer>,
-) -> Result<Handle<Chord>, StartError> {
-    let chord = mesh.host(chord).await?;
-    chord.mesh().remember(known).map_err(|_| Stopped)?;
-    if joins {
-        // A node that cannot be dialled stays a client.
-        let _ = chord.with(Chord::join)?;
-    }
-    Ok(chord)
 }
 
 /// Why a node does not start.

@@ -1,67 +1,51 @@
-//! Connects a running node to its file.
+//! What a DHT keeps in the file of its node.
+
+use std::error::Error;
 
 use bytes::Bytes;
-use rs2p_mesh::{
-    AnyEvent, Handle, KnownPeer, MeshBuilder, MeshEvent, NodeEvent, Revocations, Stopped,
-    StreamConfig,
-};
-use rs2p_store::{Alarm, Changes, Persistent, Purpose, Store, StoreError, Unsaved};
+use rs2p_mesh::{Changeset, Context, Durable, Placement, Stored};
+use rs2p_store::{Changes, Store, StoreError};
 use sha2::{Digest as _, Sha256};
 
 use crate::event::ChordEvent;
 use crate::node::Chord;
-use crate::replica::Storage;
+use crate::replica::{GROUPS, Storage};
 
-/// The DHT of a running node.
-pub(crate) struct Running(pub(crate) Handle<Chord>);
+impl Durable for Chord {
+    const FORMAT: u8 = 2;
 
-impl Persistent for Running {
-    fn change_count(&self) -> Result<u64, Stopped> {
-        self.0.read(Chord::change_count)
+    fn load(&mut self, mut stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
+        if stored.has_lost_id {
+            // They name nodes by ids that no longer exist, and would never have a majority again.
+            stored.records.retain(|(name, _)| name != GROUPS);
+        }
+        self.restore(stored.records)?;
+        self.acknowledge_saved();
+        Ok(())
     }
 
-    fn take_unsaved(&self, all: bool) -> Result<Unsaved, Stopped> {
-        self.0.with(|chord, _| {
-            let records = if all { chord.take_all() } else { chord.take_changes() };
-            let count = chord.change_count();
-            Unsaved { records, memory: Vec::new(), count }
-        })
+    fn collect(&mut self, changes: &mut Changeset) {
+        changes.records = if changes.wants_all() { self.take_all() } else { self.take_changes() };
     }
 
-    fn watch(&self, alarm: Alarm) -> Result<Box<dyn Send + Sync>, Stopped> {
-        use ChordEvent::{Left, Unsaved};
-        let on_event = move |event: &NodeEvent<AnyEvent>| {
-            let is_change = match event {
-                NodeEvent::Mesh(event) => matches!(event, MeshEvent::Connected(_)),
-                NodeEvent::Protocol(event) if event.of::<Revocations>().is_some() => true,
-                NodeEvent::Protocol(event) => {
-                    matches!(event.of::<Chord>(), Some(Unsaved | Left { .. }))
-                }
-            };
-            if is_change {
-                alarm.ring();
-            }
-            None::<()>
-        };
-        let stream = self.0.mesh().node().subscribe(StreamConfig::default(), on_event, |()| 0)?;
-        Ok(Box::new(stream))
+    fn signals_change(event: &ChordEvent) -> bool {
+        matches!(event, ChordEvent::Unsaved | ChordEvent::Left { .. })
     }
 
-    fn awaits_disk(&self) -> Result<bool, Stopped> {
-        self.0.read(Chord::awaits_disk)
+    fn changes(&self) -> u64 {
+        self.change_count()
     }
 
-    fn on_saved(&self, count: Option<u64>) -> Result<(), Stopped> {
-        self.0.with(|chord, cx| chord.on_saved(cx, count))
+    fn awaits_write(&self) -> bool {
+        self.awaits_disk()
     }
 
-    fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
-        self.0.mesh().revocations()
+    fn on_written(&mut self, cx: &mut Context<'_, Self>, count: Option<u64>) {
+        self.on_saved(cx, count);
     }
 
-    fn known_peers(&self) -> Result<Option<Vec<u8>>, Stopped> {
-        let peers = self.0.with(|_, cx| cx.mesh().known_peers())?;
-        Ok((!peers.is_empty()).then(|| KnownPeer::encode(&peers)))
+    fn kinds(placement: &Placement) -> Vec<String> {
+        vec![kind(2, &placement.subnet), kind(1, &placement.subnet)]
     }
 }
 
@@ -86,11 +70,6 @@ impl Storage for Store {
         }
         Self::write(self, &all)
     }
-}
-
-/// What the file is for: the records of one network.
-pub(crate) fn purpose(network: &str, mesh: &MeshBuilder) -> Purpose {
-    Purpose::new(kind(2, network), mesh.network_key()).migrates(kind(1, network))
 }
 
 /// The label of the file: the version of its format, and the network.

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, VersionMismatch};
-use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent};
+use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError};
 #[cfg(feature = "net")]
-use rs2p_store::{FollowError, Follower, StoreError};
+use rs2p_store::StoreError;
 use rs2p_wire::Value;
 use thiserror::Error;
 #[cfg(feature = "net")]
@@ -50,8 +50,6 @@ use crate::status::{ChordStatus, Membership};
 #[derive(Clone)]
 pub struct ChordSocket {
     pub(crate) chord: Handle<Chord>,
-    #[cfg(feature = "net")]
-    pub(crate) follower: Option<Follower>,
 }
 
 impl ChordSocket {
@@ -59,11 +57,9 @@ impl ChordSocket {
     /// [`MeshSocket::protocol`](rs2p_mesh::MeshSocket::protocol).
     #[must_use]
     pub fn new(chord: Handle<Chord>) -> Self {
-        Self {
-            chord,
-            #[cfg(feature = "net")]
-            follower: None,
-        }
+        // Starts the protocol if the node has not yet, so that `joined` does not take it for a client.
+        let _ = chord.with(|_, _| ());
+        Self { chord }
     }
 
     /// Options for a node; [`start`](ChordBuilder::start) starts it.
@@ -450,10 +446,7 @@ impl ChordSocket {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
-        match &self.follower {
-            Some(follower) => follower.problems(),
-            None => watch::channel(None).1,
-        }
+        self.mesh().store_problems()
     }
 
     /// The state of the node, for monitoring.
@@ -468,33 +461,33 @@ impl ChordSocket {
     /// not: call [`unjoin`](Self::unjoin) before to hand them over. A disk that fails gets some
     /// seconds to recover.
     ///
+    /// While a handle to the whole node or to another of its protocols is open, the node only saves, and
+    /// keeps running: see [`Handle::close`].
+    ///
     /// # Errors
     /// [`ChordError::Unsaved`]: some records are not in the file.
     pub async fn close(&self) -> Result<(), ChordError> {
-        #[cfg(feature = "net")]
-        if let Some(follower) = &self.follower {
-            let saved = follower.close().await;
-            self.mesh().close().await;
-            return saved.map_err(ChordError::Unsaved);
-        }
-        self.mesh().close().await;
-        Ok(())
+        self.chord.close().await.map_err(|error| match error {
+            #[cfg(feature = "net")]
+            SaveError::Store(error) => ChordError::Unsaved(error),
+            _ => Stopped.into(),
+        })
     }
 
-    /// Waits until all records of this moment are on the disk. Without a file there is nothing to
-    /// wait for.
+    /// Waits until all records of this moment are on the disk. It does nothing
+    /// if [`builder`](Self::builder) has started the node without a store.
     ///
     /// # Errors
-    /// The disk fails, or the node has stopped.
+    /// The disk fails, the node has stopped, or another builder has started it without a store.
     pub async fn save(&self) -> Result<(), ChordError> {
-        #[cfg(feature = "net")]
-        if let Some(follower) = &self.follower {
-            follower.save().await.map_err(|error| match error {
-                FollowError::Stopped(_) => ChordError::Stopped(Stopped),
-                FollowError::Store(error) => ChordError::NotSaved(error),
-            })?;
+        match self.mesh().save().await {
+            Ok(()) => Ok(()),
+            #[cfg(feature = "net")]
+            Err(SaveError::Store(error)) => Err(ChordError::NotSaved(error)),
+            Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
+            Err(_) if self.chord.is_shortcut() => Ok(()),
+            Err(_) => Err(ChordError::NoStore),
         }
-        Ok(())
     }
 
     /// Starts an operation, and waits for its end.
@@ -568,8 +561,10 @@ pub enum ChordError {
     #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
-    /// A backup needs a store, and the node has none.
-    #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
+    /// Saving and backups need a store, and the node has none.
+    #[error(
+        "this node keeps its data in memory, so it has no store to save or back up: export the data"
+    )]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
     #[cfg(feature = "net")]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 #[cfg(feature = "net")]
-use rs2p_store::FollowError;
+use rs2p_mesh::SaveError;
 use rs2p_wire::Value;
 
 use crate::error::{Refusal, WriteError};
@@ -66,10 +66,10 @@ impl ChordSocket {
     /// The node has no store, or has stopped; the file exists, or cannot be written.
     #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, ChordError> {
-        let follower = self.follower.as_ref().ok_or(ChordError::NoStore)?;
-        follower.backup(path).await.map_err(|error| match error {
-            FollowError::Stopped(stopped) => stopped.into(),
-            FollowError::Store(error) => ChordError::Backup(error),
+        self.mesh().backup(path).await.map_err(|error| match error {
+            SaveError::Store(error) => ChordError::Backup(error),
+            SaveError::Stopped(stopped) => stopped.into(),
+            _ => ChordError::NoStore,
         })
     }
 
@@ -77,7 +77,7 @@ impl ChordSocket {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
-        self.follower.as_ref()?.file_size()
+        self.mesh().store_size()
     }
 }
 

@@ -127,6 +127,8 @@ impl Chord {
 impl Protocol for Chord {
     const NAME: &'static str = "chord";
     const VERSION: u8 = 2;
+    #[cfg(feature = "net")]
+    const DURABILITY: Option<rs2p_mesh::Durability<Self>> = Some(rs2p_mesh::Durability::new());
     type Event = ChordEvent;
     type Timer = ();
 

@@ -1,7 +1,6 @@
 //! `rs2p mesh`: a mesh node in a session.
 
 mod errors;
-mod file;
 mod part;
 mod render;
 mod start;
@@ -13,7 +12,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
-use rs2p_store::{Follower, StoreError};
+use rs2p_mesh::MeshSocket;
+use rs2p_store::StoreError;
 use tokio::sync::watch;
 
 use crate::failure::Failure;
@@ -50,18 +50,16 @@ pub(crate) fn settings<'a>(
 }
 
 /// A node that is nothing but a mesh.
-struct PlainMesh(MeshPart, Option<Follower>);
+struct PlainMesh(MeshPart, MeshSocket);
 
 impl PlainMesh {
     async fn start(options: &MeshOptions, store: Option<PathBuf>) -> Result<Self, Failure> {
-        let builder = mesh_builder(options).await?;
-        let (socket, follower) = match store {
-            Some(path) => {
-                file::start(builder, options, path).await.map(|(it, file)| (it, Some(file)))?
-            }
-            None => (builder.start().await.map_err(|error| start_failure(&error))?, None),
-        };
-        Ok(Self(MeshPart::new("mesh", options, socket, "--subnet", |_| 0)?, follower))
+        let mut builder = mesh_builder(options).await?.adopt_store(options.adopt_store);
+        if let Some(path) = store {
+            builder = builder.store(path);
+        }
+        let socket = builder.start().await.map_err(|error| start_failure(&error))?;
+        Ok(Self(MeshPart::new("mesh", options, socket.clone(), "--subnet", |_| 0)?, socket))
     }
 }
 
@@ -111,7 +109,7 @@ impl Layer for PlainMesh {
     }
 
     fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
-        self.1.as_ref().map_or_else(|| watch::channel(None).1, Follower::problems)
+        self.1.store_problems()
     }
 
     async fn next_event(&self) -> Option<Output> {
@@ -127,11 +125,6 @@ impl Layer for PlainMesh {
     }
 
     async fn close(&self) -> Result<(), Failure> {
-        let saved = match &self.1 {
-            Some(follower) => follower.close().await,
-            None => Ok(()),
-        };
-        self.0.close().await;
-        saved.map_err(Failure::failed)
+        self.0.close().await
     }
 }

@@ -305,13 +305,13 @@ impl MeshPart {
     }
 
     /// Stops the node in an orderly way.
-    pub(crate) async fn close(&self) {
+    pub(crate) async fn close(&self) -> Result<(), Failure> {
         self.leave().await;
         #[cfg(feature = "nat")]
         if let Some(mapping) = self.port_mapping.lock().await.take() {
             mapping.close().await;
         }
-        self.socket.close().await;
+        self.socket.try_close().await.map_err(Failure::failed)
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {

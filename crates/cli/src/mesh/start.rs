@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use rs2p_base::net::{ListenError, NetConfig};
 use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
+use super::store_errors::store_failure;
 use crate::failure::Failure;
 use crate::network;
 use crate::settings::{MeshOptions, default_listen};
@@ -53,6 +54,7 @@ fn limited(options: &MeshOptions) -> MeshBuilder {
 pub(crate) fn start_failure(error: &StartError) -> Failure {
     match error {
         StartError::Listen(listen) => listen_failure(listen, "--advertise"),
+        StartError::Store(error) => store_failure(error),
         error => Failure::failed(error),
     }
 }

@@ -26,7 +26,8 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
 fn difference(found: &str, expected: &str) -> Option<String> {
     let [found, expected] = [found, expected].map(Label::parse);
     let (found, expected) = (found?, expected?);
-    Some(if found.layer != expected.layer {
+    // Any node opens a shared file of its subnet.
+    Some(if found.layer != expected.layer && found.layer != "node" {
         format!("is the store of an `rs2p {}` node: choose {ANOTHER}", found.layer.escape_debug())
     } else if found.subnet != expected.subnet {
         let subnet = found.subnet.escape_debug();

@@ -1,7 +1,11 @@
 //! The builder that configures and starts a mesh node.
 
 mod bind;
+#[cfg(feature = "store")]
+mod resume;
 
+#[cfg(feature = "store")]
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rs2p_base::net::{NetConfig, StreamConfig, Transport};
@@ -18,10 +22,9 @@ use crate::net::pending::Pending;
 use crate::net::socket::MeshSocket;
 use crate::net::start_error::StartError;
 use crate::protocol::Protocol;
-#[cfg(feature = "net")]
-use crate::revocations::Revocations;
 
-/// Configures and starts a node, and the [protocols](Self::protocol) that share it.
+/// Configures and starts a node: its identity, network, key, transports and file, and the
+/// [protocols](Self::protocol) that share them.
 ///
 /// The order of the options does not matter: single options take precedence over whole structs, and lists add up.
 /// Of two values for the same option, the later one applies.
@@ -40,6 +43,10 @@ pub struct MeshBuilder {
     key: Option<NetworkKey>,
     #[cfg(feature = "net")]
     revoked: Vec<RevocationList>,
+    #[cfg(feature = "store")]
+    store: Option<PathBuf>,
+    #[cfg(feature = "store")]
+    adopts_store: Option<bool>,
     identity: Option<Identity>,
     id: Option<NodeId>,
     signed: Option<bool>,
@@ -52,13 +59,11 @@ pub struct MeshBuilder {
     net: Option<NetConfig>,
     inbox: Option<StreamConfig>,
     protocols: Vec<Box<dyn Pending>>,
+    is_shortcut: bool,
+    appends_settings: bool,
 }
 
 impl MeshBuilder {
-    pub(crate) fn new() -> Self {
-        Self::default()
-    }
-
     /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
     /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
     #[must_use]
@@ -119,7 +124,8 @@ impl MeshBuilder {
         self
     }
 
-    /// Sets the node's secret key, from which its id is derived. Default: a new one at each start.
+    /// Sets the node's secret key, from which its id is derived. Default: the one in the node's
+    /// file, or else a new one.
     #[must_use]
     pub fn identity(mut self, identity: Identity) -> Self {
         self.identity = Some(identity);
@@ -155,26 +161,6 @@ impl MeshBuilder {
         };
         self.identity = Some(identity.clone());
         Ok(identity)
-    }
-
-    /// Starts the node with an id that has no secret key, as stores of format 1 have it. Returns `false` if the
-    /// node needs another id: one was given, or the network demands proof.
-    #[doc(hidden)]
-    pub fn keep_id(&mut self, kept: NodeId) -> bool {
-        let needs_proof = self.has_key() || self.signs();
-        !needs_proof && self.identity.is_none() && *self.id.get_or_insert(kept) == kept
-    }
-
-    /// Starts the node with the revocations of its store. A store that the node `adopts` can come from a network
-    /// with another administrator, whose lists end here.
-    #[cfg(feature = "net")]
-    #[doc(hidden)]
-    pub fn keep_revocations(&mut self, kept: &[u8], adopts: bool) -> Result<(), StartError> {
-        let lists = Revocations::decode(kept).ok_or(StartError::Revocations)?;
-        let only = self.key.as_ref().and_then(NetworkKey::admin).filter(|_| adopts);
-        self.revoked
-            .extend(lists.into_iter().filter(|list| only.is_none() || list.signer() == only));
-        Ok(())
     }
 
     /// The [key](Self::key) of the network, if one was given.
@@ -258,6 +244,25 @@ impl MeshBuilder {
         self
     }
 
+    /// Keeps the node's identity, its peers and the records of all [durable](crate::Durable) protocols in one file,
+    /// which is created if necessary. A file of an earlier format is migrated. Records of protocols that the node
+    /// does not run stay in a shared file.
+    #[cfg(feature = "store")]
+    #[must_use]
+    pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
+        self.store = Some(path.into());
+        self
+    }
+
+    /// Sets whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
+    /// data then moves to this network. Default `false`: the start fails.
+    #[cfg(feature = "store")]
+    #[must_use]
+    pub fn adopt_store(mut self, adopts: bool) -> Self {
+        self.adopts_store = Some(adopts);
+        self
+    }
+
     /// Starts a node that runs this protocol, and returns the handle to the protocol.
     ///
     /// # Errors
@@ -269,14 +274,30 @@ impl MeshBuilder {
     /// Binds the listeners, and starts the node on the current tokio runtime.
     ///
     /// # Errors
-    /// An address is invalid, in use or not of this machine; the transport, the local discovery
-    /// or the system's random number generator fails; or the node cannot prove or sign for the
-    /// given id.
+    /// An address is invalid, in use or not of this machine; the transport, the local discovery or the
+    /// system's random number generator fails; the node cannot prove or sign for the given id; or
+    /// the file cannot be used. A damaged file is renamed, and the next start creates an empty one.
     pub async fn start(self) -> Result<MeshSocket, StartError> {
         self.merged().bind().await
     }
 
-    /// Takes the options that this builder leaves open from `base`, once it is [merged](Self::merged).
+    /// Marks a node that the builder of one protocol starts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shortcut(mut self) -> Self {
+        self.is_shortcut = true;
+        self
+    }
+
+    /// Appends the [settings](Protocol::network_setting) of the protocols to the subnet, as legacy peers do.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn append_settings(mut self) -> Self {
+        self.appends_settings = true;
+        self
+    }
+
+    /// Takes the options that this builder leaves open from `base`, when it starts.
     #[doc(hidden)]
     #[must_use]
     pub fn based_on(mut self, base: Self) -> Self {
@@ -286,9 +307,7 @@ impl MeshBuilder {
     }
 
     /// The builder with the options of its [base](Self::based_on).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn merged(mut self) -> Self {
+    fn merged(mut self) -> Self {
         fn both<T>(mut first: Vec<T>, second: Vec<T>) -> Vec<T> {
             first.extend(second);
             first
@@ -310,6 +329,10 @@ impl MeshBuilder {
             key: self.key.or(base.key),
             #[cfg(feature = "net")]
             revoked: both(base.revoked, self.revoked),
+            #[cfg(feature = "store")]
+            store: self.store.or(base.store),
+            #[cfg(feature = "store")]
+            adopts_store: self.adopts_store.or(base.adopts_store),
             identity: self.identity.or(base.identity),
             id: self.id.or(base.id),
             signed: self.signed.or(base.signed),
@@ -322,6 +345,8 @@ impl MeshBuilder {
             net: self.net.or(base.net),
             inbox: self.inbox.or(base.inbox),
             protocols: base.protocols,
+            is_shortcut: self.is_shortcut,
+            appends_settings: self.appends_settings,
         }
     }
 

@@ -21,7 +21,8 @@ pub struct Handle<P> {
 
 impl<P: Protocol> Handle<P> {
     /// Of a node that runs this protocol.
-    pub(crate) fn new(mesh: MeshSocket) -> Self {
+    pub(crate) fn new(mut mesh: MeshSocket) -> Self {
+        mesh.share = Some(mesh.common.shares.open(Some(P::NAME)));
         Self { mesh, protocol: PhantomData }
     }
 

@@ -4,10 +4,16 @@ mod advertised;
 pub(crate) mod batch;
 pub(crate) mod builder;
 pub(crate) mod builder_options;
+#[cfg(feature = "store")]
+pub(crate) mod file;
 pub(crate) mod handle;
 pub(crate) mod inbox;
 #[cfg(feature = "lan")]
 pub(crate) mod lan;
+#[cfg(feature = "store")]
+mod part;
 mod pending;
+pub(crate) mod saving;
+mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;

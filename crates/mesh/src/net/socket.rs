@@ -22,6 +22,7 @@ use crate::net::batch::Batch;
 use crate::net::builder::MeshBuilder;
 use crate::net::handle::Handle;
 use crate::net::inbox::{Inbox, mesh_event, weight};
+use crate::net::share::{Common, Share};
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::Protocol;
 use crate::protocols::{AnyEvent, Protocols};
@@ -58,6 +59,9 @@ pub struct MeshSocket {
     id: NodeId,
     address: Option<SocketAddr>,
     addresses: Arc<[SocketAddr]>,
+    pub(super) common: Arc<Common>,
+    /// Keeps the node running when the handles of other protocols are closed.
+    pub(super) share: Option<Arc<Share>>,
 }
 
 impl MeshSocket {
@@ -71,18 +75,29 @@ impl MeshSocket {
     /// Creates a builder for a node, which [`start`](MeshBuilder::start) starts.
     #[must_use]
     pub fn builder() -> MeshBuilder {
-        MeshBuilder::new()
+        MeshBuilder::default()
     }
 
-    pub(crate) fn new(
+    pub(super) fn new(
         node: Node<Hosting>,
         id: NodeId,
         address: Option<SocketAddr>,
         addresses: Vec<SocketAddr>,
         inbox: StreamConfig,
+        common: Common,
     ) -> Result<Self, Stopped> {
         let (inbox, addresses) = (Arc::new(Inbox::new(&node, inbox)?), addresses.into());
-        Ok(Self { node, inbox, is_anyone_behind: Arc::default(), id, address, addresses })
+        let (share, common) = (Some(common.shares.open(None)), Arc::new(common));
+        Ok(Self {
+            node,
+            inbox,
+            is_anyone_behind: Arc::default(),
+            id,
+            address,
+            addresses,
+            common,
+            share,
+        })
     }
 
     /// Calls an operation of the mesh.
@@ -491,8 +506,8 @@ impl MeshSocket {
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
         let mut messages = self.node.subscribe(config, taken, weight)?;
         self.call(|mesh, _| mesh.forward_messages(handler, takes))?;
-        let Self { node, inbox, is_anyone_behind, id, address, addresses } = self.clone();
-        let node = node.downgrade();
+        let Self { node, inbox, is_anyone_behind, id, address, addresses, .. } = self.clone();
+        let (node, common) = (node.downgrade(), Arc::downgrade(&self.common));
         self.node.runtime().spawn(async move {
             loop {
                 let message = match messages.recv().await {
@@ -503,10 +518,12 @@ impl MeshSocket {
                     }
                     Err(RecvError::Closed) => return,
                 };
-                let Some(node) = node.upgrade() else { return };
+                let Some((node, common)) = node.upgrade().zip(common.upgrade()) else { return };
                 let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
-                let addresses = addresses.clone();
-                act(Self { node, inbox, is_anyone_behind, id, address, addresses }, message).await;
+                let (addresses, share) = (addresses.clone(), None);
+                let socket =
+                    Self { node, inbox, is_anyone_behind, id, address, addresses, common, share };
+                act(socket, message).await;
             }
         });
         Ok(())
@@ -545,12 +562,13 @@ impl MeshSocket {
         &self.node
     }
 
-    /// Stops the node after it has written its queued messages, within
-    /// [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
+    /// Closes the node's file, and stops the node with all its protocols after it has written its queued
+    /// messages, within [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
     /// background.
     ///
     /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
     pub async fn close(&self) {
-        self.node.shutdown().await;
+        // The store has logged what it lacks.
+        let _ = self.try_close().await;
     }
 }

@@ -4,6 +4,8 @@ use std::io;
 
 use rs2p_base::EndpointError;
 use rs2p_base::net::{ListenError, Stopped};
+#[cfg(feature = "store")]
+use rs2p_store::StoreError;
 use thiserror::Error;
 
 /// Why a node failed to start.
@@ -38,4 +40,26 @@ pub enum StartError {
     /// The text of an address is invalid.
     #[error(transparent)]
     Address(#[from] EndpointError),
+    /// The file cannot be used, or was damaged and has been set aside.
+    #[cfg(feature = "store")]
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The file cannot be migrated. It is unchanged.
+    #[cfg(feature = "store")]
+    #[error(transparent)]
+    Migration(std::sync::Arc<StoreError>),
+    /// A protocol cannot read its records. The file is unchanged.
+    #[error("the protocol {protocol:?} cannot read its records: {source}")]
+    Restore {
+        /// The name of the protocol.
+        protocol: &'static str,
+        /// The error of [`Durable::load`](crate::Durable::load).
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
+    /// Two durable protocols have the same name, and would overwrite each other's records.
+    #[error("two protocols have the name {protocol:?}: rename one of them")]
+    SameName {
+        /// The name.
+        protocol: &'static str,
+    },
 }

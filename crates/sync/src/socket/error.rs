@@ -26,8 +26,10 @@ pub enum SyncError {
     #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
-    /// A backup needs a store, and the node has none.
-    #[error("this node keeps its data in memory, so it has no store to back up: export the data")]
+    /// Saving and backups need a store, and the node has none.
+    #[error(
+        "this node keeps its data in memory, so it has no store to save or back up: export the data"
+    )]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
     #[cfg(feature = "net")]

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use rs2p_base::Time;
 use rs2p_base::net::Stopped;
-use rs2p_mesh::{Context, SendError};
 #[cfg(feature = "net")]
-use rs2p_store::FollowError;
+use rs2p_mesh::SaveError;
+use rs2p_mesh::{Context, SendError};
 use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};
@@ -84,10 +84,10 @@ impl SyncSocket {
     /// The node has no store, or has stopped; the file exists, or cannot be written.
     #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SyncError> {
-        let follower = self.follower.as_ref().ok_or(SyncError::NoStore)?;
-        follower.backup(path).await.map_err(|error| match error {
-            FollowError::Stopped(stopped) => stopped.into(),
-            FollowError::Store(error) => SyncError::Backup(error),
+        self.mesh().backup(path).await.map_err(|error| match error {
+            SaveError::Store(error) => SyncError::Backup(error),
+            SaveError::Stopped(stopped) => stopped.into(),
+            _ => SyncError::NoStore,
         })
     }
 
@@ -95,6 +95,6 @@ impl SyncSocket {
     #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
-        self.follower.as_ref()?.file_size()
+        self.mesh().store_size()
     }
 }

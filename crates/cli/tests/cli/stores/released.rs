@@ -5,7 +5,10 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
+use rs2p_chord::{Chord, ChordConfig};
+use rs2p_mesh::MeshSocket;
 use rs2p_store::{Changes, Store};
+use rs2p_sync::{Replica, SyncConfig};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -104,6 +107,35 @@ fn every_store_of_0dac5b3_opens_with_its_id_and_all_data() {
 #[test]
 fn every_store_of_97e3e5a_opens_with_its_id_and_all_data() {
     every_store_opens_twice("97e3e5a", 7);
+}
+
+#[test]
+fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
+    #[tokio::main(flavor = "current_thread")]
+    async fn share(sample: &Sample, leasing: bool, key: Option<String>) {
+        let mut builder = MeshSocket::builder().subnet("stored-data").store(sample.path("store"));
+        if let Some(key) = key {
+            builder = builder.key(key.parse().unwrap());
+        }
+        let builder = builder.protocol(Chord::new(ChordConfig::default()));
+        let builder =
+            builder.protocol(Replica::new(SyncConfig { leasing, ..SyncConfig::default() }));
+        builder.start().await.unwrap().try_close().await.unwrap();
+    }
+    for name in
+        ["0dac5b3/sync-no-leasing", "0dac5b3/chord", "97e3e5a/sync-key", "97e3e5a/chord-key"]
+    {
+        let sample = Sample::unpack(name);
+        let key = fs::read_to_string(sample.path("throwaway.key")).unwrap();
+        share(&sample, !name.ends_with("no-leasing"), name.ends_with("key").then_some(key));
+        Store::open(sample.path("store"), "rs2p-node 1: stored-data").unwrap();
+        let mut node = sample.open(&[]);
+        assert_eq!(node.id, sample.expected["id"], "{name}");
+        sample.assert_data(&mut node);
+        node.kill();
+        let error = Machine::new(&["sync"]).refusal(&["--store", &sample.path("store")]);
+        assert!(error.contains("belongs to the network `stored-data`"), "{error}");
+    }
 }
 
 #[test]

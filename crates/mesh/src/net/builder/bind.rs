@@ -15,6 +15,8 @@ use crate::init::MeshInit;
 use crate::net::advertised::{follow_address, reachable};
 #[cfg(feature = "lan")]
 use crate::net::lan;
+use crate::net::pending::Startup;
+use crate::net::share::Common;
 use crate::net::socket::MeshSocket;
 use crate::net::start_error::StartError;
 use crate::node::MeshNode;
@@ -32,12 +34,31 @@ impl MeshBuilder {
             if let Some(error) = self.invalid.take() {
                 return Err(error.into());
             }
+            if self.appends_settings {
+                // A DHT also accepts some messages of legacy peers. In a dictionary's network, they are not its own.
+                self.protocols.sort_by_key(|it| it.setting().is_none());
+            }
+            let mut startup = Startup::default();
+            // A dictionary that runs alone has its setting in the subnet only.
+            if !self.is_shortcut || self.protocols.len() > 1 {
+                startup.settings.extend(self.protocols.iter().filter_map(|it| it.setting()));
+            }
+            #[cfg(feature = "store")]
+            let file = self.resume(&mut startup).await?;
+            let subnet = if self.appends_settings {
+                self.subnet_with_settings()
+            } else {
+                self.subnet_name().to_owned()
+            };
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
             config.link.limits = self.limits.unwrap_or(config.link.limits);
             let mut protocols = Protocols::default();
             for protocol in self.protocols.drain(..) {
                 protocols = protocol.add_to(protocols);
+            }
+            if startup.is_needed() {
+                protocols = protocols.and(startup);
             }
             let mut seed = [0; 8];
             match self.rng_seed {
@@ -77,11 +98,10 @@ impl MeshBuilder {
             for transport in iter::once(&transport).chain(others.iter().map(|(other, _)| other)) {
                 transport.start(&identity).await.map_err(StartError::Transport)?;
             }
-            let subnet = self.subnet.unwrap_or_else(|| "mesh".to_owned());
             let network = NetworkId::new(subnet, transport.encryption());
             let limits = config.link.limits;
             let signed_for = is_signed.then(|| network.protocol_id().to_string().into());
-            config.signer = is_signed.then_some(identity);
+            config.signer = is_signed.then(|| identity.clone());
             let net = NetConfig { limits, signed_for, ..self.net.unwrap_or_default() };
             let advertise = self.advertise.or_else(|| transport.advertised());
             let mut builder =
@@ -110,13 +130,30 @@ impl MeshBuilder {
             if let Some(outside) = outside {
                 tokio::spawn(follow_address(node.downgrade(), outside));
             }
-            let socket =
-                MeshSocket::new(node, id, address, addresses, self.inbox.unwrap_or_default())?;
+            let common = Common { is_shortcut: self.is_shortcut, ..Common::default() };
+            let inbox = self.inbox.unwrap_or_default();
+            let socket = MeshSocket::new(node, id, address, addresses, inbox, common)?;
+            #[cfg(feature = "store")]
+            if let Some(file) = file {
+                let file = file.follow(socket.node().clone(), identity).await?;
+                socket.common.file.get_or_init(|| Arc::new(file));
+            }
             #[cfg(feature = "lan")]
             if let Some(labels) = labels {
                 lan::start(&socket, labels).map_err(StartError::Lan)?;
             }
             Ok(socket)
         })
+    }
+
+    pub(super) fn subnet_name(&self) -> &str {
+        self.subnet.as_deref().unwrap_or("mesh")
+    }
+
+    /// The subnet, followed by a digit for each setting.
+    pub(super) fn subnet_with_settings(&self) -> String {
+        let settings = self.protocols.iter().filter_map(|it| it.setting());
+        let digits = settings.map(|it| it.version().to_string());
+        iter::once(self.subnet_name().to_owned()).chain(digits).collect()
     }
 }

@@ -1,0 +1,171 @@
+//! Opens the file of a node, and hands each protocol its records.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rs2p_base::net::Node;
+use rs2p_base::{Identity, NetworkKey};
+use rs2p_store::{FollowError, NodeFile, Purpose, StoreError};
+
+use super::layout::{self, Section};
+use super::running::{Dormant, Parts, Running};
+use super::{File, dropped};
+use crate::net::part::Part;
+use crate::net::pending::Pending;
+use crate::net::start_error::StartError;
+use crate::node::MeshNode;
+use crate::protocol::durable::{Placement, Stored};
+use crate::protocols::Protocols;
+
+/// The file of a node that has not started yet.
+pub(crate) struct Opened {
+    pub(crate) file: NodeFile,
+    path: PathBuf,
+    /// The durable protocols, each with its kinds.
+    parts: Vec<(Box<dyn Part>, Vec<String>)>,
+    shared_kind: String,
+    /// `None` unless the file is written in the shared format.
+    dormant: Option<Dormant>,
+}
+
+impl Opened {
+    /// Opens or creates the file.
+    ///
+    /// A dictionary or a DHT that is the only durable protocol has a format of its own. The shared format replaces
+    /// it when the node gets another durable protocol, and stays from then on.
+    pub(crate) async fn new(
+        path: PathBuf,
+        placement: Placement,
+        key: Option<NetworkKey>,
+        parts: Vec<Box<dyn Part>>,
+    ) -> Result<Self, StartError> {
+        for (index, part) in parts.iter().enumerate() {
+            if parts[..index].iter().any(|other| other.name() == part.name()) {
+                return Err(StartError::SameName { protocol: part.name() });
+            }
+        }
+        let kinds: Vec<_> = parts.iter().map(|part| part.kinds(&placement)).collect();
+        let shared_kind = layout::shared_kind(&placement.subnet);
+        let mesh_kind = layout::mesh_kind(&placement.subnet);
+        let kind = match &kinds[..] {
+            [] => &mesh_kind,
+            [kinds] if !kinds.is_empty() => &kinds[0],
+            _ => &shared_kind,
+        };
+        // For a dictionary or a DHT that runs alone, the file of a mesh is that of another node.
+        let without_records = (!placement.is_shortcut).then_some(&mesh_kind);
+        let mut purpose = Purpose::new(kind, key.as_ref()).adopts(placement.adopts);
+        for earlier in kinds.iter().flatten().chain([&shared_kind]).chain(without_records) {
+            purpose = purpose.migrates(earlier);
+        }
+        let file = dropped::open(&path, purpose).await?;
+        let is_shared = *kind == shared_kind || file.kind() == shared_kind;
+        let parts = parts.into_iter().zip(kinds).collect();
+        Ok(Self { file, path, parts, shared_kind, dormant: is_shared.then(Dormant::default) })
+    }
+
+    /// Restores the durable protocols, which are those of [`new`](Self::new) in the same order.
+    pub(crate) fn load(
+        &mut self,
+        protocols: &mut [Box<dyn Pending>],
+        has_lost_id: bool,
+    ) -> Result<(), StartError> {
+        let stored =
+            if self.file.kind() == self.shared_kind { self.split()? } else { self.take_whole() };
+        let durable = protocols.iter_mut().filter(|protocol| protocol.part().is_some());
+        for ((protocol, (part, _)), stored) in durable.zip(&self.parts).zip(stored) {
+            let loaded = protocol.load(Stored { has_lost_id, ..stored });
+            loaded.map_err(|source| StartError::Restore { protocol: part.name(), source })?;
+        }
+        Ok(())
+    }
+
+    /// Migrates the file if necessary, and persists the changes of the node from now on.
+    pub(crate) async fn follow(
+        self,
+        node: Node<MeshNode<Protocols>>,
+        identity: Identity,
+    ) -> Result<File, StartError> {
+        let Self { file, path, parts, dormant, .. } = self;
+        let parts = Arc::new(Parts::new(parts, dormant));
+        // The protocols start now, and dial the known peers.
+        node.call(|node, now| node.with_mesh(now, |_| ()))?;
+        match file.follow(Running { node, parts: parts.clone() }, identity).await {
+            Ok(follower) => Ok(File { follower, parts, path, is_closed: false.into() }),
+            Err(FollowError::Stopped(stopped)) => Err(stopped.into()),
+            Err(FollowError::Store(error)) => Err(StartError::Migration(error)),
+        }
+    }
+
+    /// Gives all records to the protocol whose kind the file has.
+    fn take_whole(&mut self) -> Vec<Stored> {
+        let file = &mut self.file;
+        let take = |(part, kinds): &(Box<dyn Part>, Vec<String>)| {
+            let mut stored = Stored { format: part.format(), ..Stored::default() };
+            if kinds.iter().any(|kind| kind == file.kind()) {
+                stored.records = std::mem::take(&mut file.records);
+                stored.memory = file.memory.take();
+            }
+            stored
+        };
+        self.parts.iter().map(take).collect()
+    }
+
+    /// Divides a shared file among the protocols. What none of them claims stays dormant.
+    fn split(&mut self) -> Result<Vec<Stored>, StartError> {
+        let sections = layout::decode(self.file.memory.as_deref().unwrap_or_default());
+        let mut sections = sections.ok_or_else(|| StoreError::WentBad {
+            path: self.path.clone(),
+            why: "its list of protocols is malformed".to_owned(),
+        })?;
+        let (mut all, mut is_outdated) = (Vec::new(), false);
+        for (part, kinds) in &self.parts {
+            let mut stored = Stored { format: part.format(), ..Stored::default() };
+            if let Some(index) = sections.iter().position(|it| it.name == part.name()) {
+                let section = sections.remove(index);
+                is_outdated |= self.is_outdated(&section, part.format(), kinds)?;
+                (stored.format, stored.memory) = (section.format, Some(section.memory));
+            }
+            all.push(stored);
+        }
+        let mut records = Vec::new();
+        for (key, record) in std::mem::take(&mut self.file.records) {
+            let mut parts = self.parts.iter().zip(&mut all);
+            match parts.find_map(|((part, _), it)| Some((layout::own_key(part.name(), &key)?, it)))
+            {
+                Some((key, stored)) => stored.records.push((key, record)),
+                None => records.push((key, record)),
+            }
+        }
+        for Section { name, .. } in &sections {
+            let path = self.path.display();
+            tracing::warn!(
+                "{path} holds data of {name:?}, which this node does not run: it is kept"
+            );
+        }
+        self.file.migrate_to(is_outdated.then(|| self.shared_kind.clone()));
+        self.dormant = Some(Dormant { sections, records });
+        Ok(all)
+    }
+
+    /// Whether the records of a section have to be rewritten.
+    fn is_outdated(
+        &self,
+        found: &Section,
+        format: u8,
+        kinds: &[String],
+    ) -> Result<bool, StoreError> {
+        let path = self.path.clone();
+        if found.format > format {
+            return Err(StoreError::NewerFormat { path, found: found.format, known: format });
+        }
+        match kinds.first() {
+            Some(kind) if !kinds.contains(&found.kind) => Err(StoreError::OtherKind {
+                path,
+                found: found.kind.clone(),
+                expected: kind.clone(),
+            }),
+            kind => Ok(found.format < format || kind.is_some_and(|kind| *kind != found.kind)),
+        }
+    }
+}

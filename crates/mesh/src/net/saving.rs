@@ -1,0 +1,163 @@
+//! Saves and closes a node through its handles.
+
+#[cfg(feature = "store")]
+use std::path::PathBuf;
+#[cfg(feature = "store")]
+use std::sync::Arc;
+
+use rs2p_base::net::Stopped;
+#[cfg(feature = "store")]
+use rs2p_store::{FollowError, StoreError};
+use thiserror::Error;
+#[cfg(feature = "store")]
+use tokio::sync::watch;
+
+#[cfg(feature = "store")]
+use crate::net::file::{File, ProtocolFile};
+use crate::net::handle::Handle;
+use crate::net::socket::MeshSocket;
+use crate::protocol::Protocol;
+
+impl MeshSocket {
+    /// Waits until the current changes of all [durable](crate::Durable) protocols are on the disk. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has no file (`MeshBuilder::store`), cannot write it, or has stopped.
+    pub async fn save(&self) -> Result<(), SaveError> {
+        #[cfg(feature = "store")]
+        if let Some(file) = self.file() {
+            return Ok(file.follower.save().await?);
+        }
+        Err(SaveError::NoStore)
+    }
+
+    /// As [`close`](Self::close), but reports whether the file is complete. A disk that fails gets some seconds to
+    /// recover.
+    ///
+    /// # Errors
+    /// Some changes are not in the file. The node has stopped nevertheless.
+    pub async fn try_close(&self) -> Result<(), SaveError> {
+        #[cfg(feature = "store")]
+        if let Some(file) = self.file() {
+            let (closing, node) = (file.clone(), self.node().clone());
+            // The node also stops if this future is dropped.
+            self.node().runtime().spawn(async move {
+                let _ = closing.close().await;
+                node.shutdown().await;
+            });
+            let saved = file.close().await;
+            self.node().shutdown().await;
+            return Ok(saved?);
+        }
+        self.node().shutdown().await;
+        Ok(())
+    }
+}
+
+#[cfg(feature = "store")]
+impl MeshSocket {
+    /// Copies the node's file as it is at one moment, and returns the size of the copy. The copy has the records of
+    /// all protocols, and the node's secret identity. To restore it, start a node with the copy as its store. Cancel
+    /// safe: a copy that has begun is completed.
+    ///
+    /// # Errors
+    /// The node has no file, or has stopped; `path` exists, or cannot be written.
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SaveError> {
+        Ok(self.file().ok_or(SaveError::NoStore)?.follower.backup(path).await?)
+    }
+
+    /// The size of the node's file in bytes; `None` without a file.
+    #[must_use]
+    pub fn store_size(&self) -> Option<u64> {
+        self.file()?.follower.file_size()
+    }
+
+    /// Why the node's file cannot be written at the moment; `None` while writes succeed, and without a file. The node
+    /// keeps its changes meanwhile, and retries.
+    #[must_use]
+    pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        self.file().map_or_else(|| watch::channel(None).1, |file| file.follower.problems())
+    }
+
+    fn file(&self) -> Option<&Arc<File>> {
+        self.common.file.get()
+    }
+}
+
+impl<P: Protocol> Handle<P> {
+    /// Waits until the current changes of this protocol are on the disk. Cancel safe.
+    ///
+    /// # Errors
+    /// The protocol is not [durable](crate::Durable); or as [`MeshSocket::save`].
+    pub async fn save(&self) -> Result<(), SaveError> {
+        self.mesh().save().await?;
+        P::DURABILITY.map(drop).ok_or(SaveError::NotDurable { protocol: P::NAME })
+    }
+
+    /// Closes all handles to this protocol, and [stops the node](MeshSocket::try_close) if no other handle uses it.
+    /// While a handle to the whole node or to another protocol is open, the node only saves, and all its protocols
+    /// keep running.
+    ///
+    /// # Errors
+    /// Some changes are not in the node's file.
+    pub async fn close(&self) -> Result<(), SaveError> {
+        let mesh = self.mesh();
+        if !mesh.common.shares.close(P::NAME) {
+            match mesh.save().await {
+                Err(SaveError::NoStore) => return Ok(()),
+                Err(SaveError::Stopped(_)) => {}
+                saved => return saved,
+            }
+        }
+        mesh.try_close().await
+    }
+
+    /// Whether the builder of one protocol has started the node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_shortcut(&self) -> bool {
+        self.mesh().common.is_shortcut
+    }
+
+    /// `None` if the node has no file, or the protocol is not durable.
+    #[cfg(feature = "store")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn file(&self) -> Option<ProtocolFile> {
+        self.mesh().file()?.of(P::NAME)
+    }
+}
+
+/// Why data is not on the disk.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum SaveError {
+    /// The node has no file.
+    #[error("this node keeps its data in memory: start it with a store")]
+    NoStore,
+    /// The protocol keeps nothing in the file.
+    #[error(
+        "the protocol {protocol:?} is not durable: implement `Durable`, and set `Protocol::DURABILITY`"
+    )]
+    NotDurable {
+        /// The name of the protocol.
+        protocol: &'static str,
+    },
+    /// The file or its copy cannot be written. A running node keeps its changes, and retries.
+    #[cfg(feature = "store")]
+    #[error(transparent)]
+    Store(#[from] Arc<StoreError>),
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+#[cfg(feature = "store")]
+impl From<FollowError> for SaveError {
+    fn from(error: FollowError) -> Self {
+        match error {
+            FollowError::Stopped(stopped) => Self::Stopped(stopped),
+            FollowError::Store(error) => Self::Store(error),
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Protocols whose state is kept in the file of their node.
+
+use std::error::Error;
+
+use bytes::Bytes;
+
+use super::{Context, Protocol};
+
+/// A [`Protocol`] that keeps records in the file of its node (`MeshBuilder::store`). Each protocol has its own keys.
+///
+/// The node collects changes after each event that the protocol [emits](Context::emit), and at least every two
+/// seconds. `Handle::save` waits until they are on the disk. The changes of one call are written in one transaction,
+/// together with those of the node's other protocols.
+///
+/// ```
+/// use std::error::Error;
+///
+/// use rs2p_mesh::{Changeset, Context, Durability, Durable, Protocol, Received, Stored};
+///
+/// #[derive(Default)]
+/// struct Greetings {
+///     received: u64,
+///     saved: u64,
+/// }
+///
+/// impl Protocol for Greetings {
+///     const NAME: &'static str = "greetings";
+///     const DURABILITY: Option<Durability<Self>> = Some(Durability::new());
+///     type Event = ();
+///     type Timer = ();
+///
+///     fn on_message(&mut self, _cx: &mut Context<'_, Self>, _message: &Received) {
+///         self.received += 1;
+///     }
+/// }
+///
+/// impl Durable for Greetings {
+///     fn load(&mut self, stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
+///         for (_key, record) in stored.records {
+///             self.received = u64::from_be_bytes(record[..].try_into()?);
+///         }
+///         self.saved = self.received;
+///         Ok(())
+///     }
+///
+///     fn collect(&mut self, changes: &mut Changeset) {
+///         if self.saved != self.received || changes.wants_all() {
+///             changes.put("received", self.received.to_be_bytes());
+///             self.saved = self.received;
+///         }
+///     }
+/// }
+/// ```
+pub trait Durable: Protocol {
+    /// The format of the records. Raise it when they change: [`load`](Self::load) then receives records of earlier
+    /// formats once, and the node rewrites them. A node refuses to start with records of a later format.
+    const FORMAT: u8 = 1;
+
+    /// Restores the state. A node with a file calls it once before it starts, without records if the file has none.
+    ///
+    /// # Errors
+    /// A record cannot be read. The node then does not start, and the file stays unchanged.
+    fn load(&mut self, stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>>;
+
+    /// Adds the changes since the last call, or all records if the node [wants all](Changeset::wants_all). The node
+    /// is locked meanwhile.
+    fn collect(&mut self, changes: &mut Changeset);
+
+    /// Whether the node collects changes immediately after this event. Default `true`.
+    fn signals_change(_event: &Self::Event) -> bool {
+        true
+    }
+
+    /// A number that rises with each change, for protocols that wait for single changes.
+    #[doc(hidden)]
+    fn changes(&self) -> u64 {
+        0
+    }
+
+    /// Whether the protocol waits for [`on_written`](Self::on_written).
+    #[doc(hidden)]
+    fn awaits_write(&self) -> bool {
+        false
+    }
+
+    /// This many [changes](Self::changes) are on the disk; `None` if the disk fails.
+    #[doc(hidden)]
+    fn on_written(&mut self, _cx: &mut Context<'_, Self>, _count: Option<u64>) {}
+
+    /// The kind of a file that holds this protocol alone, followed by the kinds that it migrates. Empty if the
+    /// protocol always uses a shared file.
+    #[doc(hidden)]
+    fn kinds(_placement: &Placement) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// Proof that a protocol is [`Durable`]: the value of [`Protocol::DURABILITY`].
+#[cfg_attr(
+    not(feature = "store"),
+    expect(dead_code, reason = "only a node with a file reads them")
+)]
+pub struct Durability<P: Protocol> {
+    pub(crate) format: u8,
+    pub(crate) load: fn(&mut P, Stored) -> Result<(), LoadError>,
+    pub(crate) collect: fn(&mut P, &mut Changeset),
+    pub(crate) signals_change: fn(&P::Event) -> bool,
+    pub(crate) changes: fn(&P) -> u64,
+    pub(crate) awaits_write: fn(&P) -> bool,
+    pub(crate) on_written: fn(&mut P, &mut Context<'_, P>, Option<u64>),
+    pub(crate) kinds: fn(&Placement) -> Vec<String>,
+}
+
+pub(crate) type LoadError = Box<dyn Error + Send + Sync>;
+
+impl<P: Durable> Durability<P> {
+    /// Refers to the protocol's implementation of [`Durable`].
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            format: P::FORMAT,
+            load: P::load,
+            collect: P::collect,
+            signals_change: P::signals_change,
+            changes: P::changes,
+            awaits_write: P::awaits_write,
+            on_written: P::on_written,
+            kinds: P::kinds,
+        }
+    }
+}
+
+impl<P: Durable> Default for Durability<P> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// What a file holds for one protocol.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Stored {
+    /// The [`Durable::FORMAT`] in which the records were written.
+    pub format: u8,
+    /// Keys and their records, in the order of the keys.
+    pub records: Vec<(Bytes, Vec<u8>)>,
+    /// The last [`Changeset::memory`].
+    #[doc(hidden)]
+    pub memory: Option<Vec<u8>>,
+    /// Whether the node cannot keep the id that a file of format 1 has.
+    #[doc(hidden)]
+    pub has_lost_id: bool,
+}
+
+/// Changes of one protocol that are written together.
+#[derive(Clone, Debug, Default)]
+pub struct Changeset {
+    pub(crate) wants_all: bool,
+    /// Keys and their records; `None` removes a key.
+    #[doc(hidden)]
+    pub records: Vec<(Bytes, Option<Vec<u8>>)>,
+    /// Small state besides the records, which is written with each transaction.
+    #[doc(hidden)]
+    pub memory: Vec<u8>,
+}
+
+impl Changeset {
+    /// Whether the file is written anew, after a migration or damage. It then keeps only the records that are
+    /// [put](Self::put) now.
+    #[must_use]
+    pub fn wants_all(&self) -> bool {
+        self.wants_all
+    }
+
+    /// Sets the record of a key. The key and the protocol's name together must be shorter than 64 KiB, and the
+    /// record at most 16 MiB long. Otherwise, `Handle::save` fails.
+    pub fn put(&mut self, key: impl AsRef<[u8]>, record: impl Into<Vec<u8>>) {
+        self.records.push((Bytes::copy_from_slice(key.as_ref()), Some(record.into())));
+    }
+
+    /// Removes the record of a key.
+    pub fn remove(&mut self, key: impl AsRef<[u8]>) {
+        self.records.push((Bytes::copy_from_slice(key.as_ref()), None));
+    }
+}
+
+/// The network in which a node opens its file.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Placement {
+    /// The name that the user has given.
+    pub subnet: String,
+    /// The subnet with the digit of a dictionary.
+    pub network: String,
+    pub signs: bool,
+    pub has_key: bool,
+    pub adopts: bool,
+    /// Whether the builder of one protocol starts the node.
+    pub is_shortcut: bool,
+}
