@@ -1,5 +1,7 @@
 //! Peer-to-peer networking, one layer at a time.
 //!
+//! `Node` runs a dictionary, a DHT, topics and custom protocols with one identity, port and file.
+//!
 //! Each layer is a crate of its own, re-exported here behind a feature of the same name:
 //!
 //! | feature | module | what it gives |
@@ -15,6 +17,11 @@
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
 //! | `plain` | `base::net` | as `net`, without network keys and stores: it needs no C compiler |
 
+#[cfg(all(feature = "mesh", feature = "plain"))]
+mod node;
+
+#[cfg(all(feature = "mesh", feature = "plain"))]
+pub use node::{Node, NodeBuilder, NotRunning};
 #[cfg(feature = "base")]
 pub use rs2p_base as base;
 #[cfg(feature = "bytestag")]
@@ -37,5 +44,6 @@ pub struct Readme;
 
 #[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
 mod former_names;
-#[cfg(all(test, feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
+#[cfg(test)]
+#[cfg(all(feature = "sync", feature = "chord", feature = "bytestag", feature = "net"))]
 mod tests;

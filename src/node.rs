@@ -1,0 +1,192 @@
+//! One node that hosts a dictionary, a DHT, topics and custom protocols.
+
+use std::error::Error;
+use std::fmt;
+use std::ops::Deref;
+
+#[cfg(feature = "chord")]
+use rs2p_chord::{Chord, ChordConfig, ChordSocket};
+use rs2p_mesh::{Handle, MeshBuilder, MeshSocket, Protocol, SaveError, StartError, Topics};
+#[cfg(feature = "sync")]
+use rs2p_sync::{Replica, SyncConfig, SyncSocket};
+
+/// A running node, whose protocols share its identity, key, port and file.
+///
+/// It dereferences to [`MeshSocket`], for `connect`, `save`, `backup` and messages. The node stops when it is
+/// [closed](Self::close), or when it and all handles to its protocols are dropped. `docs/tutorial/node.md` is the
+/// tutorial.
+///
+#[cfg_attr(all(feature = "sync", feature = "chord", feature = "net"), doc = "```no_run")]
+#[cfg_attr(not(all(feature = "sync", feature = "chord", feature = "net")), doc = "```ignore")]
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = rs2p::Node::builder().sync(Default::default()).chord(Default::default());
+/// let node = node.listen("0.0.0.0:4444").store("node.store").start().await?;
+/// node.sync()?.set("colour", "green").await?;
+/// node.chord()?.set("report", "all is well").await?;
+/// node.close().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Node {
+    mesh: MeshSocket,
+}
+
+impl Node {
+    /// Creates a builder for a node without protocols.
+    #[must_use]
+    pub fn builder() -> NodeBuilder {
+        NodeBuilder { mesh: MeshSocket::builder().subnet("rs2p").append_settings() }
+    }
+
+    /// A handle to the dictionary.
+    ///
+    /// # Errors
+    /// The node runs no dictionary, or has stopped.
+    #[cfg(feature = "sync")]
+    pub fn sync(&self) -> Result<SyncSocket, NotRunning> {
+        self.protocol().map(SyncSocket::new)
+    }
+
+    /// A handle to the DHT.
+    ///
+    /// # Errors
+    /// The node runs no DHT, or has stopped.
+    #[cfg(feature = "chord")]
+    pub fn chord(&self) -> Result<ChordSocket, NotRunning> {
+        self.protocol().map(ChordSocket::new)
+    }
+
+    /// A handle to the topics.
+    ///
+    /// # Errors
+    /// The node runs no topics, or has stopped.
+    pub fn topics(&self) -> Result<Handle<Topics>, NotRunning> {
+        self.protocol()
+    }
+
+    /// A handle to a protocol.
+    ///
+    /// # Errors
+    /// The node does not run the protocol, or has stopped.
+    pub fn protocol<P: Protocol>(&self) -> Result<Handle<P>, NotRunning> {
+        self.mesh.protocol().ok_or(NotRunning { protocol: P::NAME })
+    }
+
+    /// Ends the node's leases, closes its file, and stops all its protocols.
+    ///
+    /// # Errors
+    /// Some changes are not in the file. The node has stopped nevertheless.
+    pub async fn close(&self) -> Result<(), SaveError> {
+        #[cfg(feature = "sync")]
+        if let Some(sync) = self.mesh.protocol::<Replica>() {
+            // A node that has stopped releases nothing.
+            let _ = sync.with(|sync, cx| sync.release_all(cx));
+        }
+        self.mesh.try_close().await
+    }
+}
+
+impl Deref for Node {
+    type Target = MeshSocket;
+
+    fn deref(&self) -> &MeshSocket {
+        &self.mesh
+    }
+}
+
+/// Configures and starts a [`Node`]. The order of the options does not matter.
+pub struct NodeBuilder {
+    mesh: MeshBuilder,
+}
+
+impl NodeBuilder {
+    rs2p_mesh::mesh_options!(self.mesh);
+
+    /// Sets the name of the network. Default: `rs2p`. A node with a dictionary is in the network of the plain
+    /// dictionaries that have this subnet and the same `leasing`.
+    #[must_use]
+    pub fn subnet(mut self, subnet: impl Into<String>) -> Self {
+        self.mesh = self.mesh.subnet(subnet);
+        self
+    }
+
+    /// Keeps the identity, the peers and the data of all durable protocols in one file: see [`MeshBuilder::store`].
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub fn store(mut self, path: impl Into<std::path::PathBuf>) -> Self {
+        self.mesh = self.mesh.store(path);
+        self
+    }
+
+    /// Accepts a file that was last used with another key: see [`MeshBuilder::adopt_store`].
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub fn adopt_store(mut self, adopts: bool) -> Self {
+        self.mesh = self.mesh.adopt_store(adopts);
+        self
+    }
+
+    /// Sets whether the node discovers peers on the local network: see [`MeshBuilder::lan`].
+    #[cfg(feature = "lan")]
+    #[must_use]
+    pub fn lan(mut self, lan: bool) -> Self {
+        self.mesh = self.mesh.lan(lan);
+        self
+    }
+
+    /// Hosts a replicated dictionary.
+    #[cfg(feature = "sync")]
+    #[must_use]
+    pub fn sync(self, config: SyncConfig) -> Self {
+        self.protocol(Replica::new(config))
+    }
+
+    /// Hosts a Chord DHT.
+    #[cfg(feature = "chord")]
+    #[must_use]
+    pub fn chord(self, config: ChordConfig) -> Self {
+        self.protocol(Chord::new(config))
+    }
+
+    /// Hosts [`Topics`].
+    #[must_use]
+    pub fn topics(self) -> Self {
+        self.protocol(Topics::default())
+    }
+
+    /// Hosts a protocol. If it is [durable](rs2p_mesh::Durable), its records are kept in the node's file.
+    #[must_use]
+    pub fn protocol<P: Protocol>(mut self, protocol: P) -> Self {
+        self.mesh = self.mesh.protocol(protocol);
+        self
+    }
+
+    /// Opens the file, binds the listeners, and starts the node on the current tokio runtime.
+    ///
+    /// # Errors
+    /// As [`MeshBuilder::start`].
+    pub async fn start(self) -> Result<Node, StartError> {
+        Ok(Node { mesh: self.mesh.start().await? })
+    }
+}
+
+/// A node does not run a protocol: its builder lacked the protocol, or the node has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NotRunning {
+    /// The name of the protocol.
+    pub protocol: &'static str,
+}
+
+impl fmt::Display for NotRunning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the node has stopped, or does not run {:?}: add it to the builder",
+            self.protocol
+        )
+    }
+}
+
+impl Error for NotRunning {}
