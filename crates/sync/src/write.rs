@@ -157,7 +157,11 @@ impl Writer<'_> {
         self.check_size(cx, key, value.as_ref())?;
         let lease = seconds(options.lease.unwrap_or(self.store.config.lease)).min(LONGEST_LEASE);
         let lease = if self.store.config.leasing { lease } else { 0 };
-        let ttl = options.ttl.filter(|_| value.is_some()).map_or(0, seconds);
+        // A delta changes a part of a value, which still expires.
+        let merged_into =
+            held.filter(|held| matches!(edit, Edit::Merge(_)) && held.live().is_some());
+        let kept = merged_into.map_or(0, |held| held.stamp.ttl);
+        let ttl = options.ttl.filter(|_| value.is_some()).map_or(kept, seconds);
         let write = Write { owner: &me, time, lease, ttl };
         let mut record = Record::new(value, self.store.stamp(key, &write, clock), Source::OWN);
         record.chosen = record.stamp.time;

@@ -90,7 +90,7 @@ impl Replica {
     }
 
     /// Merges entries into the map that a key holds; a missing key is an empty map. Only these entries are sent.
-    /// `nil` values are kept as values. Returns the whole map.
+    /// `nil` values are kept as values. If the map expires, that time restarts. Returns the whole map.
     ///
     /// # Errors
     /// The value is not a map; or as [`set`](Self::set).

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_simnet::{Crash, NodeIndex, Sim};
-use rs2p_sync::{Replica, SyncConfig, SyncNode};
+use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::Value;
 
 use crate::network::{SECOND, add, agree, call, held, mesh_init, network_that, networks, signing};
@@ -140,4 +140,21 @@ fn a_node_that_restarts_with_a_part_of_a_merge_does_not_replace_the_whole() {
     .unwrap();
     sim.run_for(30 * SECOND);
     assert_all_have(&sim, 3);
+}
+
+#[test]
+fn a_delta_restarts_the_expiry_of_a_map_and_an_expired_one_passes_none_on() {
+    for mut sim in networks(3, &config()) {
+        let options = WriteOptions::new().expire_after(10 * SECOND);
+        let map = Value::Map(Vec::new());
+        call(&mut sim, NodeIndex(0), |sync, cx| sync.set_with(cx, "map", map, &options))
+            .unwrap()
+            .unwrap();
+        for (round, seconds, expected) in [(0, 7, 1), (1, 7, 2), (2, 12, 0), (3, 30, 1)] {
+            sim.run_for(SECOND);
+            add_entries(&mut sim, 1..2, round);
+            sim.run_for(seconds * SECOND);
+            assert_all_have(&sim, expected);
+        }
+    }
 }
