@@ -134,13 +134,21 @@ pub use status::{ChordCounts, ChordStatus, Membership};
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{
-    Context, Endpoint, EndpointError, Limits, MeshConfig, MeshEvent, MeshInit, MeshNode,
-    MeshStatus, NodeEvent, NodeId, Received, RequestId, SendError, Time, Value,
+    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
+    IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
+    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, SendError,
+    Time, Value, VersionMismatch,
+};
+#[cfg(feature = "serde")]
+pub use rs2p_mesh::{
+    ConvertError, KeyValueStore, Typed, TypedItems, from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
-    EventStream, MeshError, MeshSocket, NetConfig, RecvError, StartError, Stopped, StreamConfig,
-    Transport,
+    EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError, StartError,
+    Stopped, StreamConfig, Transport,
 };
+#[cfg(feature = "net")]
+pub use rs2p_mesh::{NetworkKey, NetworkKeyError};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;

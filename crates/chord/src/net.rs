@@ -6,6 +6,8 @@ mod builder;
 mod disk;
 mod socket;
 mod transfer;
+#[cfg(feature = "serde")]
+mod typed;
 mod walk;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};

@@ -108,10 +108,14 @@ pub use scope::Scope;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
-pub use typed::{ConvertError, from_packet, to_packet};
+pub use typed::{
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    from_packet, to_packet, to_positional_packet,
+};
 pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
+pub use bytes::Bytes;
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{
     Connection, EventStream, NetConfig, Node, RecvError, Stopped, StreamConfig, TrafficCount,
@@ -119,8 +123,8 @@ pub use rs2p_base::net::{
 };
 pub use rs2p_base::{
     Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, IntoEndpoint,
-    IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, NetworkId, NodeId, ProtocolVersion,
-    RequestId, Time, VersionMismatch,
+    IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap, NetworkId, NodeId, NodeIdError,
+    ProtocolVersion, RequestId, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};

@@ -1,28 +1,83 @@
 //! Converts between packets and the application's types with `serde`.
 
+mod reader;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::fmt::Display;
+
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use self::reader::Reader;
+pub use self::view::{KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch};
+
 /// A value cannot be converted to or from a message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{context}: {reason}")]
+#[error("{}{context}: {reason}", .key.as_deref().map(show).unwrap_or_default())]
 pub struct ConvertError {
+    key: Option<Box<[u8]>>,
     context: &'static str,
     reason: String,
 }
 
-/// Serializes a value into a packet, which [`Received::parse`](crate::Received::parse) can read.
+impl ConvertError {
+    /// The key of the value, with its prefix, if a [`Typed`] view has read it.
+    #[must_use]
+    pub fn key(&self) -> Option<&[u8]> {
+        self.key.as_deref()
+    }
+
+    fn new(context: &'static str, reason: impl Display) -> Self {
+        // The reason can quote a peer's text.
+        let reason = reason.to_string().replace(char::is_control, "\u{fffd}");
+        Self { key: None, context, reason }
+    }
+
+    fn at(self, key: &[u8]) -> Self {
+        Self { key: Some(key.into()), ..self }
+    }
+}
+
+fn show(key: &[u8]) -> String {
+    format!("key {:?}: ", String::from_utf8_lossy(key))
+}
+
+/// Serializes a value into a packet, which [`from_packet`] and [`Received::parse`](crate::Received::parse) can read.
+///
+/// Fields and variants are encoded by name, as in JSON, so versions of a type can differ in their
+/// order and in optional fields. Releases up to 97e3e5a read structs in this form, but no enums:
+/// see [`to_positional_packet`].
 ///
 /// # Errors
 /// The type cannot be represented in MessagePack.
 pub fn to_packet<T: Serialize + ?Sized>(value: &T) -> Result<Value, ConvertError> {
-    let context = "the value cannot be sent";
-    rmpv::ext::to_value(value).map_err(|error| ConvertError { context, reason: error.to_string() })
+    let mut bytes = Vec::new();
+    // Addresses, times and UUIDs are text, as in the positional form.
+    let mut writer = rmp_serde::Serializer::new(&mut bytes).with_struct_map().with_human_readable();
+    value.serialize(&mut writer).map_err(not_sendable)?;
+    rmpv::decode::read_value(&mut bytes.as_slice()).map_err(not_sendable)
 }
 
-/// Deserializes a packet that [`to_packet`] has created.
+/// As [`to_packet`], but encodes fields and variants by position, as releases up to 97e3e5a do. Use it
+/// for values that contain enums, while programs of those releases have to read them.
+///
+/// The reader's type must have the same fields and variants in the same order, and must skip none.
+///
+/// # Errors
+/// The type cannot be represented in MessagePack.
+pub fn to_positional_packet<T: Serialize + ?Sized>(value: &T) -> Result<Value, ConvertError> {
+    rmpv::ext::to_value(value).map_err(not_sendable)
+}
+
+fn not_sendable(reason: impl Display) -> ConvertError {
+    ConvertError::new("the value cannot be sent", reason)
+}
+
+/// Deserializes a packet that [`to_packet`] or [`to_positional_packet`] has created.
 ///
 /// # Errors
 /// The packet does not match the type.
@@ -31,13 +86,13 @@ pub fn from_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError
 }
 
 fn parse<T: DeserializeOwned>(packet: Value, context: &'static str) -> Result<T, ConvertError> {
-    rmpv::ext::from_value(packet)
-        .map_err(|error| ConvertError { context, reason: error.to_string() })
+    T::deserialize(Reader(packet))
+        .map_err(|rmpv::ext::Error::Syntax(reason)| ConvertError::new(context, reason))
 }
 
 /// Deserializes the first packet of a message.
 pub(crate) fn from_first<T: DeserializeOwned>(packets: Vec<Value>) -> Result<T, ConvertError> {
-    let (context, reason) = ("the message has another form than expected", "it is empty");
+    let context = "the message has another form than expected";
     let packet = packets.into_iter().next();
-    parse(packet.ok_or_else(|| ConvertError { context, reason: reason.to_owned() })?, context)
+    parse(packet.ok_or_else(|| ConvertError::new(context, "it is empty"))?, context)
 }

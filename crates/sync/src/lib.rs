@@ -111,7 +111,7 @@ pub use replica::persist::RestoreError;
 pub use replica::persist::{Changes, RecordError};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "plain")]
-pub use socket::{Saved, SyncError, SyncSocket};
+pub use socket::{Items, Saved, SyncError, SyncSocket};
 pub use status::{SyncCounts, SyncStatus};
 #[cfg(all(feature = "plain", feature = "serde"))]
 pub use typed::TypedError;
@@ -120,14 +120,23 @@ pub use watch::{Change, Watch};
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{
-    Endpoint, EndpointError, Limits, MeshConfig, MeshEvent, MeshInit, MeshStatus, NodeId, Received,
-    RequestId, SendError, Time, Value,
+    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
+    IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
+    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, SendError,
+    Time, Value, VersionMismatch,
+};
+#[cfg(feature = "serde")]
+pub use rs2p_mesh::{
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
-    EventStream, MeshError, MeshSocket, NetConfig, RecvError, StartError, Stopped, StreamConfig,
-    Transport,
+    EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError, StartError,
+    Stopped, StreamConfig, Transport,
 };
+#[cfg(feature = "net")]
+pub use rs2p_mesh::{NetworkKey, NetworkKeyError};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;
 pub use rs2p_wire::RawValue;

@@ -1,6 +1,7 @@
 //! The async handle to a node of a replicated dictionary.
 
 mod error;
+mod scan;
 mod transfer;
 
 use std::fmt;
@@ -29,6 +30,7 @@ use crate::status::SyncStatus;
 use crate::write::Edit;
 
 pub use self::error::SyncError;
+pub use self::scan::Items;
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
 /// the last one is dropped.

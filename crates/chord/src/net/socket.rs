@@ -310,7 +310,7 @@ impl ChordSocket {
     /// All keys and their values, in no order. Some are fetched at the same time.
     #[must_use]
     pub fn items(&self) -> Items {
-        Items::new(self)
+        self.scan("")
     }
 
     /// All keys and their values, at once: for dictionaries that fit into memory.
@@ -543,6 +543,10 @@ pub enum ChordError {
     /// A write is not acknowledged.
     #[error(transparent)]
     Write(#[from] WriteError),
+    /// A [typed](ChordSocket::typed) value cannot be converted.
+    #[cfg(feature = "serde")]
+    #[error(transparent)]
+    Convert(#[from] rs2p_mesh::ConvertError),
     /// The node cannot join.
     #[error(transparent)]
     Join(#[from] NotReachable),

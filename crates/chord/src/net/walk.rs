@@ -1,8 +1,12 @@
 //! Iteration over all keys, and bulk writes.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_core::Stream;
 use rs2p_base::NodeId;
 use rs2p_mesh::Stopped;
 use rs2p_wire::Value;
@@ -18,12 +22,24 @@ const AT_ONCE: usize = 32;
 const PAGE_KEYS: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
 
-/// All keys, one after the other: see [`ChordSocket::keys`].
+impl ChordSocket {
+    /// All keys that begin with a prefix, in no order, with their values. It lists all keys of the
+    /// ring, as [`keys`](Self::keys) does, and fetches only the values of those that match.
+    #[must_use]
+    pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
+        let prefix = Bytes::copy_from_slice(prefix.as_ref());
+        Items { keys: self.keys(), prefix, fetching: JoinSet::new() }
+    }
+}
+
+/// A stream of all keys: see [`ChordSocket::keys`].
 #[derive(Debug)]
 pub struct Keys {
     socket: ChordSocket,
     ready: VecDeque<Bytes>,
     next: Next,
+    /// The request for the keys at `next`, while it is in progress.
+    listing: JoinSet<Result<ChordEvent, ChordError>>,
 }
 
 /// Where an iteration continues.
@@ -36,7 +52,7 @@ enum Next {
 
 impl Keys {
     pub(crate) fn new(socket: ChordSocket) -> Self {
-        Self { socket, ready: VecDeque::new(), next: Next::Start }
+        Self { socket, ready: VecDeque::new(), next: Next::Start, listing: JoinSet::new() }
     }
 
     /// The keys whose home is at or after a point.
@@ -44,81 +60,92 @@ impl Keys {
         Self { next: Next::At(point), ..Self::new(socket) }
     }
 
-    /// The next key; `None` at the end. Cancel safe: a cancelled request is repeated.
+    /// The next key; `None` at the end. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Bytes, ChordError>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+}
+
+impl Stream for Keys {
+    type Item = Result<Bytes, ChordError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         while self.ready.is_empty() {
             let from = match self.next {
                 Next::Start => None,
                 Next::At(from) => Some(from),
-                Next::End => return None,
+                Next::End => return Poll::Ready(None),
             };
-            let part = self.socket.request(|chord, cx| chord.list(cx, from)).await;
-            match part {
-                Ok(ChordEvent::Listed { result: Ok((keys, next)), .. }) => {
-                    self.ready.extend(keys);
-                    // Stop after one pass around the ring.
-                    let is_further = next.filter(|next| from.is_none_or(|from| *next > from));
-                    self.next = is_further.map_or(Next::End, Next::At);
-                }
-                Ok(ChordEvent::Listed { result: Err(error), .. }) => {
-                    self.next = Next::End;
-                    return Some(Err(error.into()));
-                }
-                Ok(_) => {
-                    self.next = Next::End;
-                    return Some(Err(Stopped.into()));
-                }
-                Err(error) => {
-                    self.next = Next::End;
-                    return Some(Err(error));
-                }
+            if self.listing.is_empty() {
+                let socket = self.socket.clone();
+                let runtime = socket.mesh().node().runtime().clone();
+                let list = async move { socket.request(|chord, cx| chord.list(cx, from)).await };
+                self.listing.spawn_on(list, &runtime);
             }
+            let part = ready!(self.listing.poll_join_next(cx));
+            self.next = Next::End;
+            let Some(ChordEvent::Listed { result, .. }) = part.map(outcome).transpose()? else {
+                return Poll::Ready(Some(Err(Stopped.into())));
+            };
+            let (keys, next) = result.map_err(ChordError::from)?;
+            self.ready.extend(keys);
+            // Stop after one pass around the ring.
+            let is_further = next.filter(|next| from.is_none_or(|from| *next > from));
+            self.next = is_further.map_or(Next::End, Next::At);
         }
-        self.ready.pop_front().map(Ok)
+        Poll::Ready(self.ready.pop_front().map(Ok))
     }
 }
 
-/// All keys and their values: see [`ChordSocket::items`].
+/// A stream of keys and their values: see [`ChordSocket::items`] and [`ChordSocket::scan`].
 #[derive(Debug)]
 pub struct Items {
     keys: Keys,
-    is_done: bool,
-    fetching: JoinSet<(Bytes, Result<Option<Value>, ChordError>)>,
+    prefix: Bytes,
+    /// A read returns `None` if its key was deleted meanwhile.
+    fetching: JoinSet<Result<Option<(Bytes, Value)>, ChordError>>,
 }
 
 impl Items {
-    pub(crate) fn new(socket: &ChordSocket) -> Self {
-        Self { keys: socket.keys(), is_done: false, fetching: JoinSet::new() }
-    }
-
     /// The next key and its value; `None` at the end. Items can follow an error. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<(Bytes, Value), ChordError>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    fn fetch(&mut self, key: Bytes) {
+        let socket = self.keys.socket.clone();
+        let read = async move { Ok(socket.get(&key).await?.map(|value| (key, value))) };
+        self.fetching.spawn_on(read, self.keys.socket.mesh().node().runtime());
+    }
+}
+
+impl Stream for Items {
+    type Item = Result<(Bytes, Value), ChordError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            while !self.is_done && self.fetching.len() < AT_ONCE {
-                match self.keys.next().await {
-                    Some(Ok(key)) => {
-                        let socket = self.keys.socket.clone();
-                        self.fetching.spawn(async move {
-                            let value = socket.get(&key).await;
-                            (key, value)
-                        });
+            let mut is_listing = false;
+            while self.fetching.len() < AT_ONCE {
+                match Pin::new(&mut self.keys).poll_next(cx)? {
+                    Poll::Ready(Some(key)) if key.starts_with(&self.prefix) => self.fetch(key),
+                    Poll::Ready(Some(_)) => {}
+                    end => {
+                        is_listing = end.is_pending();
+                        break;
                     }
-                    Some(Err(error)) => return Some(Err(error)),
-                    None => self.is_done = true,
                 }
             }
-            match self.fetching.join_next().await? {
-                Ok((key, Ok(Some(value)))) => return Some(Ok((key, value))),
-                // The key was deleted meanwhile.
-                Ok((_, Ok(None))) => {}
-                Ok((_, Err(error))) => return Some(Err(error)),
-                Err(error) => resume(error),
+            let Some(read) = ready!(self.fetching.poll_join_next(cx)) else {
+                return if is_listing { Poll::Pending } else { Poll::Ready(None) };
+            };
+            if let Some(item) = outcome(read)? {
+                return Poll::Ready(Some(Ok(item)));
             }
         }
     }
 }
 
-/// All values: see [`ChordSocket::values`].
+/// A stream of all values: see [`ChordSocket::values`].
 #[derive(Debug)]
 pub struct Values(Items);
 
@@ -129,8 +156,24 @@ impl Values {
 
     /// The next value; `None` at the end. Values can follow an error. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Value, ChordError>> {
-        Some(self.0.next().await?.map(|(_, value)| value))
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
+}
+
+impl Stream for Values {
+    type Item = Result<Value, ChordError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        Pin::new(&mut self.0).poll_next(cx).map_ok(|(_, value)| value)
+    }
+}
+
+/// The result of a task. Only the end of the node's runtime cancels it.
+fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, ChordError> {
+    task.unwrap_or_else(|error| {
+        resume(error);
+        Err(Stopped.into())
+    })
 }
 
 /// Some keys and values of a ring: see [`ChordSocket::page`].

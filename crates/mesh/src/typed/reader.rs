@@ -1,0 +1,240 @@
+//! Deserializes values in the named form, the positional form, or a mixture of both.
+//!
+//! `rmpv` reads enums only by position. A delta can leave both forms in one value, so the form is
+//! chosen for each part.
+//!
+//! | type | named | positional |
+//! | --- | --- | --- |
+//! | struct | `{"port": 80}` | `[80]` |
+//! | unit variant | `"Down"` | `[0, []]` |
+//! | newtype variant | `{"Up": 80}` | `[1, [80]]` |
+//! | struct variant | `{"Moved": {"port": 80}}` | `[2, [80]]` |
+
+use rmpv::ext::Error;
+use rs2p_wire::{Value, text_bytes};
+use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::{
+    DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, IntoDeserializer, VariantAccess,
+    Visitor,
+};
+use serde::{Deserializer, forward_to_deserialize_any};
+
+pub(super) struct Reader(pub(super) Value);
+
+type Names = &'static [&'static str];
+
+impl<'de> Deserializer<'de> for Reader {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Value::Array(items) => {
+                SeqDeserializer::new(items.into_iter().map(Self)).deserialize_any(visitor)
+            }
+            Value::Map(entries) => {
+                let entries = entries.into_iter().map(|(key, value)| (Self(key), Self(value)));
+                MapDeserializer::new(entries).deserialize_any(visitor)
+            }
+            scalar => scalar.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.0.is_nil() { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match self.0 {
+            // Fields were added since. Only a map can lack optional fields, and serde takes
+            // positions as its keys.
+            Value::Array(items) if items.len() < fields.len() => {
+                let entries = (0_u64..).zip(items.into_iter().map(Self));
+                MapDeserializer::new(entries).deserialize_any(visitor)
+            }
+            value => Self(value).deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: Names,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let variant = Variant::of(self.0);
+        visitor.visit_enum(variant.ok_or_else(|| Error::custom(format!("expected enum {name}")))?)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if name == rmpv::MSGPACK_EXT_STRUCT_NAME {
+            return self.0.deserialize_newtype_struct(name, visitor);
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.0.deserialize_unit_struct(name, visitor)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0.as_array().map(Vec::as_slice) {
+            // The tag of an adjacently tagged enum is written as a unit variant.
+            Some([position, Value::Array(fields)]) if fields.is_empty() => {
+                position.clone().deserialize_any(visitor)
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.wide_integer() {
+            Some(bytes) => visitor.visit_i128(i128::from_be_bytes(bytes)),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.wide_integer() {
+            Some(bytes) => visitor.visit_u128(u128::from_be_bytes(bytes)),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    forward_to_deserialize_any! {
+        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char str string bytes byte_buf unit seq tuple
+        tuple_struct map ignored_any
+    }
+}
+
+impl Reader {
+    /// MessagePack has no integers of 128 bits, so `rmp-serde` writes their bytes.
+    fn wide_integer(&self) -> Option<[u8; 16]> {
+        let Value::Binary(bytes) = &self.0 else { return None };
+        bytes.as_slice().try_into().ok()
+    }
+}
+
+impl IntoDeserializer<'_, Error> for Reader {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
+    }
+}
+
+/// A variant of an enum.
+struct Variant {
+    /// Its name or its position.
+    tag: Value,
+    content: Option<Value>,
+}
+
+impl Variant {
+    fn of(value: Value) -> Option<Self> {
+        match value {
+            Value::Map(entries) => {
+                let [(tag, content)] = entries.try_into().ok()?;
+                text_bytes(&tag).is_some().then_some(Self { tag, content: Some(content) })
+            }
+            Value::Array(items) if items.len() <= 2 => {
+                let mut items = items.into_iter();
+                Some(Self { tag: items.next().filter(Value::is_u64)?, content: items.next() })
+            }
+            tag => text_bytes(&tag).is_some().then_some(Self { tag, content: None }),
+        }
+    }
+
+    fn is_positional(&self) -> bool {
+        self.tag.is_u64()
+    }
+
+    fn content(self) -> Result<Reader, Error> {
+        self.content.map(Reader).ok_or_else(|| Error::custom("the variant lacks its fields"))
+    }
+}
+
+impl<'de> EnumAccess<'de> for Variant {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
+        Ok((seed.deserialize(self.tag.clone())?, self))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Variant {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        // With a name, the fields are those of a later version, perhaps for `#[serde(other)]`.
+        // Without one, they show that the position means another variant.
+        let has_fields = |content: &Value| !content.as_array().is_some_and(Vec::is_empty);
+        if self.is_positional() && self.content.as_ref().is_some_and(has_fields) {
+            return Err(Error::custom("expected a variant without fields"));
+        }
+        Ok(())
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
+        let is_positional = self.is_positional();
+        seed.deserialize(Reader(match self.content()?.0 {
+            Value::Array(mut fields) if is_positional && fields.len() == 1 => fields.remove(0),
+            content => content,
+        }))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.content()?.deserialize_any(visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Error> {
+        self.content()?.deserialize_struct("", fields, visitor)
+    }
+}
+
+/// The names and aliases of the fields of a struct; `None` for other types, and for a struct with
+/// a flattened field.
+pub(super) fn fields_of<T: DeserializeOwned>() -> Option<Names> {
+    let mut fields = None;
+    // The probe has no value to give.
+    let _ = T::deserialize(FieldProbe(&mut fields));
+    fields
+}
+
+struct FieldProbe<'a>(&'a mut Option<Names>);
+
+impl<'de> Deserializer<'de> for FieldProbe<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        Err(Error::Syntax(String::new()))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        *self.0 = Some(fields);
+        self.deserialize_any(visitor)
+    }
+
+    forward_to_deserialize_any! {
+        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char str string bytes byte_buf unit seq tuple
+        tuple_struct map identifier ignored_any option unit_struct newtype_struct enum
+    }
+}
