@@ -1,8 +1,8 @@
 //! Membership: which nodes are peers. See `docs/protocol/mesh.md`.
 //!
 //! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
-//! further addresses, and `mixing` replaces peers. `access` and `exclusion` refuse nodes, and
-//! `second_link`, `settle` and `duplicates` handle two links with one id.
+//! further addresses, and `mixing` and `successors` replace peers. `access` and `exclusion` refuse
+//! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id.
 
 mod access;
 mod address_book;
@@ -18,6 +18,7 @@ mod peers;
 mod reach;
 mod second_link;
 mod settle;
+mod successors;
 mod versions;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use self::address_book::AddressBook;
 use self::isolation::Isolation;
 use self::lost_peers::LostPeers;
 pub(crate) use self::peers::{Peer, Peers};
+use self::successors::Successors;
 use crate::gate::Gate;
 use crate::scope::Scope;
 use crate::versions::Incompatible;
@@ -50,9 +52,12 @@ pub(crate) struct Membership {
     last_dial: Option<Time>,
     /// Whether there have never been links enough yet.
     is_joining: bool,
+    /// When this node first dialled a seed, or an address for `connect`.
+    first_dial: Option<Time>,
     /// How long to wait until peers are asked for more nodes.
     ask_wait: Duration,
     lost_peers: LostPeers,
+    successors: Successors,
     rewire: Rewire,
     second_links: SecondLinks,
     isolation: Isolation,
@@ -74,8 +79,10 @@ impl Membership {
             dialled: VecMap::new(),
             last_dial: None,
             is_joining: true,
+            first_dial: None,
             ask_wait: ASK_FIRST,
             lost_peers: LostPeers::default(),
+            successors: Successors::default(),
             rewire: Rewire::default(),
             second_links: SecondLinks::default(),
             isolation: Isolation::default(),

@@ -18,6 +18,9 @@ use crate::scope::{Group, is_same_ip};
 const ASK_LAST: Duration = Duration::from_secs(300);
 /// A node that has peers dials others one after the other, this far apart at least.
 const DIALS_APART: Duration = Duration::from_millis(400);
+/// For so long after it has dialled a seed, a joining node ignores addresses that only incoming peers have
+/// named. That is long enough to ask its seed again, and to dial what it names.
+const OUTWARDS_FOR: Duration = Duration::from_secs(6);
 
 impl Membership {
     /// Connects to `node` at an address, or to any node there.
@@ -159,6 +162,11 @@ impl Membership {
     /// Dials known addresses until there are links enough, or until there is nobody to dial now.
     pub(crate) fn dial_more(&mut self, cx: &mut Cx, now: Time) {
         self.isolation.watch(cx, now, &self.peers, &self.book);
+        if self.opening.values().any(|opening| !opening.calls.is_empty())
+            || self.dialled.values().any(|dialled| dialled.by_hand)
+        {
+            self.first_dial.get_or_insert(now);
+        }
         let mut next = None;
         while self.lacks_links(cx) {
             // What the one dialled last has to tell may be the better choice.
@@ -169,13 +177,19 @@ impl Membership {
                 next = soonest;
                 break;
             }
+            if self.dial_successor(cx, now) {
+                self.last_dial = Some(now);
+                continue;
+            }
+            let outwards_until = self.dials_outwards_until(now);
             let taken = self.taken(cx);
             let mut groups: Vec<Group> = taken.iter().map(|address| Group::of(address)).collect();
             groups.sort_unstable();
             let rank = |address: &Endpoint, entry: &Entry| {
                 let is_free = entry.id != Some(cx.id())
                     && taken.binary_search(&address).is_err()
-                    && self.gate.may_dial(now, entry.id, address);
+                    && self.gate.may_dial(now, entry.id, address)
+                    && !(outwards_until.is_some() && entry.is_from_incoming());
                 is_free.then(|| self.rank(entry, &groups))
             };
             let mut rng = cx.rng.clone();
@@ -184,13 +198,16 @@ impl Membership {
             match picked {
                 Ok(address) => {
                     self.last_dial = Some(now);
+                    if self.book.get(&address).is_some_and(Entry::is_seed) {
+                        self.first_dial.get_or_insert(now);
+                    }
                     match self.book.get(&address).and_then(|entry| entry.id) {
                         Some(node) => self.dial_known(cx, address, node),
                         None => self.dial_any(cx, address),
                     };
                 }
                 Err(ready) => {
-                    next = ready;
+                    next = ready.into_iter().chain(outwards_until).min();
                     break;
                 }
             }
@@ -208,6 +225,32 @@ impl Membership {
         }
     }
 
+    /// Dials a [successor](super::successors) of a lost peer. Returns `false` if there is none.
+    fn dial_successor(&mut self, cx: &mut Cx, now: Time) -> bool {
+        let may_dial = |address: &Endpoint, id| {
+            !self.peers.contains_key(&id)
+                && !self.book.get(address).is_some_and(Entry::has_failed)
+                && self.gate.may_dial(now, Some(id), address)
+                && self.taken(cx).binary_search(&address).is_err()
+        };
+        let is_opening = |dial| self.opening.contains_key(&dial);
+        let chosen = self.successors.choose(now, is_opening, may_dial);
+        let Some((place, (address, id))) = chosen else { return false };
+        let dial = self.dial_known(cx, address, id);
+        self.successors.on_dialled(place, id, dial);
+        true
+    }
+
+    /// Until when this node only follows the lists of dialled peers, if it does so now.
+    ///
+    /// If many nodes start together, the first list of a seed is almost empty. A node would then open all
+    /// its other links among the nodes that have joined through it, and so would they. One link would connect
+    /// that group to the network, and swaps only move that link.
+    fn dials_outwards_until(&self, now: Time) -> Option<Time> {
+        let until = self.first_dial? + OUTWARDS_FOR;
+        (self.is_joining && now < until).then_some(until)
+    }
+
     /// In which order addresses are dialled, the lowest first: other parts of the network before those to
     /// which there is a link, and before nodes that have connected by themselves. Their links do not prove
     /// who they are, so their addresses are dialled as well, but only if there is no other.
@@ -223,7 +266,9 @@ impl Membership {
     /// more seldom.
     pub(crate) fn ask_for_more(&mut self, cx: &mut Cx, now: Time) {
         let asks_all = cx.bounds.asks_js2p;
+        let is_outwards = self.dials_outwards_until(now).is_some() && self.peers.outgoing() > 0;
         let links = self.peers.links(&cx.links);
+        let links = links.filter(|link| !is_outwards || link.origin().is_outgoing());
         let may = links.filter(|link| asks_all || !is_js(link)).map(Link::id);
         let may: Vec<LinkId> = may.collect();
         if !may.is_empty() {

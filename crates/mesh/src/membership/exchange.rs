@@ -112,7 +112,14 @@ impl Membership {
         let source = Group::of(&teller);
         let mut is_any_new = false;
         for (address, id) in &listed {
-            is_any_new |= self.learn(cx, now, address, *id, source);
+            let is_new = self.learn(cx, now, address, *id, source);
+            self.book.named_by(address, is_outgoing, is_new);
+            is_any_new |= is_new;
+        }
+        self.successors.count(&listed);
+        if self.dialled.contains_key(&link) {
+            let is_other = |id: &NodeId| *id != cx.id() && !self.peers.contains_key(id);
+            self.successors.set(link, listed.iter().filter(|(_, id)| is_other(id)));
         }
         if is_any_new && is_outgoing {
             self.book.dial_from(source);

@@ -1,6 +1,7 @@
 //! Turns established links into peers, and handles closed links.
 
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use rs2p_base::{CloseReason, Endpoint, Fanout, Link, LinkEvent, LinkId, NodeId, Origin, Time};
 use rs2p_wire::{MainFlag, Value};
@@ -11,6 +12,10 @@ use crate::context::{Cx, Timer};
 use crate::error::ConnectError;
 use crate::event::{MeshEvent, PeerKind};
 use crate::scope::{Group, is_credible};
+
+/// A lost peer gets a successor if its link has lasted so long. Full nodes that list each other would
+/// otherwise be dialled in turn, without backoff.
+const REPLACED_FROM: Duration = Duration::from_secs(5);
 
 /// Which of two links to one peer has to go.
 #[derive(Debug, PartialEq, Eq)]
@@ -130,6 +135,7 @@ impl Membership {
         let (id, kind) = (peer.id, PeerKind::of(via));
         let Some(Opening { to, calls, .. }) = self.opening.remove(&dial) else { return Vec::new() };
         self.book.met(now, &to, id, kind);
+        self.successors.on_reached(now, dial);
         self.forget_lost(cx, &to);
         self.forget_incompatible(None, Some(&to));
         if calls.iter().any(|call| call.node.is_none()) {
@@ -275,6 +281,9 @@ impl Membership {
         }
         self.end_admission(cx, link, Some(&reason));
         if let Some(dialled) = self.dialled.remove(&link) {
+            let is_gone = has_left(&reason) && peer.is_some_and(|id| !self.peers.contains_key(&id));
+            let was_needed = !dialled.is_retiring && now.since(dialled.since) >= REPLACED_FROM;
+            self.successors.on_closed(now, link, is_gone && was_needed);
             let (to, alone) = (&dialled.to, self.peers.is_empty());
             match reason {
                 CloseReason::DuplicateLink => {
@@ -328,6 +337,12 @@ impl Membership {
             cx.emit(MeshEvent::ConnectResult { request, result });
         }
     }
+}
+
+/// Whether a link has closed because its peer has failed or stopped.
+fn has_left(reason: &CloseReason) -> bool {
+    use CloseReason::{Idle, Io, PeerClosed, Stalled};
+    matches!(reason, PeerClosed | Io(_) | Idle { .. } | Stalled { .. })
 }
 
 /// Whether a link can close for this reason without being reported as a problem.

@@ -9,6 +9,7 @@ mod broadcast;
 mod defects;
 mod duplicates;
 mod gate;
+mod groups;
 mod handlers;
 mod harness;
 mod hearsay;
