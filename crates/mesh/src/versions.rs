@@ -1,6 +1,6 @@
 //! Versions of the protocols of a node, and the nodes that it has refused for theirs.
 //!
-//! A link compares the versions in its handshake: see [`ProtocolVersion`].
+//! A link compares the versions in its handshake: see [`ProtocolVersion`](rs2p_base::ProtocolVersion).
 
 use std::time::Duration;
 

@@ -5,8 +5,15 @@ use super::Finding;
 /// A module may use those in later rows, but not the others in its own row.
 type Layers = &'static [&'static [&'static str]];
 
-const CRATES: [(&str, Layers); 3] =
-    [("crates/chord/src/", CHORD), ("crates/mesh/src/", MESH), ("crates/sync/src/", SYNC)];
+/// A directory, the path of its module, and the layers of its modules.
+type Tree = (&'static str, &'static str, Layers);
+
+const TREES: &[Tree] = &[
+    ("crates/chord/src/", "crate::", CHORD),
+    ("crates/mesh/src/", "crate::", MESH),
+    ("crates/mesh/src/net/", "crate::net::", MESH_NET),
+    ("crates/sync/src/", "crate::", SYNC),
+];
 
 const MESH: Layers = &[
     &["deprecated"],
@@ -26,6 +33,19 @@ const MESH: Layers = &[
     &["error"],
     &["known_peers", "messages", "typed", "versions"],
     &["scope"],
+];
+
+const MESH_NET: Layers = &[
+    &["builder", "builder_options"],
+    &["lan", "saving"],
+    &["handle"],
+    &["socket"],
+    &["advertised", "batch", "inbox", "share"],
+    &["file"],
+    &["pending", "start_error"],
+    &["part"],
+    // The type that `mod.rs` defines.
+    &["Hosting"],
 ];
 
 const SYNC: Layers = &[
@@ -66,12 +86,15 @@ const CHORD: Layers = &[
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
-    let Some((root, layers)) = CRATES.into_iter().find(|(root, _)| file.starts_with(root)) else {
-        return Vec::new();
-    };
+    let trees = TREES.iter().filter(|(root, ..)| file.starts_with(root));
+    trees.flat_map(|tree| check_in(*tree, file, text)).collect()
+}
+
+fn check_in((root, prefix, layers): Tree, file: &str, text: &str) -> Vec<Finding> {
     let layer = |module: &str| layers.iter().position(|row| row.contains(&module));
     let path = file[root.len()..].strip_suffix(".rs");
-    let Some(path) = path.filter(|path| *path != "lib" && !path.ends_with("tests")) else {
+    let Some(path) = path.filter(|path| !["lib", "mod"].contains(path) && !path.ends_with("tests"))
+    else {
         return Vec::new();
     };
     let module = first_name(path);
@@ -82,10 +105,10 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
     let relative_root = "super::".repeat(path.split('/').count());
     let mut findings = Vec::new();
     for (line, number) in text.lines().take_while(|line| *line != "mod tests {").zip(1..) {
-        let code = line.split("//").next().unwrap_or_default().replace(&relative_root, "crate::");
+        let code = line.split("//").next().unwrap_or_default().replace(&relative_root, prefix);
         // An exported macro expands in other crates, which can only name public paths.
         let code = code.replace("$crate::", "");
-        for used in code.split("crate::").skip(1).map(first_name) {
+        for used in code.split(prefix).skip(1).map(first_name) {
             let what = match layer(used) {
                 Some(other) if other > own || used == module => continue,
                 Some(_) if layers == SYNC && EXCEPTIONS.contains(&(module, used)) => continue,
@@ -120,6 +143,14 @@ mod tests {
         assert_eq!(lines("replica/store.rs", text), [1, 2]);
         assert_eq!(lines("space.rs", text), [1, 2, 3, 4]);
         assert_eq!(lines("unknown.rs", ""), [1]);
+    }
+
+    #[test]
+    fn the_async_side_of_the_mesh_has_layers_of_its_own() {
+        let text = "use crate::net::handle::A;\nuse super::builder::B;\nuse crate::net::inbox::C;\n\
+                    use crate::machine::D;";
+        let findings = check("crates/mesh/src/net/socket.rs", text);
+        assert_eq!(findings.iter().map(|finding| finding.line).collect::<Vec<_>>(), [1, 2]);
     }
 
     #[test]

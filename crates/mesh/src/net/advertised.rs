@@ -6,7 +6,7 @@ use std::time::Duration;
 use rs2p_base::Endpoint;
 use rs2p_base::net::WeakNode;
 
-use crate::net::socket::Hosting;
+use crate::net::Hosting;
 
 /// Keeps announcing the address that leads outside, as long as the node runs: a machine may move to
 /// another network.

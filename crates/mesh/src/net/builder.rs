@@ -63,6 +63,14 @@ pub struct MeshBuilder {
     appends_settings: bool,
 }
 
+impl MeshSocket {
+    /// Creates a builder for a node, which [`start`](MeshBuilder::start) starts.
+    #[must_use]
+    pub fn builder() -> MeshBuilder {
+        MeshBuilder::default()
+    }
+}
+
 impl MeshBuilder {
     /// Sets the listening address, such as `"0.0.0.0:4444"`. The node listens on all addresses that it
     /// resolves to. With `None`, the node only dials. Default: a free port on 127.0.0.1.
@@ -114,7 +122,7 @@ impl MeshBuilder {
     }
 
     /// Restores the revocation lists that an earlier run of the node
-    /// [adopted](Revocations::encode). They apply in addition to those of the [key](Self::key),
+    /// [adopted](crate::Revocations::encode). They apply in addition to those of the [key](Self::key),
     /// from before the first link. Without a key, ids are not authenticated, and the lists have no
     /// effect.
     #[cfg(feature = "net")]

@@ -19,6 +19,15 @@ pub struct Handle<P> {
     protocol: PhantomData<fn() -> P>,
 }
 
+impl MeshSocket {
+    /// The handle to a protocol of this node, if the node runs it.
+    #[must_use]
+    pub fn protocol<P: Protocol>(&self) -> Option<Handle<P>> {
+        let is_here = self.node().call(|node, _| node.get::<P>().is_some());
+        (is_here == Ok(true)).then(|| Handle::new(self.clone()))
+    }
+}
+
 impl<P: Protocol> Handle<P> {
     /// Of a node that runs this protocol.
     pub(crate) fn new(mut mesh: MeshSocket) -> Self {

@@ -6,7 +6,7 @@ use rs2p_base::net::{EventStream, Node, RecvError, Stopped, StreamConfig};
 use tokio::sync::Mutex;
 
 use crate::event::{MeshEvent, Received};
-use crate::net::socket::Hosting;
+use crate::net::Hosting;
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 

@@ -12,7 +12,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use crate::known_peers::KnownPeer;
-use crate::net::socket::{Hosting, MeshSocket};
+use crate::net::Hosting;
+use crate::net::socket::MeshSocket;
 
 /// The type of the service, as DNS-SD (RFC 6763) has it.
 const SERVICE: &str = "_rs2p._tcp.local.";

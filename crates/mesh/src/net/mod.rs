@@ -17,3 +17,9 @@ pub(crate) mod saving;
 mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;
+
+use crate::node::MeshNode;
+use crate::protocols::Protocols;
+
+/// What runs on the sockets.
+pub(crate) type Hosting = MeshNode<Protocols>;

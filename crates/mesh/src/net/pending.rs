@@ -4,8 +4,8 @@ use std::any::TypeId;
 
 use rs2p_base::ProtocolVersion;
 
-use crate::KnownPeer;
 use crate::event::Received;
+use crate::known_peers::KnownPeer;
 #[cfg(feature = "store")]
 use crate::net::part::Part;
 #[cfg(feature = "store")]

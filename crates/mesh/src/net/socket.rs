@@ -18,19 +18,14 @@ use crate::gate::{PeerMatch, Verdict};
 use crate::known_peers::KnownPeer;
 use crate::machine::Mesh;
 use crate::messages::payload;
+use crate::net::Hosting;
 use crate::net::batch::Batch;
-use crate::net::builder::MeshBuilder;
-use crate::net::handle::Handle;
 use crate::net::inbox::{Inbox, mesh_event, weight};
 use crate::net::share::{Common, Share};
-use crate::node::{MeshNode, NodeEvent};
-use crate::protocol::Protocol;
-use crate::protocols::{AnyEvent, Protocols};
+use crate::node::NodeEvent;
+use crate::protocols::AnyEvent;
 use crate::revocations::Revocations;
 use crate::status::MeshStatus;
-
-/// What runs on the sockets.
-pub(crate) type Hosting = MeshNode<Protocols>;
 
 /// A running mesh node. Clones are handles to the same node; it stops when the last one is
 /// dropped.
@@ -65,19 +60,6 @@ pub struct MeshSocket {
 }
 
 impl MeshSocket {
-    /// The handle to a protocol of this node, if the node runs it.
-    #[must_use]
-    pub fn protocol<P: Protocol>(&self) -> Option<Handle<P>> {
-        let is_here = self.node.call(|node, _| node.get::<P>().is_some());
-        (is_here == Ok(true)).then(|| Handle::new(self.clone()))
-    }
-
-    /// Creates a builder for a node, which [`start`](MeshBuilder::start) starts.
-    #[must_use]
-    pub fn builder() -> MeshBuilder {
-        MeshBuilder::default()
-    }
-
     pub(super) fn new(
         node: Node<Hosting>,
         id: NodeId,
@@ -146,8 +128,8 @@ impl MeshSocket {
         self.node.call(|node, _| node.mesh().local().advertised().cloned())
     }
 
-    /// All listening addresses: those of [`MeshBuilder::listen`], then one for each
-    /// [`MeshBuilder::listen_over`].
+    /// All listening addresses: those of [`MeshBuilder::listen`](crate::MeshBuilder::listen), then one for each
+    /// [`MeshBuilder::listen_over`](crate::MeshBuilder::listen_over).
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
@@ -186,7 +168,7 @@ impl MeshSocket {
     }
 
     /// Adds a seed, which the node dials in the background and keeps retrying. Unlike
-    /// [`MeshBuilder::seeds`], it lets the caller subscribe to events before the first dial.
+    /// [`MeshBuilder::seeds`](crate::MeshBuilder::seeds), it lets the caller subscribe to events before the first dial.
     ///
     /// # Errors
     /// The node has stopped.

@@ -3,7 +3,7 @@
 use rs2p_base::{NetworkKey, NodeId};
 
 use super::MeshBuilder;
-use crate::KnownPeer;
+use crate::known_peers::KnownPeer;
 use crate::net::file::opening::Opened;
 use crate::net::pending::Startup;
 use crate::net::start_error::StartError;

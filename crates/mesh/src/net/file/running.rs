@@ -8,8 +8,8 @@ use rs2p_base::net::{Node, Stopped, StreamConfig};
 use rs2p_store::{Alarm, Persistent, TooLarge, Unsaved};
 
 use super::layout::{self, Section};
-use crate::KnownPeer;
 use crate::event::MeshEvent;
+use crate::known_peers::KnownPeer;
 use crate::net::part::Part;
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::durable::Changeset;
