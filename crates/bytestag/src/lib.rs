@@ -160,7 +160,7 @@ pub use versions::PROTOCOL_VERSION;
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
-pub use rs2p_base::{Endpoint, EndpointError, RequestId, Time};
+pub use rs2p_base::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, RequestId, Time};
 pub use rs2p_kad::Key;
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;

@@ -145,6 +145,14 @@ impl DhtNode {
         Err(self.node.call(|dht, _| dht.unreached(&own))?.into())
     }
 
+    /// As [`joined`](Self::joined), under the name that all kinds of nodes have.
+    ///
+    /// # Errors
+    /// As [`joined`](Self::joined).
+    pub async fn ready(&self) -> Result<(), DhtError> {
+        self.joined().await
+    }
+
     /// Looks up the nodes closest to `key`. Cancel safe.
     ///
     /// # Errors

@@ -136,8 +136,8 @@ pub use status::{ChordCounts, ChordStatus, Membership};
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
     IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
-    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, SendError,
-    Time, Value, VersionMismatch,
+    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
+    SeedRefusal, SendError, Time, Value, VersionMismatch,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
@@ -149,6 +149,6 @@ pub use rs2p_mesh::{
     Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]
-pub use rs2p_mesh::{NetworkKey, NetworkKeyError};
+pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;

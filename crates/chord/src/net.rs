@@ -4,6 +4,7 @@ mod bootstrap;
 mod builder;
 #[cfg(feature = "net")]
 mod disk;
+mod ready;
 mod socket;
 mod transfer;
 #[cfg(feature = "serde")]

@@ -86,6 +86,32 @@ fn advice(reason: &CloseReason) -> &'static str {
     }
 }
 
+/// A node cannot join its network, because none of its seeds accepts it. They usually have another
+/// network key, subnet or transport. A proxy that accepts connections for a stopped seed looks the same.
+#[derive(Clone, Debug, Error)]
+#[error("cannot join through the seed {seed}: {}", explain(.error.as_ref()))]
+#[non_exhaustive]
+pub struct SeedRefusal {
+    /// One of the seeds.
+    pub seed: Endpoint,
+    /// Why the last attempt to connect to it failed; `None` if its link ended right after the handshake.
+    pub error: Option<ConnectError>,
+}
+
+fn explain(error: Option<&ConnectError>) -> String {
+    const REMEDY: &str = "use the key, subnet and transport of its network";
+    match error {
+        None => "its links end right after the handshake: it may be full, or have banned this node"
+            .into(),
+        Some(ConnectError::Closed(CloseReason::Refused | CloseReason::PeerRevoked)) => {
+            "this node has banned it, or does not allow it: use another seed".into()
+        }
+        Some(ConnectError::Closed(reason @ CloseReason::OtherKeyKind { .. })) => reason.to_string(),
+        Some(ConnectError::Dial(error)) => format!("{}; {REMEDY}", error.text),
+        Some(ConnectError::Closed(reason)) => format!("{reason}{}; {REMEDY}", advice(reason)),
+    }
+}
+
 /// Why a message to a node without a link was not delivered.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
@@ -121,6 +147,12 @@ pub enum MeshError {
     /// The connection attempt failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
+    /// The node cannot join, because its seeds refuse it.
+    #[error(transparent)]
+    Refused(#[from] Box<SeedRefusal>),
+    /// The node cannot join, because another one runs with its id.
+    #[error(transparent)]
+    DuplicateId(#[from] DuplicateId),
     /// The message did not reach its receiver.
     #[error(transparent)]
     Deliver(#[from] DeliverError),

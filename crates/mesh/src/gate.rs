@@ -115,6 +115,11 @@ impl Gate {
         self.bans.get(&target).is_some_and(|ban| ban.until > now && !ban.may_connect)
     }
 
+    /// Whether a node is banned, or was until recently.
+    pub(crate) fn has_ban(&self, id: Option<NodeId>, address: &Endpoint) -> bool {
+        !self.may_dial(Time::default(), id, address)
+    }
+
     /// Whether a node may be dialled, as far as it is known.
     pub(crate) fn may_dial(&self, now: Time, id: Option<NodeId>, address: &Endpoint) -> bool {
         let targets = [id.map(PeerMatch::Id), PeerMatch::of(address)];

@@ -77,7 +77,7 @@ pub use config::MeshConfig;
 pub use deprecated::Birth;
 #[cfg(feature = "plain")]
 pub use error::MeshError;
-pub use error::{ConnectError, DeliverError, DuplicateId, SendError};
+pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
 pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
 pub use init::MeshInit;

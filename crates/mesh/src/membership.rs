@@ -2,7 +2,8 @@
 //!
 //! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
 //! further addresses, and `mixing` and `successors` replace peers. `access` and `exclusion` refuse
-//! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id.
+//! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id. `isolation` and
+//! `refusals` notice that the node has no peers, and why.
 
 mod access;
 mod address_book;
@@ -16,6 +17,7 @@ mod lost_peers;
 mod mixing;
 mod peers;
 mod reach;
+mod refusals;
 mod second_link;
 mod settle;
 mod successors;
@@ -31,6 +33,7 @@ use self::address_book::AddressBook;
 use self::isolation::Isolation;
 use self::lost_peers::LostPeers;
 pub(crate) use self::peers::{Peer, Peers};
+use self::refusals::Refusals;
 use self::successors::Successors;
 use crate::gate::Gate;
 use crate::scope::Scope;
@@ -62,6 +65,7 @@ pub(crate) struct Membership {
     second_links: SecondLinks,
     isolation: Isolation,
     incompatible: Incompatible,
+    refusals: Refusals,
     /// What a layer above sends to a peer before anything else.
     greeting: Vec<Value>,
     /// The farthest place from which another node has connected.
@@ -87,6 +91,7 @@ impl Membership {
             second_links: SecondLinks::default(),
             isolation: Isolation::default(),
             incompatible: Incompatible::default(),
+            refusals: Refusals::default(),
             greeting: Vec::new(),
             reached_from: None,
         }

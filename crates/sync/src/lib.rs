@@ -15,7 +15,7 @@
 //!
 //! let two = SyncSocket::builder().subnet("settings").start().await?;
 //! two.connect(one.address().ok_or("node one does not listen")?).await?;
-//! two.caught_up().await?; // wait until node two has received the dictionary
+//! two.ready().await?; // wait until node two has received the dictionary
 //! assert_eq!(two.get_or("colour", "none")?.as_str(), Some("green"));
 //! # Ok(())
 //! # }
@@ -122,8 +122,8 @@ pub use watch::{Change, Watch};
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
     IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
-    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, SendError,
-    Time, Value, VersionMismatch,
+    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
+    SeedRefusal, SendError, Time, Value, VersionMismatch,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
@@ -136,7 +136,7 @@ pub use rs2p_mesh::{
     Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]
-pub use rs2p_mesh::{NetworkKey, NetworkKeyError};
+pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;
 pub use rs2p_wire::RawValue;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::Stopped;
-use rs2p_mesh::Context;
+use rs2p_mesh::{Context, MeshError};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -57,7 +57,7 @@ impl SyncSocket {
     /// ends.
     ///
     /// # Errors
-    /// The network has no leases; the key cannot be written; the node has stopped.
+    /// The network has no leases; the node [cannot join](Self::ready); the key cannot be written; the node has stopped.
     pub async fn lock(
         &self,
         key: impl AsRef<[u8]>,
@@ -69,7 +69,10 @@ impl SyncSocket {
         let key = Bytes::copy_from_slice(key.as_ref());
         let lease = lease.clamp(Duration::from_secs(1), SyncConfig::LONGEST_LEASE);
         // A joining node has not received the leases of other nodes yet.
-        self.caught_up().await?;
+        self.ready().await.map_err(|error| match error {
+            MeshError::Stopped(stopped) => LockError::Stopped(stopped),
+            error => LockError::NotJoined(error),
+        })?;
         loop {
             let (taken, change) = self.make(|sync, cx| sync.take_lock(cx, &key, lease)).await?;
             if let Some(Taken { token, is_created }) = taken {
@@ -188,6 +191,9 @@ pub enum LockError {
     /// The network has no leases.
     #[error("this network has no leases, so nothing can be locked: start its nodes with leasing")]
     NoLeases,
+    /// The node cannot join its network, so it does not know the leases of other nodes.
+    #[error(transparent)]
+    NotJoined(MeshError),
     /// The key cannot be written.
     #[error(transparent)]
     Write(#[from] SyncError),

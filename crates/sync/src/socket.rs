@@ -1,6 +1,7 @@
 //! The async handle to a node of a replicated dictionary.
 
 mod error;
+mod ready;
 mod scan;
 mod transfer;
 
@@ -117,37 +118,6 @@ impl SyncSocket {
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
         self.mesh().connect(to).await
-    }
-
-    /// Waits until the node holds everything that its peers held when they connected, so that a read
-    /// finds every key that exists. To be called after [`connect`](Self::connect), or after the start
-    /// of a node with seeds.
-    ///
-    /// - A node without seeds and peers is caught up at once: it is the first one.
-    /// - A node with seeds waits until one of them has answered and sent all it holds. That never
-    ///   happens when nobody answers, or only nodes of another version: combine
-    ///   [`try_caught_up`](Self::try_caught_up) with a timeout.
-    /// - A peer that is itself still catching up does not count, unless all peers are. A peer that
-    ///   sends nothing for 5 s does not count, either.
-    /// - Legacy peers (py2p, js2p) do not say when they have sent everything. They count after a
-    ///   pause of 300 ms.
-    ///
-    /// What others write later comes by itself, and is not waited for. Cancel safe: it changes
-    /// nothing.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub async fn caught_up(&self) -> Result<(), Stopped> {
-        self.wait_for(|sync| sync.is_caught_up().then_some(())).await
-    }
-
-    /// As [`caught_up`](Self::caught_up), but fails instead of waiting for nodes of another version.
-    ///
-    /// # Errors
-    /// The node has no peers, because those that it dials speak
-    /// [another version](MeshError::version_mismatch); or it has stopped.
-    pub async fn try_caught_up(&self) -> Result<(), MeshError> {
-        self.sync.try_wait_for(|sync| sync.is_caught_up().then_some(())).await
     }
 
     /// The value of a key. Text and bytes are the same key.

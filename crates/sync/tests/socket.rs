@@ -477,3 +477,29 @@ async fn catching_up_with_a_seed_of_a_later_version_fails_with_both_versions() {
     let expected = "sync version 3, and this node sync version 2: upgrade this node";
     assert!(error.to_string().ends_with(expected), "{error}");
 }
+
+#[tokio::test]
+async fn a_wait_that_cannot_end_reports_why() {
+    let key = || rs2p_sync::NetworkKey::generate().unwrap();
+    let keyed = SyncSocket::builder().key(key()).start().await.unwrap();
+    let plain = start().await;
+    let refusal = async |builder: SyncBuilder, seed: &SyncSocket, expected: &str| {
+        let seed = seed.address().unwrap();
+        let node = builder.seeds([seed]).start().await.unwrap();
+        let (ready, mesh, lock) =
+            tokio::join!(node.ready(), node.mesh().ready(), node.lock("key", DEADLINE));
+        assert!(matches!(mesh, Err(rs2p_sync::MeshError::Refused(_))), "{mesh:?}");
+        assert!(matches!(lock, Err(LockError::NotJoined(_))), "{lock:?}");
+        let error = ready.unwrap_err().to_string();
+        assert!(error.contains(expected) && error.contains(&seed.to_string()), "{error}");
+    };
+    let all = async {
+        tokio::join!(
+            refusal(SyncSocket::builder().key(key()), &keyed, "another network key"),
+            refusal(SyncSocket::builder().key(key()), &plain, "or none"),
+            refusal(SyncSocket::builder(), &keyed, "have a key"),
+            refusal(SyncSocket::builder().subnet("other"), &plain, "another network"),
+        )
+    };
+    timeout(DEADLINE, all).await.unwrap();
+}

@@ -39,6 +39,7 @@ const MESH_NET: Layers = &[
     &["builder", "builder_options"],
     &["lan", "saving"],
     &["handle"],
+    &["ready"],
     &["socket"],
     &["advertised", "batch", "inbox", "share"],
     &["file"],
@@ -50,7 +51,8 @@ const MESH_NET: Layers = &[
 
 const SYNC: Layers = &[
     &["deprecated"],
-    &["lock", "typed", "watch"],
+    &["typed"],
+    &["lock", "watch"],
     &["socket"],
     &["builder"],
     &["disk"],

@@ -27,7 +27,7 @@ use crate::net::walk::{Items, Keys, Values};
 use crate::node::Chord;
 use crate::ring::Ring;
 use crate::space::Signed;
-use crate::status::{ChordStatus, Membership};
+use crate::status::ChordStatus;
 
 /// A running node of a DHT. Clones are handles to the same node; it stops when the last one is
 /// dropped.
@@ -337,28 +337,6 @@ impl ChordSocket {
         self.joined().await
     }
 
-    /// Waits until the node has the records and the lease of its range. There is no timeout: a node
-    /// with seeds waits until it finds a ring. Cancel safe.
-    ///
-    /// # Errors
-    /// The node is a client, or has stopped; or it has no peers, because those that it dials speak another
-    /// version. It still joins when they are upgraded.
-    pub async fn joined(&self) -> Result<(), ChordError> {
-        let has_ring = |chord: &Chord| (chord.membership() != Membership::Joining).then_some(());
-        self.chord.try_wait_for(has_ring).await.map_err(|error| {
-            match error.version_mismatch() {
-                Some(mismatch) => ChordError::OtherVersion(Box::new(mismatch.clone())),
-                None => Stopped.into(),
-            }
-        })?;
-        let outcome = |chord: &Chord| match chord.membership() {
-            Membership::Joined => Some(Ok(())),
-            Membership::Leeching => Some(Err(ChordError::NotJoining)),
-            _ => None,
-        };
-        self.wait_for(outcome).await?
-    }
-
     /// Leaves the ring, and waits up to 30 s until its records are handed over. Returns the number
     /// of records that no other member has accepted. The node continues as a client. Cancel safe:
     /// if the future is dropped, the node still leaves.
@@ -553,6 +531,9 @@ pub enum ChordError {
     /// The node finds no ring, because the nodes that it dials speak another version.
     #[error(transparent)]
     OtherVersion(Box<VersionMismatch>),
+    /// The node finds no ring, because it [cannot join](MeshSocket::ready) the network.
+    #[error(transparent)]
+    Refused(MeshError),
     /// The node does not try to join.
     #[error("this node is a client: let it listen, and call join")]
     NotJoining,

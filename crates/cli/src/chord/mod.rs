@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
-use rs2p_chord::{Bootstrap, Chord, ChordEvent, ChordSocket, ChordStartError, Partition};
+use rs2p_chord::{
+    Bootstrap, Chord, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition,
+};
 use rs2p_mesh::{AnyEvent, Handle};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
@@ -212,7 +214,8 @@ impl Layer for ChordNode {
 
 /// Logs why the node has not joined, if that takes long.
 async fn explain_delay(socket: ChordSocket) {
-    if timeout(EXPLAIN_AFTER, socket.joined()).await.is_err()
+    let joined = timeout(EXPLAIN_AFTER, socket.joined()).await;
+    if matches!(joined, Err(_) | Ok(Err(ChordError::Refused(_))))
         && let Ok(status) = socket.status()
     {
         tracing::warn!("{}", place::standing(&status));

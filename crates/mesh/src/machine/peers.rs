@@ -11,7 +11,7 @@ use rs2p_base::{
 use rs2p_wire::Value;
 
 use super::Mesh;
-use crate::error::DuplicateId;
+use crate::error::{DuplicateId, SeedRefusal};
 use crate::event::{PeerInfo, Received};
 use crate::gate::{PeerMatch, Verdict};
 use crate::known_peers::KnownPeer;
@@ -95,10 +95,20 @@ impl Mesh {
 
     /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
     /// an untried address. Addresses other than seeds can be stale, so each counts only until its
-    /// first failure.
+    /// first failure, and not if it is banned.
     #[must_use]
     pub fn expects_peers(&self) -> bool {
         self.membership.expects_peers(&self.cx)
+    }
+
+    /// Fails while this node has no peers, and each of its seeds has refused it three times in a row,
+    /// belongs to another subnet, or is banned. Dials to other addresses get five seconds to succeed
+    /// first. The node keeps dialling, so the condition can end.
+    ///
+    /// # Errors
+    /// The refusal of one of the seeds.
+    pub fn check_seeds(&self, now: Time) -> Result<(), Box<SeedRefusal>> {
+        self.membership.check_seeds(&self.cx, now)
     }
 
     /// The link with this id, before or after its handshake.

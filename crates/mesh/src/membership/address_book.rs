@@ -142,20 +142,14 @@ impl AddressBook {
         self.entries.len()
     }
 
-    /// Whether there is an address of another node than this one, which announces `own`.
-    pub(crate) fn knows_others(&self, own: Option<&Endpoint>) -> bool {
-        self.entries.iter().any(|(address, entry)| !entry.is_itself && Some(address) != own)
-    }
-
-    /// Whether there is a seed, or an address that has not been tried, of another node than this one,
-    /// which announces `own`.
-    pub(crate) fn has_candidates(&self, own: Option<&Endpoint>) -> bool {
-        let is_candidate = |entry: &Entry| entry.is_seed || entry.failures == 0;
-        let mut others = self
-            .entries
+    /// The addresses of other nodes than this one, which announces `own`.
+    pub(crate) fn others(
+        &self,
+        own: Option<&Endpoint>,
+    ) -> impl Iterator<Item = (&Endpoint, &Entry)> {
+        self.entries
             .iter()
-            .filter(|(address, entry)| !entry.is_itself && Some(*address) != own);
-        others.any(|(_, entry)| is_candidate(entry))
+            .filter(move |(address, entry)| !entry.is_itself && Some(*address) != own)
     }
 
     pub(crate) fn get(&self, address: &Endpoint) -> Option<&Entry> {

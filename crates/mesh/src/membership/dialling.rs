@@ -60,8 +60,18 @@ impl Membership {
     }
 
     pub(crate) fn expects_peers(&self, cx: &Cx) -> bool {
+        // An address that is never dialled would stay untried.
+        let is_dialled = |address, entry: &Entry| {
+            cx.bounds.max_outgoing > 0
+                && entry.id != Some(cx.id())
+                && !self.gate.has_ban(entry.id, address)
+        };
+        let is_candidate = |(address, entry): (_, &Entry)| {
+            entry.is_seed() || (!entry.has_failed() && is_dialled(address, entry))
+        };
         !self.opening.is_empty()
-            || (self.peers.is_empty() && self.book.has_candidates(cx.local().advertised()))
+            || (self.peers.is_empty()
+                && self.book.others(cx.local().advertised()).any(is_candidate))
     }
 
     /// The peers to store for a restart.

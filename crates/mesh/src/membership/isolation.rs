@@ -42,7 +42,8 @@ impl Isolation {
     /// Notes whether there are peers.
     pub(super) fn watch(&mut self, cx: &mut Cx, now: Time, peers: &Peers, book: &AddressBook) {
         let has_peers = !peers.is_empty();
-        let is_alone = !has_peers && (self.had_peers || book.knows_others(cx.local().advertised()));
+        let knows_others = || book.others(cx.local().advertised()).next().is_some();
+        let is_alone = !has_peers && (self.had_peers || knows_others());
         self.had_peers |= has_peers;
         if is_alone == self.is_alone {
             return;

@@ -256,7 +256,9 @@ impl Membership {
                     self.on_nobody_at(cx, &opening.to);
                     self.forget_incompatible(None, Some(&opening.to));
                 }
-                self.connect_done(cx, opening.calls, &Err(ConnectError::Dial(error)));
+                let error = ConnectError::Dial(error);
+                self.note_failed_dial(&opening.to, &error);
+                self.connect_done(cx, opening.calls, &Err(error));
                 self.dial_more(cx, now);
             }
             _ => {}
@@ -285,6 +287,7 @@ impl Membership {
             let was_needed = !dialled.is_retiring && now.since(dialled.since) >= REPLACED_FROM;
             self.successors.on_closed(now, link, is_gone && was_needed);
             let (to, alone) = (&dialled.to, self.peers.is_empty());
+            self.note_ended_link(to, now.since(dialled.since), &reason);
             match reason {
                 CloseReason::DuplicateLink => {
                     self.book.is_linked(now, to);
@@ -315,7 +318,9 @@ impl Membership {
                     self.book.refused(now, &opening.to, self.peers.is_empty(), &mut cx.rng);
                 }
             }
-            self.connect_done(cx, opening.calls, &Err(ConnectError::Closed(reason)));
+            let error = ConnectError::Closed(reason);
+            self.note_failed_dial(&opening.to, &error);
+            self.connect_done(cx, opening.calls, &Err(error));
         }
         self.dial_more(cx, now);
     }

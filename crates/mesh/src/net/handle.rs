@@ -3,10 +3,10 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use rs2p_base::RequestId;
 use rs2p_base::net::{EventStream, Stopped, StreamConfig};
-use rs2p_base::{CloseReason, RequestId};
 
-use crate::error::{ConnectError, MeshError};
+use crate::error::MeshError;
 use crate::net::socket::MeshSocket;
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::{Context, Protocol};
@@ -93,21 +93,15 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// Like [`wait_for`](Self::wait_for), for conditions that need peers: it fails if the node
-    /// cannot join because of its version. Cancel safe.
+    /// cannot join. Cancel safe.
     ///
     /// # Errors
-    /// The node has no peers, because the nodes that it dials speak [another
-    /// version](MeshError::version_mismatch); or it has stopped.
+    /// As [`MeshSocket::ready`].
     pub async fn try_wait_for<R>(
         &self,
         mut look: impl FnMut(&P) -> Option<R>,
     ) -> Result<R, MeshError> {
-        let look = |node: &mut MeshNode<Protocols>, now| match look(node.get::<P>()?) {
-            Some(found) => Some(Ok(found)),
-            None => node.mesh().check_versions(now).err().map(Err),
-        };
-        let found = self.mesh.node().wait_for(look).await?;
-        found.map_err(|mismatch| ConnectError::Closed(CloseReason::OtherVersion(mismatch)).into())
+        self.mesh.try_wait_for(|node| look(node.get::<P>()?)).await
     }
 
     /// Calls an operation that returns a [`RequestId`], and waits for the event that

@@ -13,6 +13,7 @@ pub(crate) mod lan;
 #[cfg(feature = "store")]
 mod part;
 mod pending;
+mod ready;
 pub(crate) mod saving;
 mod share;
 pub(crate) mod socket;

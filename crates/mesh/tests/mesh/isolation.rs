@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rs2p_mesh::MeshEvent;
+use rs2p_wire::IdEncoding;
 
 use crate::harness::{Net, address};
 use crate::{passive, seeded};
@@ -111,4 +112,63 @@ fn a_refusal_ends_if_the_only_peer_keeps_its_link() {
     net.call(2, |mesh, now| mesh.connect(now, address(3)));
     net.run_for(10_000);
     assert_eq!((net.peers(2).len(), net.mesh(2).check_id()), (1, Ok(())));
+}
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+fn refusal(net: &Net, number: u8) -> Option<String> {
+    net.mesh(number).check_seeds(net.now).err().map(|refusal| refusal.to_string())
+}
+
+fn add_of_another_network(net: &mut Net, number: u8) {
+    net.add_old(number, IdEncoding::Bin);
+    net.old_mut(number).handshake.protocol = "elsewhere".into();
+}
+
+#[test]
+fn a_node_cannot_join_only_if_all_its_seeds_refuse_it() {
+    let mut net = Net::new();
+    add_of_another_network(&mut net, 3);
+    net.add(1, seeded(&[1, 3]));
+    net.add(2, seeded(&[3, 4]));
+    net.run_for(60_000);
+    assert!(refusal(&net, 1).unwrap().contains("another network"));
+    assert_eq!(refusal(&net, 2), None);
+    net.add(4, passive());
+    net.call(1, |mesh, now| mesh.add_seed(now, address(4)));
+    assert_eq!(refusal(&net, 1), None);
+}
+
+#[test]
+fn a_seed_that_has_banned_a_node_refuses_it_until_the_ban_ends() {
+    let mut net = Net::nodes([1]);
+    net.add(2, seeded(&[1]));
+    net.run_for(100_000);
+    let id = net.mesh(2).id();
+    net.call(1, |mesh, now| mesh.ban(now, id, HOUR));
+    net.run_for(2_000);
+    assert_eq!(refusal(&net, 2), None);
+    net.run_for(30_000);
+    assert!(refusal(&net, 2).unwrap().contains("banned this node"));
+    net.call(1, |mesh, now| mesh.unban(now, id));
+    net.run_for(30_000);
+    net.stop(1);
+    net.run_for(100);
+    assert_eq!((net.peers(2).len(), refusal(&net, 2)), (0, None));
+}
+
+#[test]
+fn a_node_does_not_wait_for_one_that_it_has_banned() {
+    for (banning, banned) in [(1, 2), (2, 1)] {
+        let mut net = Net::nodes([1]);
+        net.add(2, seeded(&[1]));
+        net.run_for(1_000);
+        let id = net.mesh(banned).id();
+        net.call(banning, |mesh, now| mesh.ban(now, id, HOUR));
+        net.run_for(100);
+        // The first node is alone again. The other one still needs its seed.
+        let has_seed = banning == 2;
+        assert_eq!(net.mesh(banning).expects_peers(), has_seed);
+        assert_eq!(refusal(&net, banning).is_some_and(|it| it.contains("banned it")), has_seed);
+    }
 }

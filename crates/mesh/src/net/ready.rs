@@ -1,0 +1,68 @@
+//! Waits that fail when the node cannot join its network.
+
+use std::time::Duration;
+
+use rs2p_base::{CloseReason, Time};
+use tokio::time::timeout;
+
+use crate::error::{ConnectError, MeshError};
+use crate::machine::Mesh;
+use crate::net::Hosting;
+use crate::net::socket::MeshSocket;
+
+/// A failed dial emits no event, so a wait also looks at this interval.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+impl MeshSocket {
+    /// Waits until the node has a peer. A node that has no address to dial is ready at once: it is
+    /// the first one. While a seed does not answer, the wait continues, so combine it with a timeout.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped; or it has no peers, and cannot join:
+    ///
+    /// - [All its seeds refuse it](MeshError::Refused), for example because of its network key.
+    /// - The nodes that it dials speak [another version](MeshError::version_mismatch).
+    /// - Another node runs with [its id](MeshError::DuplicateId).
+    /// - The administrator of the network has [excluded it](CloseReason::Revoked).
+    ///
+    /// The node keeps dialling, so a later call can succeed.
+    pub async fn ready(&self) -> Result<(), MeshError> {
+        let is_ready = |mesh: &Mesh| mesh.peer_count() > 0 || !mesh.expects_peers();
+        self.try_wait_for(|node| is_ready(node.mesh()).then_some(())).await
+    }
+
+    /// Waits until `look` returns a value, or the node cannot join.
+    pub(crate) async fn try_wait_for<R>(
+        &self,
+        mut look: impl FnMut(&Hosting) -> Option<R>,
+    ) -> Result<R, MeshError> {
+        let mut look = |node: &mut Hosting, now| match look(node) {
+            Some(found) => Some(Ok(found)),
+            None => check(node.mesh(), now).err().map(Err),
+        };
+        loop {
+            let wait = {
+                // The caller can run on another executor.
+                let _timers = self.node().runtime().enter();
+                timeout(LOOK_EVERY, self.node().wait_for(&mut look))
+            };
+            if let Ok(found) = wait.await {
+                return found?;
+            }
+        }
+    }
+}
+
+/// Fails if the node cannot join.
+fn check(mesh: &Mesh, now: Time) -> Result<(), MeshError> {
+    if mesh.peer_count() > 0 {
+        return Ok(());
+    }
+    if mesh.is_revoked(mesh.id()) {
+        return Err(ConnectError::Closed(CloseReason::Revoked).into());
+    }
+    mesh.check_id()?;
+    mesh.check_versions(now).map_err(|it| ConnectError::Closed(CloseReason::OtherVersion(it)))?;
+    Ok(mesh.check_seeds(now)?)
+}
