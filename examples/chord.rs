@@ -3,10 +3,11 @@
 //! `cargo run --example chord`
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
+// ANCHOR: use
 use std::error::Error;
 
-use rs2p::chord::ChordSocket;
-use rs2p::wire::Value;
+use rs2p_chord::{ChordSocket, Value};
+// ANCHOR_END: use
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -25,10 +26,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn share() -> Result<[ChordSocket; 3], Box<dyn Error>> {
     let ada = ChordSocket::builder().subnet("phone book").start().await?;
     let seed = ada.address().ok_or("ada does not listen")?;
-    let bob = ChordSocket::builder().subnet("phone book").seeds([seed.into()]).start().await?;
-    let eve = ChordSocket::builder().subnet("phone book").seeds([seed.into()]).start().await?;
+    let bob = ChordSocket::builder().subnet("phone book").seeds([seed]).start().await?;
+    let eve = ChordSocket::builder().subnet("phone book").seeds([seed]).start().await?;
     for node in [&ada, &bob, &eve] {
-        node.joined().await?; // wait until the node stores its part of the data
+        node.ready().await?; // wait until the node stores its part of the data
     }
 
     let written = ada.set("ada", "555 0100").await?;

@@ -31,7 +31,7 @@ async fn run(file: &str, seeds: Vec<String>) -> Result<(), Box<dyn Error>> {
     let settings = SyncSocket::builder().subnet("config").key(key).leasing(false);
     let settings = settings.store(file).seeds(seeds).start().await?;
     println!("listens on {}", settings.address().ok_or("it does not listen")?);
-    settings.caught_up().await?; // wait until it has the settings of the others
+    settings.ready().await?; // wait until it has the settings of the others
 
     tokio::spawn(print_changes(settings.watch("")?));
     for line in std::io::stdin().lines() {

@@ -3,10 +3,11 @@
 //! `cargo run --example custom_protocol`
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
+// ANCHOR: use
 use std::error::Error;
 
-use rs2p::base::{MaxMap, NodeId};
-use rs2p::mesh::{Context, MeshSocket, PeerInfo, Protocol, Received};
+use rs2p_mesh::{Context, MaxMap, MeshSocket, NodeId, PeerInfo, Protocol, Received};
+// ANCHOR_END: use
 
 // ANCHOR: protocol
 /// A counter that all nodes of a network share.
@@ -65,7 +66,7 @@ impl Protocol for Counter {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let one = MeshSocket::builder().host(Counter::new()).await?;
-    let seed = one.mesh().address().map(Into::into);
+    let seed = one.mesh().address();
     let two = MeshSocket::builder().seeds(seed).host(Counter::new()).await?;
 
     one.with(|counter, cx| counter.add(cx, 40))?;
@@ -81,10 +82,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
-
-    use rs2p::mesh::{MeshInit, MeshNode};
-    use rs2p_simnet::{Network, Sim};
 
     #[test]
     fn two_nodes_count_together() {
@@ -92,6 +89,11 @@ mod tests {
     }
 
     // ANCHOR: test
+    use std::time::Duration;
+
+    use rs2p_mesh::{MeshInit, MeshNode};
+    use rs2p_simnet::{Network, Sim};
+
     #[test]
     fn a_node_that_joins_late_receives_all_totals() {
         let mut sim = Sim::new(1, Network::default());

@@ -7,6 +7,7 @@
 
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
+// ANCHOR: use
 use std::error::Error;
 use std::time::SystemTime;
 
@@ -14,6 +15,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use rs2p_wire::{FrameCodec, IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::Framed;
+// ANCHOR_END: use
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {

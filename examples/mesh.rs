@@ -4,9 +4,11 @@
 //! `cargo run --example mesh -- serve` starts a node that replies to each `ping`.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
+// ANCHOR: use
 use std::error::Error;
 
-use rs2p::mesh::{MeshEvent, MeshSocket};
+use rs2p_mesh::{MeshEvent, MeshSocket, Topics};
+// ANCHOR_END: use
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -16,7 +18,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         println!("type `send ping` in:  rs2p mesh --connect {address}");
         return serve(&node).await;
     }
-    ask().await
+    ask().await?;
+    publish().await
 }
 
 // ANCHOR: ask
@@ -67,11 +70,31 @@ async fn serve(node: &MeshSocket) -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: serve
 
+// ANCHOR: topics
+/// Publishes a message to a node that subscribes to its topic.
+async fn publish() -> Result<(), Box<dyn Error>> {
+    let ada = MeshSocket::builder().host(Topics::default()).await?;
+    let bob = MeshSocket::builder().host(Topics::default()).await?;
+    let mut news = bob.events()?;
+    bob.with(|topics, _| topics.subscribe("news"))?;
+
+    ada.mesh().connect(bob.mesh().address().ok_or("bob does not listen")?).await?;
+    ada.with(|topics, cx| topics.publish(cx, "news", ["hello".into()]))??;
+    println!("bob receives {}", news.recv().await?.packets[0]);
+    Ok(())
+}
+// ANCHOR_END: topics
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::time::Duration;
     use tokio::time::timeout;
+
+    #[tokio::test]
+    async fn a_subscriber_receives_the_news() {
+        timeout(Duration::from_secs(30), publish()).await.unwrap().unwrap();
+    }
 
     #[tokio::test]
     async fn the_question_and_its_reply_arrive() {

@@ -3,11 +3,13 @@
 //! `cargo run --example share -- share FOLDER` prints a command for the other machine.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
+// ANCHOR: use
 use std::error::Error;
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
-use rs2p::bytestag::{DhtNode, Fetched, Magnet, Scan, ScanConfig};
+use rs2p_bytestag::{DhtNode, Fetched, Magnet, Scan, ScanConfig};
+// ANCHOR_END: use
 
 // ANCHOR: share
 /// Shares a folder, and waits until other nodes have copies.

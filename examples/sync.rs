@@ -3,18 +3,22 @@
 //! `cargo run --example sync`
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
+// ANCHOR: use
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p::sync::{SyncEvent, SyncSocket};
-use rs2p::wire::Value;
+use rs2p_sync::{SyncEvent, SyncSocket, Value, WriteOptions};
+// ANCHOR_END: use
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = share().await?;
     lease(&nodes).await?;
+    announce(&nodes[0]).await?;
+    back_up(&nodes[0]).await?;
     change(&nodes).await?;
+    follow(&nodes[1]).await?;
     restart(&tempfile::tempdir()?.path().join("colours.db")).await
 }
 
@@ -26,7 +30,7 @@ async fn share() -> Result<[SyncSocket; 2], Box<dyn Error>> {
 
     let bob = SyncSocket::builder().subnet("example").id("bob".parse()?).start().await?;
     bob.connect(ada.address().ok_or("ada does not listen")?).await?;
-    bob.caught_up().await?; // wait until bob has received the dictionary
+    bob.ready().await?; // wait until bob has received the dictionary
     println!("bob reads colour = {}", bob.get_or("colour", "none")?);
     Ok([ada, bob])
 }
@@ -48,6 +52,40 @@ async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 // ANCHOR_END: lease
+
+// ANCHOR: expire
+/// Announces a member for 30 seconds.
+async fn announce(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
+    let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
+    Ok(node.set_with("members/ada", "online", while_alive).await?)
+}
+// ANCHOR_END: expire
+
+// ANCHOR: lock
+/// Does a job on only one node at a time.
+async fn back_up(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
+    let guard = node.lock("backup", Duration::from_secs(30)).await?;
+    let job = async { println!("the backup runs with the token {}", guard.token()) };
+    tokio::select! {
+        () = job => Ok(()),
+        () = guard.lost() => Err("another node has the lock now".into()),
+    }
+}
+// ANCHOR_END: lock
+
+// ANCHOR: watch
+/// Waits until a member is online.
+async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
+    let mut members = node.watch("members/")?;
+    while let Some(change) = members.recv().await {
+        if let Some(state) = change.value {
+            println!("{} is {state}", String::from_utf8_lossy(&change.key));
+            break;
+        }
+    }
+    Ok(())
+}
+// ANCHOR_END: watch
 
 // ANCHOR: change
 /// A delta changes some entries of a map. Every node emits an event for each change.
@@ -99,10 +137,14 @@ mod tests {
     async fn bob_receives_the_dictionary_and_cannot_write_a_leased_key() {
         let nodes = timeout(DEADLINE, share()).await.unwrap().unwrap();
         timeout(DEADLINE, lease(&nodes)).await.unwrap().unwrap();
+        timeout(DEADLINE, announce(&nodes[0])).await.unwrap().unwrap();
+        timeout(DEADLINE, back_up(&nodes[0])).await.unwrap().unwrap();
         timeout(DEADLINE, change(&nodes)).await.unwrap().unwrap();
+        timeout(DEADLINE, follow(&nodes[1])).await.unwrap().unwrap();
         let [_, bob] = &nodes;
         assert_eq!(bob.get_or("colour", "none").unwrap().as_str(), Some("green"));
         assert!(!bob.contains("lovelace").unwrap());
+        assert!(bob.entry("members/ada").unwrap().unwrap().meta.expiry.is_some());
         let refused = bob.set("colour", "red").await;
         assert!(matches!(refused, Err(SyncError::Write(WriteError::Leased { .. }))));
     }

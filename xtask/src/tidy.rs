@@ -9,6 +9,7 @@ mod manifests;
 mod modules;
 mod sources;
 mod texts;
+mod tutorials;
 
 use std::error::Error;
 use std::fmt;
@@ -54,6 +55,7 @@ fn check(workspace: &Workspace) -> Vec<Finding> {
         findings.extend(sources::check(&file, &text));
         findings.extend(modules::check(&file, &text));
         findings.extend(texts::check(&file, &text));
+        findings.extend(tutorials::check(&file, &text, |example| workspace.text(example)));
     }
     findings
 }
