@@ -1,7 +1,7 @@
 //! A service registry: a dictionary of addresses, and a consistent DHT that gives each name to one owner.
 //!
 //! `cargo run --example registry -- KEY_FILE STORE ADDRESS [SEED...]`, then type `NAME OWNER HOST:PORT` or `NAME`.
-#![expect(clippy::print_stdout, reason = "an example prints its results")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "an example prints its results")]
 
 // ANCHOR: registry
 use rs2p::Node;
@@ -26,6 +26,7 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
     let (addresses, owners) = (node.sync()?, node.chord()?);
     println!("listening on {}", node.address().ok_or("the node does not listen")?);
     owners.ready().await?;
+    addresses.ready().await?;
 
     for line in std::io::stdin().lines() {
         match line?.split(' ').collect::<Vec<_>>()[..] {
@@ -44,8 +45,11 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
 }
 // ANCHOR_END: registry
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    run(&Vec::from_iter(std::env::args().skip(1)))
+fn main() {
+    if let Err(error) = run(&Vec::from_iter(std::env::args().skip(1))) {
+        eprintln!("error: {error}");
+        std::process::exit(1);
+    }
 }
 
 #[cfg(test)]
