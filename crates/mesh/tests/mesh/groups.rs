@@ -2,30 +2,27 @@
 
 use rs2p_mesh::MeshConfig;
 
-use crate::harness::{Net, Who, address, id};
+use crate::harness::{Net, Who, address};
 use crate::{dialled_by, passive, seeded};
 
-/// Node 1, which opens one link, to node 2. Nodes 3 to 9 are linked to node 1 and to each other. Node 2
-/// is the only connection to the nodes from 10 to `last`.
-fn with_bridge(last: u8, is_bridge_in_group: bool) -> Net {
+/// Node 1 opens one link, to node 2, which is the only connection to the nodes `outside`. Nodes 3 to 5 have
+/// dialled node 1. Each of them has a peer of its own, and is linked to all of nodes 9 to 14.
+fn with_bridge(outside: &[u8]) -> Net {
     let mut net = Net::new();
     net.add(1, MeshConfig { max_outgoing: 1, ..MeshConfig::default() });
-    net.add(2, passive());
+    (2..=14).chain(outside.iter().copied()).for_each(|number| net.add(number, passive()));
     net.connect(1, 2);
-    for number in 3..=9 {
-        net.add(number, passive());
-        for other in (1..number).filter(|other| *other != 2 || is_bridge_in_group) {
-            net.connect(number, other);
-        }
+    outside.iter().for_each(|number| net.connect(*number, 2));
+    for number in 3..=5 {
+        (9..=14).chain([number + 3, 1]).for_each(|other| net.connect(number, other));
     }
-    for number in 10..=last {
-        net.add(number, passive());
-        net.connect(number, 2);
-    }
-    net.run_for(10_000);
-    net.call(1, |mesh, now| mesh.request_peers(now));
-    net.run_for(1_000);
+    request_lists(&mut net);
     net
+}
+
+fn request_lists(net: &mut Net) {
+    net.call(1, |mesh, now| mesh.request_peers(now));
+    net.run_for(3_000);
 }
 
 /// A node fails without closing its links.
@@ -38,9 +35,10 @@ fn crash(net: &mut Net, number: u8) {
 
 #[test]
 fn a_group_that_loses_its_only_connection_dials_the_peers_of_that_node_until_one_answers() {
-    for survivor in 10..=13 {
-        let mut net = with_bridge(13, false);
-        for number in [2, 10, 11, 12, 13].into_iter().filter(|number| *number != survivor) {
+    let outside = [20, 21, 22, 23];
+    for survivor in outside {
+        let mut net = with_bridge(&outside);
+        for number in outside.into_iter().filter(|number| *number != survivor).chain([2]) {
             crash(&mut net, number);
         }
         net.run_for(120_000);
@@ -50,19 +48,15 @@ fn a_group_that_loses_its_only_connection_dials_the_peers_of_that_node_until_one
 
 #[test]
 fn a_lost_peer_is_replaced_by_that_one_of_its_peers_that_other_lists_do_not_name() {
-    let mut net = with_bridge(10, true);
-    // Node 1 remains in the group through node 3, so the others could replace node 2 as well.
-    for number in 4..=9 {
-        net.call(1, |mesh, now| mesh.release(now, id(number)));
-        net.call(1, |mesh, now| mesh.unban(now, id(number)));
+    for outsider in 20..=23 {
+        let mut net = with_bridge(&[outsider]);
+        (9..=14).for_each(|number| net.connect(number, 2));
+        request_lists(&mut net);
+        net.stop(2);
+        net.run_for(1_000);
+        assert_eq!(dialled_by(&net, 1), [address(2), address(outsider)]);
+        assert_eq!(net.peer_numbers(1), [3, 4, 5, outsider]);
     }
-    net.run_for(2_000);
-    net.call(1, |mesh, now| mesh.request_peers(now));
-    net.run_for(1_000);
-    net.stop(2);
-    net.run_for(1_000);
-    assert_eq!(dialled_by(&net, 1), [address(2), address(10)]);
-    assert_eq!(net.peer_numbers(1), [3, 10]);
 }
 
 #[test]
