@@ -42,7 +42,7 @@ fn each_behaviour_has_an_effect_among_few_nodes() {
 /// A layer, a behaviour, and the planted bug that it finds, with so many nodes, within so many seeds. Other
 /// behaviours show the limits in `docs/scenarios.md`.
 const FOUND: &[(&str, &str, &str, u32, u64)] = &[
-    ("mesh", "drop", "forgetful-relay", 12, 6),
+    ("mesh", "drop", "forgetful-relay", 10, 6),
     ("mesh", "flood", "endless-memory", 12, 1),
     ("sync", "replay", "late-writes", 4, 8),
     ("sync", "misreport", "trusting-peer", 4, 1),
