@@ -503,3 +503,23 @@ async fn a_wait_that_cannot_end_reports_why() {
     };
     timeout(DEADLINE, all).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
+    use rs2p_sync::{CloseReason, ConnectError, Identity, MeshError, MeshSocket, NetworkKey};
+    let [admin, member, excluded] = [1, 2, 3].map(|secret| Identity::from_secret([secret; 32]));
+    let key = NetworkKey::generate().unwrap().with_admin(admin.id());
+    let list = rs2p_base::RevocationList::sign(&admin, 1, [excluded.id()]);
+    let builder = |identity| SyncSocket::builder().key(key.clone()).identity(identity);
+    let with_list = MeshSocket::builder().revocations([list]);
+    let seed = builder(member.clone()).mesh(with_list).start().await.unwrap();
+    let error = async |identity| {
+        let node = builder(identity).seeds(seed.address()).start().await.unwrap();
+        timeout(DEADLINE, node.ready()).await.unwrap().unwrap_err()
+    };
+    let (twin, excluded) = tokio::join!(error(member), error(excluded));
+    assert!(matches!(twin, MeshError::DuplicateId(_)), "{twin}");
+    let is_excluded =
+        matches!(excluded, MeshError::Connect(ConnectError::Closed(CloseReason::Revoked)));
+    assert!(is_excluded, "{excluded}");
+}
