@@ -29,15 +29,11 @@ macro_rules! figures {
 mod byzantine;
 mod chord;
 mod describe;
-mod findings;
-mod holders;
+mod harness;
 mod kad;
 mod mesh;
-mod population;
 mod real;
-mod storage;
 mod sync;
-mod traffic;
 
 pub use chord::ChordLayer;
 pub use kad::KadLayer;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use rs2p_simnet::{Evidence, NodeIndex};
 
 use super::operations::Open;
+use crate::harness::evidence::{self, MOMENT};
 
 /// A read or write that failed at a node.
 pub(super) fn failed(
@@ -16,17 +17,16 @@ pub(super) fn failed(
     now: Duration,
     error: &impl fmt::Debug,
 ) -> Evidence {
-    let (key, begun) = (open.key.name(), open.begun.as_secs_f64());
-    let fact = format!("the {what} of {key:?} that {node} began at {begun:.3} s failed: {error:?}");
-    Evidence::new(open.begun..now + MOMENT).node(node).fact(fact)
+    evidence::failed(&of_key(what, open), node, open.begun..now, error)
 }
 
 /// The read or write that took longest.
 pub(super) fn slow(what: &str, node: NodeIndex, open: &Open, now: Duration) -> Evidence {
-    let (key, begun) = (open.key.name(), open.begun.as_secs_f64());
-    let took = now.saturating_sub(open.begun).as_secs_f64();
-    let fact = format!("the {what} of {key:?} that {node} began at {begun:.3} s took {took:.3} s");
-    Evidence::new(open.begun..now + MOMENT).node(node).fact(fact)
+    evidence::slow(&of_key(what, open), node, open.begun..now)
+}
+
+fn of_key(what: &str, open: &Open) -> String {
+    format!("{what} of {:?}", open.key.name())
 }
 
 /// A lookup that led to another node than the owner of the position.
@@ -37,13 +37,10 @@ pub(super) fn lookup(
     found: Option<NodeIndex>,
     owner: Option<NodeIndex>,
 ) -> Evidence {
-    let (key, begun) = (open.key.name(), open.begun.as_secs_f64());
     let [found_text, owner_text] =
         [found, owner].map(|node| node.map_or_else(|| "no member".to_owned(), |it| it.to_string()));
-    let fact = format!(
-        "the lookup of {key:?} that {node} began at {begun:.3} s found {found_text}, not {owner_text}"
-    );
-    let evidence = Evidence::new(open.begun..now + MOMENT).node(node).fact(fact);
+    let end = format!("found {found_text}, not {owner_text}");
+    let evidence = evidence::operation(&of_key("lookup", open), node, open.begun..now, &end);
     found.into_iter().chain(owner).fold(evidence, Evidence::node)
 }
 
@@ -71,7 +68,5 @@ pub(super) fn misplaced(
     Evidence::new(during).node(node).node(expected).fact(fact)
 }
 
-/// A trace ends after what happened last.
-const MOMENT: Duration = Duration::from_micros(1);
 /// Nodes maintain the ring and the copies several times in this time.
 const RECENT: Duration = Duration::from_secs(60);

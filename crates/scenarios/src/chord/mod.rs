@@ -23,7 +23,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hdrhistogram::Histogram;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
 use rs2p_chord::{
@@ -37,10 +36,10 @@ use rs2p_simnet::{
 use rs2p_wire::Value;
 
 use crate::describe;
-use crate::findings::Findings;
-use crate::mesh::{distribution, histogram};
-use crate::storage::Saved;
-use crate::traffic::{ENDLESS, Traffic};
+use crate::harness::findings::Findings;
+use crate::harness::samples::Samples;
+use crate::harness::storage::Saved;
+use crate::harness::traffic::{ENDLESS, Traffic};
 use circle::Circle;
 use focus::Focus;
 use history::Outcome;
@@ -88,7 +87,8 @@ pub struct ChordLayer {
     old_reads: (u64, u64),
     /// Bytes over links before this phase.
     bytes_before: u64,
-    load: Histogram<u64>,
+    /// The records of each node, at the last measurement.
+    load: Samples,
     findings: Findings,
 }
 
@@ -118,7 +118,7 @@ impl ChordLayer {
         request: RequestId,
         value: Option<&Value>,
     ) {
-        let Some(open) = self.operations.end(world, node, request) else { return };
+        let Some(open) = self.operations.log.end(world, node, request) else { return };
         match self.operations.truth.judge(open.key, open.begun, value) {
             Ok(()) => self.old_reads.0 += 1,
             Err(_) => self.old_reads.1 += 1,
@@ -150,7 +150,7 @@ impl ChordLayer {
             | ChordEvent::Explained { request, .. } => *request,
             _ => return Ok(()),
         };
-        let Some(open) = self.operations.end(world, node, request) else { return Ok(()) };
+        let Some(open) = self.operations.log.end(world, node, request) else { return Ok(()) };
         match event {
             ChordEvent::Read { result: Ok(value), .. } => {
                 let read = || evidence::slow("read", node, &open, now);
@@ -319,7 +319,7 @@ impl Trial for ChordLayer {
             ordered_since: None,
             old_reads: (0, 0),
             bytes_before: 0,
-            load: histogram(),
+            load: Samples::default(),
             findings: Findings::default(),
         }
     }
@@ -448,7 +448,7 @@ impl Trial for ChordLayer {
             self.operations.on_destroyed(key);
         }
         let now = world.sim.elapsed();
-        self.operations.forget_gone(world);
+        self.operations.log.forget_gone(world, |_| true);
         let is_in_order = self.in_order(world) >= 1.0;
         let since = self.ordered_since.filter(|_| is_in_order);
         self.ordered_since = since.or(is_in_order.then_some(now));
@@ -527,14 +527,14 @@ impl Trial for ChordLayer {
 
     fn sample(&mut self, world: &World<Node>) -> Vec<(&'static str, &'static str, f64)> {
         let mut values = vec![("members in order", "", self.in_order(world))];
-        values.extend(self.operations.sample().map(|share| ("reads that succeed", "", share)));
+        values.extend(self.operations.log.sample().map(|share| ("reads that succeed", "", share)));
         values
     }
 
     fn distributions(&self) -> Vec<Distribution> {
         let mut all = self.operations.distributions();
-        all.push(distribution("records of a node", "records", &self.load, 1.0));
-        all.into_iter().filter(|it| it.count > 0).collect()
+        all.extend(self.load.of_counts("records of a node", "records"));
+        all
     }
 
     fn position(&self, node: NodeIndex) -> f64 {

@@ -13,8 +13,9 @@ use super::history::{Call, History, Outcome};
 use super::truth::{Key, Truth, WriteId, numbers};
 use super::users::{Operation, Plan};
 use super::{LINEARIZABLE, READ, Verdict};
-use crate::mesh::{distribution, histogram};
-use crate::population::Population;
+use crate::harness::log::OperationLog;
+use crate::harness::population::Population;
+use crate::harness::samples::Samples;
 
 /// The operations of a run. `C` identifies one at a node.
 #[derive(Debug)]
@@ -26,16 +27,14 @@ pub(super) struct Operations<C> {
     strict_since: Duration,
     /// The result of the last read of each key.
     last_read: BTreeMap<Key, Option<Value>>,
-    /// Those that have not ended, by node, life and call.
-    open: BTreeMap<(NodeIndex, u64, C), Open>,
+    /// Its samples count reads.
+    pub(super) log: OperationLog<C, Open>,
     pub(super) phase: Phase,
     /// The mean path of the phase before.
     former_hops: Option<f64>,
-    hops: Histogram<u64>,
-    reads: Histogram<u64>,
-    writes: Histogram<u64>,
-    /// Reads that have ended since the last sample, and those of them that succeeded.
-    sampled: (u64, u64),
+    hops: Samples,
+    reads: Samples,
+    writes: Samples,
 }
 
 /// An operation that has begun.
@@ -55,7 +54,7 @@ pub(super) struct Open {
 pub(super) type Owners = [Option<NodeId>; Table::ALL.len()];
 
 /// What has happened in a phase.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Phase {
     pub(super) since: Duration,
     ok: u64,
@@ -64,9 +63,6 @@ pub(super) struct Phase {
     unacknowledged: u64,
     lookups: u64,
     found: u64,
-    hops: Histogram<u64>,
-    reads: Histogram<u64>,
-    writes: Histogram<u64>,
 }
 
 impl Open {
@@ -80,23 +76,6 @@ impl Open {
     }
 }
 
-impl Phase {
-    fn new(since: Duration) -> Self {
-        Self {
-            since,
-            ok: 0,
-            failed: 0,
-            acknowledged: 0,
-            unacknowledged: 0,
-            lookups: 0,
-            found: 0,
-            hops: histogram(),
-            reads: histogram(),
-            writes: histogram(),
-        }
-    }
-}
-
 impl<C: Ord> Operations<C> {
     pub(super) fn new(partition: Partition) -> Self {
         Self {
@@ -105,13 +84,12 @@ impl<C: Ord> Operations<C> {
             partition,
             strict_since: Duration::ZERO,
             last_read: BTreeMap::new(),
-            open: BTreeMap::new(),
-            phase: Phase::new(Duration::ZERO),
+            log: OperationLog::default(),
+            phase: Phase::default(),
             former_hops: None,
-            hops: histogram(),
-            reads: histogram(),
-            writes: histogram(),
-            sampled: (0, 0),
+            hops: Samples::default(),
+            reads: Samples::default(),
+            writes: Samples::default(),
         }
     }
 
@@ -142,9 +120,12 @@ impl<C: Ord> Operations<C> {
 
     /// A phase begins.
     pub(super) fn begin_phase(&mut self, now: Duration) {
-        let hops = (!self.phase.hops.is_empty()).then(|| self.phase.hops.mean());
+        let hops = self.hops.phase().map(Histogram::mean);
         self.former_hops = hops.or(self.former_hops);
-        self.phase = Phase::new(now);
+        self.phase = Phase { since: now, ..Phase::default() };
+        [&mut self.hops, &mut self.reads, &mut self.writes]
+            .into_iter()
+            .for_each(Samples::begin_phase);
     }
 
     /// A user begins an operation. `owners` are those of the key's positions.
@@ -177,7 +158,7 @@ impl<C: Ord> Operations<C> {
         open: Open,
     ) {
         if let Some(call) = call {
-            self.open.insert((node, nodes.lives(node), call), open);
+            self.log.begin(nodes, node, call, open);
             return;
         }
         if let Some(write) = open.write {
@@ -185,16 +166,6 @@ impl<C: Ord> Operations<C> {
         }
         self.phase.failed += u64::from(open.is_read);
         self.phase.unacknowledged += u64::from(open.write.is_some());
-    }
-
-    /// An operation has ended.
-    pub(super) fn end(
-        &mut self,
-        nodes: &impl Population,
-        node: NodeIndex,
-        call: C,
-    ) -> Option<Open> {
-        self.open.remove(&(node, nodes.lives(node), call))
     }
 
     /// A read has returned a value, or nothing for a key without one.
@@ -212,21 +183,19 @@ impl<C: Ord> Operations<C> {
             let seen = format!("reading {key:?} from {begun:.3} s on it got {seen}");
             return Err((READ, Broken::at(node, seen)));
         }
-        let took = now.saturating_sub(open.begun).as_micros() as u64;
+        let took = now.saturating_sub(open.begun);
         self.history.end(open.key, open.entry, open.done(value), now);
         self.last_read.insert(open.key, value.cloned());
         self.phase.ok += 1;
-        self.sampled.0 += 1;
-        self.sampled.1 += 1;
-        self.phase.reads.saturating_record(took);
-        self.reads.saturating_record(took);
+        self.log.count(true);
+        self.reads.record_time(took);
         Ok(())
     }
 
     /// A read has failed.
     pub(super) fn on_read_failed(&mut self) {
         self.phase.failed += 1;
-        self.sampled.0 += 1;
+        self.log.count(false);
     }
 
     /// A write has ended.
@@ -241,10 +210,9 @@ impl<C: Ord> Operations<C> {
             }
         }
         self.history.end(open.key, open.entry, outcome, now);
-        let took = now.saturating_sub(open.begun).as_micros() as u64;
+        let took = now.saturating_sub(open.begun);
         self.phase.acknowledged += 1;
-        self.phase.writes.saturating_record(took);
-        self.writes.saturating_record(took);
+        self.writes.record_time(took);
     }
 
     /// Lookups have ended: for each position of a key the nodes on the way, and the owner now.
@@ -262,14 +230,8 @@ impl<C: Ord> Operations<C> {
             }
             let hops = hops.len() as u64 - 1;
             self.phase.found += 1;
-            self.phase.hops.saturating_record(hops);
-            self.hops.saturating_record(hops);
+            self.hops.record(hops);
         }
-    }
-
-    /// Forgets operations at nodes that have ended.
-    pub(super) fn forget_gone(&mut self, nodes: &impl Population) {
-        self.open.retain(|(node, life, _), _| nodes.is_up(*node) && nodes.lives(*node) == *life);
     }
 
     /// The figures of the phase, in a ring of so many members.
@@ -280,7 +242,7 @@ impl<C: Ord> Operations<C> {
             ("members", members),
             ("reads", ended as f64),
             ("failed", phase.failed as f64),
-            ("pending", self.open.len() as f64),
+            ("pending", self.log.pending() as f64),
             ("acked", phase.acknowledged as f64),
             ("unacked", phase.unacknowledged as f64),
             ("lookups", phase.lookups as f64),
@@ -291,39 +253,26 @@ impl<C: Ord> Operations<C> {
         if phase.lookups > 0 {
             figures.insert("found", phase.found as f64 / phase.lookups as f64);
         }
-        if !phase.hops.is_empty() {
-            let hops = phase.hops.mean();
+        if let Some(all) = self.hops.phase() {
+            let hops = all.mean();
             figures.insert("hops", hops);
-            figures.insert("hops_p99", phase.hops.value_at_quantile(0.99) as f64);
-            figures.insert("hops_max", phase.hops.max() as f64);
+            figures.insert("hops_p99", all.value_at_quantile(0.99) as f64);
+            figures.insert("hops_max", all.max() as f64);
             figures.insert("hops_half_log", 2.0 * hops / members.max(2.0).log2());
             figures.extend(self.former_hops.map(|former| ("hops_saved", former - hops)));
         }
-        let millis = |micros: u64| micros as f64 / 1e3;
-        if !phase.reads.is_empty() {
-            figures.insert("p50_ms", millis(phase.reads.value_at_quantile(0.5)));
-            figures.insert("p99_ms", millis(phase.reads.value_at_quantile(0.99)));
-            figures.insert("max_ms", millis(phase.reads.max()));
-        }
-        if !phase.writes.is_empty() {
-            figures.insert("write_p50_ms", millis(phase.writes.value_at_quantile(0.5)));
-            figures.insert("write_p99_ms", millis(phase.writes.value_at_quantile(0.99)));
-        }
+        figures.extend(self.reads.times(&["p50_ms", "p99_ms", "max_ms"]));
+        figures.extend(self.writes.times(&["write_p50_ms", "write_p99_ms"]));
         figures
-    }
-
-    /// The share of the reads that succeeded, of those that ended since the last call.
-    pub(super) fn sample(&mut self) -> Option<f64> {
-        let (ended, ok) = std::mem::take(&mut self.sampled);
-        (ended > 0).then(|| ok as f64 / ended as f64)
     }
 
     /// Distributions over the whole run.
     pub(super) fn distributions(&self) -> Vec<Distribution> {
-        vec![
-            distribution("links on the way of a lookup", "links", &self.hops, 1.0),
-            distribution("time of a read", "ms", &self.reads, 1e3),
-            distribution("from a write to its acknowledgement", "ms", &self.writes, 1e3),
-        ]
+        let all = [
+            self.hops.of_counts("links on the way of a lookup", "links"),
+            self.reads.of_times("time of a read"),
+            self.writes.of_times("from a write to its acknowledgement"),
+        ];
+        all.into_iter().flatten().collect()
     }
 }

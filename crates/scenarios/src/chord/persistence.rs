@@ -8,8 +8,8 @@ use rs2p_chord::{ChordNode, Record};
 use rs2p_simnet::{Disk, NodeIndex};
 
 use super::truth::Key;
-use crate::holders::Holders;
-use crate::storage::{Follower, Saved};
+use crate::harness::holders::Holders;
+use crate::harness::storage::{Follower, Saved};
 
 /// The disks of all nodes.
 #[derive(Debug, Default)]

@@ -15,7 +15,7 @@ use super::truth::Key;
 use super::users::{Operation, Workload};
 use super::verdict::UNDER_WAY;
 use super::{ChordLayer, Options, Verdict};
-use crate::population::Population as _;
+use crate::harness::population::Population as _;
 use crate::real::{Fleet, RealLayer, Times, Users, to_value};
 
 impl RealLayer for ChordLayer {
@@ -159,7 +159,7 @@ impl Users<ChordLayer> for ChordUsers {
             let is_quiet = truth.is_quiet_since(key, now.saturating_sub(UNDER_WAY));
             self.keys += u64::from(value.is_some() && is_quiet);
         }
-        let Some(open) = self.operations.end(fleet, node, call) else { return Ok(()) };
+        let Some(open) = self.operations.log.end(fleet, node, call) else { return Ok(()) };
         match (answer["reply"].as_str(), error) {
             (Some("get"), _) => {
                 self.operations.on_read(now, node, open, value.as_ref())?;
@@ -188,7 +188,7 @@ impl Users<ChordLayer> for ChordUsers {
     }
 
     fn check(&mut self, fleet: &Fleet) {
-        self.operations.forget_gone(fleet);
+        self.operations.log.forget_gone(fleet, |_| true);
         let mut parts = fleet.components().into_iter().flatten();
         let first = parts.next();
         if !self.settle.is_zero() && parts.any(|part| Some(part) != first) {
@@ -222,7 +222,7 @@ impl Users<ChordLayer> for ChordUsers {
     }
 
     fn distributions(&self) -> Vec<Distribution> {
-        self.operations.distributions().into_iter().filter(|it| it.count > 0).collect()
+        self.operations.distributions()
     }
 }
 

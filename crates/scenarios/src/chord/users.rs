@@ -14,7 +14,8 @@ use serde::Deserialize;
 use super::focus::Focus;
 use super::signed;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
-use crate::population::Population;
+use crate::harness::population::Population;
+use crate::harness::workload::{choose, fixed, number, short_text, size};
 use crate::real::to_json;
 
 /// What users do: they read, write, and look up where keys lie.
@@ -24,20 +25,20 @@ pub struct Workload {
     /// Time between two operations in the network.
     pub(super) every: Spread<Span>,
     /// How many keys there are.
-    #[serde(default = "some_keys")]
+    #[serde(default = "fixed::<1_000>")]
     keys: Spread<u64>,
     /// Bytes of text in each value.
     #[serde(default = "short_text")]
     size: Spread<u64>,
     /// How often they read, set, delete, merge changes into maps, pop, compare and set, or look up
     /// where a key lies: shares of their sum.
-    #[serde(default = "six")]
+    #[serde(default = "number::<6>")]
     get: u32,
-    #[serde(default = "two")]
+    #[serde(default = "number::<2>")]
     set: u32,
-    #[serde(default = "one")]
+    #[serde(default = "number::<1>")]
     delete: u32,
-    #[serde(default = "one")]
+    #[serde(default = "number::<1>")]
     delta: u32,
     #[serde(default)]
     pop: u32,
@@ -59,26 +60,6 @@ pub struct Workload {
     /// How long a node has to be there for its user to do something. With 0, it need not be a member yet.
     #[serde(default = "ten_seconds")]
     settled: Spread<Span>,
-}
-
-fn some_keys() -> Spread<u64> {
-    Spread::fixed(1_000)
-}
-
-fn short_text() -> Spread<u64> {
-    Spread::between(8, 64)
-}
-
-fn six() -> u32 {
-    6
-}
-
-fn two() -> u32 {
-    2
-}
-
-fn one() -> u32 {
-    1
 }
 
 fn ten_seconds() -> Spread<Span> {
@@ -140,8 +121,8 @@ impl Workload {
             Key::Plain(number)
         };
         let key = focus.map_or(key, |focus| focus.key(key));
-        let size = rng.random_range(self.size.least()..=self.size.most());
-        Some(Plan { node, key, operation, size: usize::try_from(size).unwrap_or(usize::MAX) })
+        let size = size(rng, self.size);
+        Some(Plan { node, key, operation, size })
     }
 
     fn operation(&self, rng: &mut Xoshiro256PlusPlus) -> Operation {
@@ -154,15 +135,7 @@ impl Workload {
             (self.swap, Operation::Swap),
             (self.explain, Operation::Explain),
         ];
-        let sum: u32 = shares.iter().map(|(share, _)| *share).sum();
-        let mut at = rng.random_range(0..sum.max(1));
-        for (share, operation) in shares {
-            if at < share {
-                return operation;
-            }
-            at -= share;
-        }
-        Operation::Get
+        choose(rng, &shares).unwrap_or(Operation::Get)
     }
 }
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hdrhistogram::Histogram;
 use rs2p_chord::{Slot, Table, Version};
 use rs2p_simnet::World;
 use rs2p_wire::RawValue;
 
 use super::node::Node;
 use super::truth::{Key, Truth};
+use crate::harness::samples::Samples;
 
 /// What is held, all in all.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +40,8 @@ struct Latest {
 }
 
 /// Judges by the records of all nodes that count, and counts those of each into `load`.
-pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64>) -> Verdict {
-    load.reset();
+pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> Verdict {
+    *load = Samples::default();
     let mut latest: BTreeMap<Bytes, Latest> = BTreeMap::new();
     for node in world.counting() {
         let Some(chord) = world.machine(node).and_then(Node::chord) else { continue };
@@ -65,7 +65,7 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
                 found.copies[place(slot)] += 1;
             }
         }
-        load.saturating_record(records);
+        load.record(records);
     }
     let now = world.sim.elapsed();
     let mut verdict = Verdict { copies_min: usize::MAX, ..Verdict::default() };
@@ -96,7 +96,7 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Histogram<u64
         }
     }
     verdict.copies = sum as f64 / f64::from(positions.max(1));
-    verdict.load_max = load.max() as f64 / load.mean().max(1.0);
+    verdict.load_max = load.phase().map_or(0.0, |load| load.max() as f64 / load.mean().max(1.0));
     verdict
 }
 

@@ -9,7 +9,7 @@ use rs2p_simnet::NodeIndex;
 use super::SETTLED;
 use super::members::Members;
 use super::truth::Truth;
-use crate::population::Population;
+use crate::harness::population::Population;
 
 /// Where the values are that must be there, and whether any is that must be gone.
 #[derive(Clone, Debug, Default)]

@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_bytestag::Key;
 use rs2p_simnet::NodeIndex;
 
-use crate::population::Population;
+use crate::harness::population::Population;
 
 /// All nodes, liars included: whoever is up and answers belongs to the network.
 #[derive(Debug, Default)]

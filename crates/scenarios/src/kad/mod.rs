@@ -30,13 +30,13 @@ use rs2p_simnet::{
     Tamper, Trial, Vocabulary, World, stream,
 };
 
-use crate::findings::Findings;
+use crate::harness::evidence::{failed, slow};
+use crate::harness::findings::Findings;
 use copies::Copies;
 use node::Node;
 use operations::{Open, Operations, Plan, What};
 use options::Options;
 use persistence::{Disks, Saved};
-use phase::Phase;
 use users::Workload;
 
 type Boxed = Box<dyn Tamper<Node> + Send>;
@@ -85,13 +85,13 @@ impl KadLayer {
             | DhtEvent::Published { request: Some(request), .. } => *request,
             _ => return Ok(()),
         };
-        let open = self.operations.end(world, node, request);
+        let open = self.operations.log.end(world, node, request);
         let Some(Open { begun, what }) = open else { return Ok(()) };
         match (what, event) {
             (What::Find(key), DhtEvent::Found { found, .. }) => {
                 let told: Vec<_> = found.nodes.iter().map(|node| node.id).collect();
                 let way = (found.asked as u64, found.hops.into());
-                let slow = || evidence::slow("lookup", node, begun..now);
+                let slow = || slow("lookup", node, begun..now);
                 self.findings.note_slow("lookups", now.saturating_sub(begun), slow);
                 let exact = self.operations.phase.exact;
                 self.operations.on_found(world, (node, begun), key, &told, Some(way));
@@ -107,7 +107,7 @@ impl KadLayer {
                 {
                     return Err(wrong(node, &id, &got.id));
                 }
-                let slow = || evidence::slow("get", node, begun..now);
+                let slow = || slow("get", node, begun..now);
                 self.findings.note_slow("gets", now.saturating_sub(begun), slow);
                 if let Err(error) = result {
                     let publisher = self.operations.truth.publisher(&id);
@@ -117,10 +117,10 @@ impl KadLayer {
                 self.operations.on_got(now, begun, result.is_ok());
             }
             (What::Put, DhtEvent::Published { result, .. }) => {
-                let slow = || evidence::slow("put", node, begun..now);
+                let slow = || slow("put", node, begun..now);
                 self.findings.note_slow("puts", now.saturating_sub(begun), slow);
                 if let Err(error) = result {
-                    self.findings.note("put", || evidence::put(node, begun..now, error));
+                    self.findings.note("put", || failed("put", node, begun..now, error));
                 }
                 let copies = result.as_ref().ok().map(|it| (it.stored + it.had) as u64);
                 self.operations.on_put(now, begun, copies);
@@ -242,7 +242,7 @@ impl Trial for KadLayer {
 
     fn begin(&mut self, world: &World<Node>) {
         self.operations.members.look(world);
-        self.operations.phase = Phase::new(world.sim.elapsed());
+        self.operations.phase.begin(world.sim.elapsed());
         self.operations.phase.watch(world, self.seed);
         self.datagrams_before = world.sim.counts().datagrams;
         self.findings.clear();
@@ -272,7 +272,7 @@ impl Trial for KadLayer {
     fn check(&mut self, world: &World<Node>) -> Verdict {
         let operations = &mut self.operations;
         operations.members.look(world);
-        operations.forget_gone(world, |node| !world.is_byzantine(node));
+        operations.log.forget_gone(world, |node| !world.is_byzantine(node));
         if operations.truth.len() == 0 {
             return Ok(());
         }
@@ -345,7 +345,7 @@ impl Trial for KadLayer {
     fn sample(&mut self, world: &World<Node>) -> Vec<(&'static str, &'static str, f64)> {
         let operations = &mut self.operations;
         let mut values = vec![("nodes that are up", "", operations.members.len() as f64)];
-        let share = operations.sample();
+        let share = operations.log.sample();
         values.extend(share.map(|share| ("lookups and gets that succeed", "", share)));
         if self.copies.standing > 0 {
             values.push(("copies of a value", "", self.copies.mean));

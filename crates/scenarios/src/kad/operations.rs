@@ -1,10 +1,8 @@
 //! Operations of users: what they have begun, how it ended, and how long it took.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hdrhistogram::Histogram;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_bytestag::{Key, ValueId};
@@ -15,8 +13,8 @@ use super::phase::Phase;
 use super::truth::Truth;
 use super::users::{Operation, Workload};
 use super::{NEAREST, SETTLED};
-use crate::mesh::{distribution, histogram};
-use crate::population::Population;
+use crate::harness::log::OperationLog;
+use crate::harness::population::Population;
 
 /// The operations of a run. `C` identifies one at a node.
 #[derive(Debug)]
@@ -24,14 +22,8 @@ pub(super) struct Operations<C> {
     pub(super) members: Members,
     pub(super) truth: Truth,
     pub(super) phase: Phase,
-    /// Those that have not ended, by node, life and call.
-    open: BTreeMap<(NodeIndex, u64, C), Open>,
-    hops: Histogram<u64>,
-    lookups: Histogram<u64>,
-    gets: Histogram<u64>,
-    puts: Histogram<u64>,
-    /// Lookups and gets that have ended since the last sample, and those that succeeded.
-    sampled: (u64, u64),
+    /// Its samples count lookups and gets.
+    pub(super) log: OperationLog<C, Open>,
 }
 
 /// An operation that has begun.
@@ -61,13 +53,8 @@ impl<C> Default for Operations<C> {
         Self {
             members: Members::default(),
             truth: Truth::default(),
-            phase: Phase::new(Duration::ZERO),
-            open: BTreeMap::new(),
-            hops: histogram(),
-            lookups: histogram(),
-            gets: histogram(),
-            puts: histogram(),
-            sampled: (0, 0),
+            phase: Phase::default(),
+            log: OperationLog::default(),
         }
     }
 }
@@ -106,17 +93,7 @@ impl<C: Ord> Operations<C> {
     /// A node has begun an operation.
     pub(super) fn begun(&mut self, nodes: &impl Population, node: NodeIndex, call: C, what: What) {
         let open = Open { begun: nodes.now(), what };
-        self.open.insert((node, nodes.lives(node), call), open);
-    }
-
-    /// An operation has ended.
-    pub(super) fn end(
-        &mut self,
-        nodes: &impl Population,
-        node: NodeIndex,
-        call: C,
-    ) -> Option<Open> {
-        self.open.remove(&(node, nodes.lives(node), call))
+        self.log.begin(nodes, node, call, open);
     }
 
     /// A lookup has found these nodes, from the nearest on. `way` is how many nodes it asked, and how
@@ -137,7 +114,7 @@ impl<C: Ord> Operations<C> {
             told.first().filter(is_real).is_some_and(|id| key.distance(id) <= first)
         });
         let hits = nearest.iter().filter(|id| told.contains(id)).count();
-        let took = nodes.now().saturating_sub(begun).as_micros() as u64;
+        let took = nodes.now().saturating_sub(begun);
         self.phase.lookups += 1;
         self.phase.found += u64::from(is_found);
         self.phase.exact += u64::from(hits == nearest.len());
@@ -145,13 +122,10 @@ impl<C: Ord> Operations<C> {
         self.phase.told += hits as u64;
         if let Some((asked, hops)) = way {
             self.phase.asked += asked;
-            self.phase.hops.saturating_record(hops);
-            self.hops.saturating_record(hops);
+            self.phase.hops.record(hops);
         }
-        self.phase.lookup_times.saturating_record(took);
-        self.lookups.saturating_record(took);
-        self.sampled.0 += 1;
-        self.sampled.1 += u64::from(is_found);
+        self.phase.lookup_times.record_time(took);
+        self.log.count(is_found);
     }
 
     /// The nodes that a lookup of this node should find, from the nearest on, if it began then.
@@ -168,14 +142,12 @@ impl<C: Ord> Operations<C> {
 
     /// A get has ended.
     pub(super) fn on_got(&mut self, now: Duration, begun: Duration, is_ok: bool) {
-        self.sampled.0 += 1;
+        self.log.count(is_ok);
         self.phase.gets += 1;
         if is_ok {
-            let took = now.saturating_sub(begun).as_micros() as u64;
-            self.sampled.1 += 1;
+            let took = now.saturating_sub(begun);
             self.phase.got += 1;
-            self.phase.get_times.saturating_record(took);
-            self.gets.saturating_record(took);
+            self.phase.get_times.record_time(took);
         }
     }
 
@@ -183,38 +155,20 @@ impl<C: Ord> Operations<C> {
     pub(super) fn on_put(&mut self, now: Duration, begun: Duration, copies: Option<u64>) {
         self.phase.puts += 1;
         if let Some(copies) = copies {
-            let took = now.saturating_sub(begun).as_micros() as u64;
+            let took = now.saturating_sub(begun);
             self.phase.put += 1;
             self.phase.stored += copies;
-            self.phase.put_times.saturating_record(took);
-            self.puts.saturating_record(took);
+            self.phase.put_times.record_time(took);
         }
     }
 
-    /// Forgets operations at nodes that have ended, or that are not `honest`.
-    pub(super) fn forget_gone(
-        &mut self,
-        nodes: &impl Population,
-        honest: impl Fn(NodeIndex) -> bool,
-    ) {
-        self.open.retain(|(node, life, _), _| {
-            nodes.is_up(*node) && nodes.lives(*node) == *life && honest(*node)
-        });
-    }
-
-    /// The share of the lookups and gets that succeeded, of those that ended since the last call.
-    pub(super) fn sample(&mut self) -> Option<f64> {
-        let (ended, ok) = std::mem::take(&mut self.sampled);
-        (ended > 0).then(|| ok as f64 / ended as f64)
-    }
-
     pub(super) fn distributions(&self) -> Vec<Distribution> {
-        let all = vec![
-            distribution("nodes on the way of a lookup", "nodes", &self.hops, 1.0),
-            distribution("time of a lookup", "ms", &self.lookups, 1e3),
-            distribution("time of a get", "ms", &self.gets, 1e3),
-            distribution("time of a put", "ms", &self.puts, 1e3),
+        let all = [
+            self.phase.hops.of_counts("nodes on the way of a lookup", "nodes"),
+            self.phase.lookup_times.of_times("time of a lookup"),
+            self.phase.get_times.of_times("time of a get"),
+            self.phase.put_times.of_times("time of a put"),
         ];
-        all.into_iter().filter(|it| it.count > 0).collect()
+        all.into_iter().flatten().collect()
     }
 }

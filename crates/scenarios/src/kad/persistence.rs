@@ -12,8 +12,8 @@ use rs2p_bytestag::{Contents, ContentsError, Key, Record, ValueId};
 use rs2p_simnet::{Disk, NodeIndex};
 
 use super::node::Node;
-use crate::holders::Holders;
-use crate::storage::{Changes, Writer};
+use crate::harness::holders::Holders;
+use crate::harness::storage::{Changes, Writer};
 
 /// The disks of all nodes.
 #[derive(Debug, Default)]

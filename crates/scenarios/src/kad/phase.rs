@@ -11,10 +11,10 @@ use rs2p_simnet::{NodeIndex, World, stream};
 use super::NEAREST;
 use super::members::Members;
 use super::node::Node;
-use crate::mesh::histogram;
+use crate::harness::samples::Samples;
 
 /// What has happened in a phase.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Phase {
     since: Duration,
     pub(super) lookups: u64,
@@ -31,10 +31,10 @@ pub(super) struct Phase {
     pub(super) stored: u64,
     /// Since when each value has had all its copies.
     repaired_since: Option<Duration>,
-    pub(super) hops: Histogram<u64>,
-    pub(super) lookup_times: Histogram<u64>,
-    pub(super) get_times: Histogram<u64>,
-    pub(super) put_times: Histogram<u64>,
+    pub(super) hops: Samples,
+    pub(super) lookup_times: Samples,
+    pub(super) get_times: Samples,
+    pub(super) put_times: Samples,
     /// Some nodes with their lives, and whom they knew at the start.
     watched: Vec<(NodeIndex, u64, Vec<Key>)>,
 }
@@ -43,27 +43,16 @@ pub(super) struct Phase {
 const WATCHED: usize = 30;
 
 impl Phase {
-    pub(super) fn new(since: Duration) -> Self {
-        Self {
+    /// The next phase begins.
+    pub(super) fn begin(&mut self, since: Duration) {
+        *self = Self {
             since,
-            lookups: 0,
-            found: 0,
-            exact: 0,
-            nearest: 0,
-            told: 0,
-            asked: 0,
-            gets: 0,
-            got: 0,
-            puts: 0,
-            put: 0,
-            stored: 0,
-            repaired_since: None,
-            hops: histogram(),
-            lookup_times: histogram(),
-            get_times: histogram(),
-            put_times: histogram(),
-            watched: Vec::new(),
-        }
+            hops: self.hops.carry_over(),
+            lookup_times: self.lookup_times.carry_over(),
+            get_times: self.get_times.carry_over(),
+            put_times: self.put_times.carry_over(),
+            ..Self::default()
+        };
     }
 
     /// Draws the nodes whose tables are watched.
@@ -168,32 +157,28 @@ impl Phase {
         share("found", self.found, self.lookups);
         share("exact", self.exact, self.lookups);
         share("recall", self.told, self.nearest);
-        share("asked", self.asked, self.hops.len());
+        share("asked", self.asked, self.hops.phase().map_or(0, Histogram::len));
         share("ok", self.got, self.gets);
         share("put", self.put, self.puts);
         share("stored", self.stored, self.put);
         if let Some(since) = self.repaired_since {
             figures.insert("repaired_s", since.saturating_sub(self.since).as_secs_f64());
         }
-        if !self.hops.is_empty() {
-            let (hops, theory) = (self.hops.mean(), theory(nodes));
+        if let Some(all) = self.hops.phase() {
+            let (hops, theory) = (all.mean(), theory(nodes));
             figures.insert("hops", hops);
-            figures.insert("hops_p99", self.hops.value_at_quantile(0.99) as f64);
-            figures.insert("hops_max", self.hops.max() as f64);
+            figures.insert("hops_p99", all.value_at_quantile(0.99) as f64);
+            figures.insert("hops_max", all.max() as f64);
             figures.insert("hops_theory", theory);
             figures.insert("hops_over", hops - theory);
         }
-        let mut times = |times: &Histogram<u64>, names: [(&'static str, f64); 3]| {
-            for (name, quantile) in names.into_iter().filter(|(name, _)| !name.is_empty()) {
-                if !times.is_empty() {
-                    figures.insert(name, times.value_at_quantile(quantile) as f64 / 1e3);
-                }
-            }
-        };
-        let lookups = [("lookup_p50_ms", 0.5), ("lookup_p99_ms", 0.99), ("lookup_max_ms", 1.0)];
-        times(&self.lookup_times, lookups);
-        times(&self.get_times, [("p50_ms", 0.5), ("p99_ms", 0.99), ("max_ms", 1.0)]);
-        times(&self.put_times, [("put_p50_ms", 0.5), ("put_p99_ms", 0.99), ("", 1.0)]);
+        figures.extend(self.lookup_times.times(&[
+            "lookup_p50_ms",
+            "lookup_p99_ms",
+            "lookup_max_ms",
+        ]));
+        figures.extend(self.get_times.times(&["p50_ms", "p99_ms", "max_ms"]));
+        figures.extend(self.put_times.times(&["put_p50_ms", "put_p99_ms"]));
         figures
     }
 }

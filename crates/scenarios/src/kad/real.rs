@@ -8,10 +8,9 @@ use rs2p_simnet::{Distribution, NodeIndex};
 use serde_json::Value;
 
 use super::operations::{Open, Operations, Plan, What};
-use super::phase::Phase;
 use super::users::Workload;
 use super::{KadLayer, Options, Verdict, copies, wrong};
-use crate::population::Population as _;
+use crate::harness::population::Population as _;
 use crate::real::{Fleet, RealLayer, Times, Users};
 
 impl RealLayer for KadLayer {
@@ -62,7 +61,7 @@ impl Users<KadLayer> for KadUsers {
 
     fn begin(&mut self, fleet: &Fleet) {
         self.operations.members.look(fleet);
-        self.operations.phase = Phase::new(fleet.now());
+        self.operations.phase.begin(fleet.now());
     }
 
     fn act(&mut self, fleet: &mut Fleet, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
@@ -106,7 +105,7 @@ impl Users<KadLayer> for KadUsers {
         if answer["reply"] == "values" {
             self.held.insert(node, list("values").filter_map(value_id).collect());
         }
-        let open = self.operations.end(fleet, node, call);
+        let open = self.operations.log.end(fleet, node, call);
         let Some(Open { begun, what }) = open else { return Ok(()) };
         let (now, is_ok) = (fleet.now(), answer.get("error").is_none());
         match what {
@@ -136,7 +135,7 @@ impl Users<KadLayer> for KadUsers {
 
     fn check(&mut self, fleet: &Fleet) {
         self.operations.members.look(fleet);
-        self.operations.forget_gone(fleet, |_| true);
+        self.operations.log.forget_gone(fleet, |_| true);
     }
 
     fn ask(&mut self, fleet: &mut Fleet) {

@@ -5,7 +5,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_simnet::{NodeIndex, Span, Spread};
 use serde::Deserialize;
 
-use crate::population::Population;
+use crate::harness::population::Population;
+use crate::harness::workload::{choose, fixed, size};
 
 /// What users do: they look up keys, publish values, and fetch them.
 #[derive(Clone, Debug, Deserialize)]
@@ -26,10 +27,10 @@ pub struct Workload {
     /// How many of the values are long, 0 to 1, and of how many bytes these are.
     #[serde(default = "none")]
     long: Spread<f64>,
-    #[serde(default = "hundred_thousand")]
+    #[serde(default = "fixed::<100_000>")]
     long_size: Spread<u64>,
     /// Values that are published at most, in the whole run.
-    #[serde(default = "thousand")]
+    #[serde(default = "fixed::<1_000>")]
     values: Spread<u64>,
     /// How long a node has to be there for its user to do something.
     #[serde(default = "minute")]
@@ -42,14 +43,6 @@ fn short() -> Spread<u64> {
 
 fn none() -> Spread<f64> {
     Spread::fixed(0.0)
-}
-
-fn hundred_thousand() -> Spread<u64> {
-    Spread::fixed(100_000)
-}
-
-fn thousand() -> Spread<u64> {
-    Spread::fixed(1_000)
 }
 
 fn minute() -> Spread<Span> {
@@ -73,18 +66,20 @@ impl Workload {
         values: usize,
         rng: &mut Xoshiro256PlusPlus,
     ) -> Operation {
-        let sum = (self.find + self.put + self.get).max(1);
-        let at = rng.random_range(0..sum);
+        let shares = [
+            (self.find, Operation::Find),
+            (self.put, Operation::Put(0)),
+            (self.get, Operation::Get),
+        ];
+        let operation = choose(rng, &shares);
         let is_long = rng.random_range(0.0..1.0) < self.long.draw(seed, "long");
-        let size = if is_long { self.long_size } else { self.size };
-        let size = rng.random_range(size.least()..=size.most().max(size.least()));
-        let most = self.values.draw(seed, "values");
-        if at < self.find {
-            Operation::Find
-        } else if at < self.find + self.put && (values as u64) < most {
-            Operation::Put(usize::try_from(size).unwrap_or(usize::MAX))
-        } else {
-            Operation::Get
+        let size = size(rng, if is_long { self.long_size } else { self.size });
+        match operation {
+            Some(Operation::Find) => Operation::Find,
+            Some(Operation::Put(_)) if (values as u64) < self.values.draw(seed, "values") => {
+                Operation::Put(size)
+            }
+            _ => Operation::Get,
         }
     }
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use rs2p_simnet::{Broken, Distribution, NodeIndex, NodeSet};
 
-use crate::population::Population;
+use crate::harness::population::Population;
+use crate::harness::samples::Samples;
 
 /// All broadcasts of a run. `K` identifies one.
 #[derive(Debug)]
@@ -18,11 +18,9 @@ pub(super) struct Broadcasts<K> {
     first: usize,
     /// The first that has not been shown yet.
     shown: usize,
-    /// How long it took until a broadcast was heard, in microseconds: in this phase, in all.
-    phase_times: Histogram<u64>,
-    times: Histogram<u64>,
-    phase_hops: Histogram<u64>,
-    hops: Histogram<u64>,
+    /// How long it took until a broadcast was heard.
+    times: Samples,
+    hops: Samples,
     slowest: Option<Slowest>,
 }
 
@@ -71,19 +69,11 @@ impl<K> Default for Broadcasts<K> {
             by_key: BTreeMap::new(),
             first: 0,
             shown: 0,
-            phase_times: histogram(),
-            times: histogram(),
-            phase_hops: histogram(),
-            hops: histogram(),
+            times: Samples::default(),
+            hops: Samples::default(),
             slowest: None,
         }
     }
-}
-
-/// Of microseconds up to an hour, or of links, told apart to three digits.
-pub(crate) fn histogram() -> Histogram<u64> {
-    Histogram::new_with_max(3_600_000_000, 3)
-        .unwrap_or_else(|_| unreachable!("three digits are few enough"))
 }
 
 impl<K: Ord + fmt::Display> Broadcasts<K> {
@@ -92,8 +82,8 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
 
     pub(super) fn begin(&mut self) {
         self.first = self.broadcasts.len();
-        self.phase_times.reset();
-        self.phase_hops.reset();
+        self.times.begin_phase();
+        self.hops.begin_phase();
         self.slowest = None;
     }
 
@@ -135,12 +125,8 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
         if self.slowest.is_none_or(|slowest| took > slowest.took) {
             self.slowest = Some(Slowest { took, broadcast: place, node });
         }
-        for times in [&mut self.phase_times, &mut self.times] {
-            times.saturating_record(took.as_micros() as u64);
-        }
-        for all in [&mut self.phase_hops, &mut self.hops] {
-            hops.into_iter().for_each(|hops| all.saturating_record(hops.into()));
-        }
+        self.times.record_time(took);
+        hops.into_iter().for_each(|hops| self.hops.record(hops.into()));
         Some(Ok(()))
     }
 
@@ -165,19 +151,15 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
             figures.insert("heard", did as f64 / should as f64);
             figures.insert("heard_by_all", by_all as f64 / sent as f64);
         }
-        if !self.phase_times.is_empty() {
-            let millis = |micros: u64| micros as f64 / 1e3;
-            let times = &self.phase_times;
-            figures.insert("p50_ms", millis(times.value_at_quantile(0.5)));
-            figures.insert("p99_ms", millis(times.value_at_quantile(0.99)));
-            figures.insert("max_ms", millis(times.max()));
+        figures.extend(self.times.times(&["p50_ms", "p99_ms", "max_ms"]));
+        if let Some(times) = self.times.phase() {
             let heard = times.len() as f64;
             let copies = duplicates.map(|duplicates| (heard + duplicates as f64) / heard);
             figures.extend(copies.map(|copies| ("copies", copies)));
         }
-        if !self.phase_hops.is_empty() {
-            figures.insert("hops", self.phase_hops.mean());
-            figures.insert("hops_max", self.phase_hops.max() as f64);
+        if let Some(hops) = self.hops.phase() {
+            figures.insert("hops", hops.mean());
+            figures.insert("hops_max", hops.max() as f64);
         }
         figures
     }
@@ -231,9 +213,11 @@ impl<K: Ord + fmt::Display> Broadcasts<K> {
     }
 
     pub(super) fn distributions(&self) -> Vec<Distribution> {
-        let times = distribution("from sending to hearing", "ms", &self.times, 1e3);
-        let hops = distribution("links that a broadcast came over", "links", &self.hops, 1.0);
-        vec![times, hops].into_iter().filter(|it| it.count > 0).collect()
+        let times = self.times.of_times("from sending to hearing");
+        times
+            .into_iter()
+            .chain(self.hops.of_counts("links that a broadcast came over", "links"))
+            .collect()
     }
 }
 
@@ -263,20 +247,4 @@ impl Broadcast {
         let all = (0..self.hops.len() as u32).map(NodeIndex);
         all.filter(|node| self.is_for(nodes, *node)).collect()
     }
-}
-
-pub(crate) fn distribution(
-    name: &str,
-    unit: &str,
-    from: &Histogram<u64>,
-    per_unit: f64,
-) -> Distribution {
-    let count = from.len();
-    let mut points = Vec::new();
-    let mut so_far = 0;
-    for step in from.iter_recorded() {
-        so_far += step.count_since_last_iteration();
-        points.push((step.value_iterated_to() as f64 / per_unit, so_far as f64 / count as f64));
-    }
-    Distribution { name: name.into(), unit: unit.into(), count, points }
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use rs2p_mesh::Mesh;
-use rs2p_simnet::{Evidence, Loss, NodeIndex, Queued, World};
+use rs2p_simnet::{Evidence, Loss, Queued, World};
 use rs2p_wire::MessageId;
 
 use super::broadcasts::{Broadcasts, Missed};
+use crate::harness::evidence::names;
 
 /// Which broadcasts of this phase which nodes missed, and what became of their copies.
 pub(super) fn missed(world: &World<Mesh>, broadcasts: &Broadcasts<MessageId>) -> Option<Evidence> {
@@ -75,12 +76,6 @@ fn missed_by(missed: &Missed<'_, MessageId>) -> String {
         "broadcast {mark:08x}, sent by {from} at {at:.3} s, did not reach {count} of {audience} nodes: \
          {names}"
     )
-}
-
-fn names(nodes: &[NodeIndex]) -> String {
-    let names: Vec<_> = nodes.iter().take(SHOWN).map(ToString::to_string).collect();
-    let more = if nodes.len() > SHOWN { ", .." } else { "" };
-    format!("{}{more}", names.join(", "))
 }
 
 /// The first four bytes of an id, as traces show them.

@@ -22,11 +22,9 @@ use rs2p_simnet::{
 use rs2p_wire::MessageId;
 use serde::Deserialize;
 
-pub(crate) use broadcasts::{distribution, histogram};
-
 use crate::describe;
-use crate::population::Population;
-use crate::traffic::{ENDLESS, Traffic};
+use crate::harness::population::Population;
+use crate::harness::traffic::{ENDLESS, Traffic};
 use broadcasts::Broadcasts;
 
 type Boxed = Box<dyn Tamper<Mesh> + Send>;

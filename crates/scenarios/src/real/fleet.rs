@@ -13,7 +13,7 @@ use super::launch::Launch;
 use super::place::Place;
 use super::process::{Line, Process};
 use super::{RealError, now};
-use crate::population::Population;
+use crate::harness::population::Population;
 
 /// The processes, by number.
 #[derive(Debug)]

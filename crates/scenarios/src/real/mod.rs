@@ -33,7 +33,7 @@ pub use interrupts::Interrupts;
 pub use runner::RealRunner;
 pub(crate) use values::{to_json, to_value};
 
-use crate::population::Population as _;
+use crate::harness::population::Population as _;
 use crate::{ChordLayer, KadLayer, MeshLayer, Protocols, SyncLayer};
 use launch::Launch;
 use netns::Netns;

@@ -12,7 +12,7 @@ use rs2p_simnet::{
 
 use super::fleet::{Fleet, News};
 use super::{Interrupts, RealError, RealLayer, Users as _};
-use crate::population::Population as _;
+use crate::harness::population::Population as _;
 
 /// A network of processes, with its users and its faults.
 pub(super) struct Processes<'a, L: RealLayer> {

@@ -8,6 +8,7 @@ use rs2p_simnet::{Evidence, NodeIndex};
 use super::replicas::Replicas;
 use super::truth::{Key, Truth, WriteId};
 use super::verdict::Suspect;
+use crate::harness::evidence::{MOMENT, names};
 
 /// The first key of which nodes hold different things.
 pub(super) fn disagreement(
@@ -67,7 +68,7 @@ pub(super) fn late(
     let write = truth.write(id);
     let took = now.saturating_sub(write.at).as_secs_f64();
     let fact = format!("{node} received {} under key {key}", described(truth, Some(id)));
-    let during = write.at..now + Duration::from_micros(1);
+    let during = write.at..now + MOMENT;
     Evidence::new(during).node(node).node(write.by).fact(format!("{fact} after {took:.3} s"))
 }
 
@@ -81,15 +82,6 @@ fn described(truth: &Truth, id: Option<WriteId>) -> String {
     let write = truth.write(id);
     let what = if write.is_deletion { "deletion" } else { "value" };
     format!("the {what} that {} wrote at {:.3} s", write.by, write.at.as_secs_f64())
-}
-
-fn names(nodes: &[NodeIndex]) -> String {
-    const SHOWN: usize = 3;
-    let names: Vec<_> = nodes.iter().take(SHOWN).map(ToString::to_string).collect();
-    match nodes.len().saturating_sub(SHOWN) {
-        0 => names.join(", "),
-        more => format!("{} and {more} more nodes", names.join(", ")),
-    }
 }
 
 /// A write reaches all nodes, or is repaired by a comparison, within this time.

@@ -17,7 +17,6 @@ mod verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{Identity, NodeId, OutFrame, Time};
 use rs2p_mesh::{MeshInit, NodeEvent};
@@ -29,10 +28,9 @@ use rs2p_sync::{Meta, Replica, SyncConfig, SyncEvent, SyncNode, WriteError};
 use serde::Deserialize;
 
 use crate::describe;
-use crate::findings::Findings;
-use crate::mesh::{distribution, histogram};
-use crate::storage::Saved;
-use crate::traffic::{ENDLESS, Traffic};
+use crate::harness::findings::Findings;
+use crate::harness::storage::Saved;
+use crate::harness::traffic::{ENDLESS, Traffic};
 use leases::Leases;
 use persistence::{Disks, SAVED};
 use phase::Phase;
@@ -69,8 +67,6 @@ pub struct SyncLayer {
     phase: Phase,
     /// Bytes over links and records from comparisons, before this phase.
     before: (u64, u64),
-    /// How long it took until a node held a write, in microseconds.
-    times: Histogram<u64>,
     /// The first key that counts for each figure of the phase that should be 0.
     suspects: BTreeMap<&'static str, Suspect>,
     findings: Findings,
@@ -149,11 +145,10 @@ impl SyncLayer {
         if before.last != Some(id) {
             let write = self.truth.write(id);
             if write.by != node && world.is_steady_since(node, write.at) {
-                let took = (world.sim.elapsed() - write.at).as_micros() as u64;
-                self.times.saturating_record(took);
-                self.phase.times.saturating_record(took);
+                let took = world.sim.elapsed() - write.at;
+                self.phase.times.record_time(took);
                 let late = || evidence::late(node, key, &self.truth, id, world.sim.elapsed());
-                self.findings.note_slow("times", Duration::from_micros(took), late);
+                self.findings.note_slow("times", took, late);
             }
         }
         Ok(())
@@ -227,9 +222,8 @@ impl Trial for SyncLayer {
             truth: Truth::default(),
             replicas: Replicas::default(),
             leases: Leases::default(),
-            phase: Phase::new(Duration::ZERO),
+            phase: Phase::default(),
             before: (0, 0),
-            times: histogram(),
             suspects: BTreeMap::new(),
             findings: Findings::default(),
         }
@@ -288,7 +282,7 @@ impl Trial for SyncLayer {
     }
 
     fn begin(&mut self, world: &World<SyncNode>) {
-        self.phase = Phase::new(world.sim.elapsed());
+        self.phase.begin(world.sim.elapsed());
         self.findings.clear();
         self.before = (world.sim.counts().bytes, repaired(world));
     }
@@ -430,8 +424,7 @@ impl Trial for SyncLayer {
     }
 
     fn distributions(&self) -> Vec<Distribution> {
-        let times = distribution("from a write to another node", "ms", &self.times, 1e3);
-        vec![times].into_iter().filter(|it| it.count > 0).collect()
+        self.phase.distributions()
     }
 
     fn position(&self, node: NodeIndex) -> f64 {

@@ -9,7 +9,7 @@ use rs2p_sync::{Replica, SyncNode};
 use super::leases::Leases;
 use super::replicas::{Held, Replicas};
 use super::truth::{Key, Record, Truth, WriteId};
-use crate::storage::{Follower, Saved};
+use crate::harness::storage::{Follower, Saved};
 
 pub(super) const SAVED: &str = "what is on the disk of a node is there after a restart";
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
+use rs2p_simnet::Distribution;
 
 use super::verdict::Verdict;
-use crate::mesh::histogram;
+use crate::harness::samples::Samples;
 
 /// What has happened in a phase. All times are since the start of the run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Phase {
     since: Duration,
     pub(super) acknowledged: u64,
@@ -19,15 +19,19 @@ pub(super) struct Phase {
     pub(super) failed: u64,
     /// Since when all nodes have held the same.
     alike_since: Option<Duration>,
-    /// From each write to each other node that holds it, in microseconds.
-    pub(super) times: Histogram<u64>,
+    /// From each write to each other node that holds it.
+    pub(super) times: Samples,
 }
 
 impl Phase {
-    pub(super) fn new(since: Duration) -> Self {
-        let (acknowledged, refused, failed) = (0, 0, 0);
-        let times = histogram();
-        Self { since, acknowledged, refused, failed, alike_since: None, times }
+    /// The next phase begins.
+    pub(super) fn begin(&mut self, since: Duration) {
+        *self = Self { since, times: self.times.carry_over(), ..Self::default() };
+    }
+
+    /// The charts of the whole run.
+    pub(super) fn distributions(&self) -> Vec<Distribution> {
+        self.times.of_times("from a write to another node").into_iter().collect()
     }
 
     /// All nodes hold the same now, or they do not.
@@ -64,12 +68,7 @@ impl Phase {
         if let Some(bytes) = bytes.filter(|_| self.acknowledged > 0) {
             figures.insert("bytes", bytes as f64 / self.acknowledged as f64);
         }
-        if !self.times.is_empty() {
-            let millis = |micros: u64| micros as f64 / 1e3;
-            figures.insert("p50_ms", millis(self.times.value_at_quantile(0.5)));
-            figures.insert("p99_ms", millis(self.times.value_at_quantile(0.99)));
-            figures.insert("max_ms", millis(self.times.max()));
-        }
+        figures.extend(self.times.times(&["p50_ms", "p99_ms", "max_ms"]));
         figures
     }
 }

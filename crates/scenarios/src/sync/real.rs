@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_simnet::{Broken, Distribution, NodeIndex};
 use serde_json::{Value, json};
@@ -13,8 +12,7 @@ use super::replicas::{Held, Replicas};
 use super::truth::{Key, NUMBER, Record, Truth, WriteId, filler};
 use super::users::{Operation, Workload};
 use super::{Options, SyncLayer, UNWRITTEN, Verdict, verdict};
-use crate::mesh::{distribution, histogram};
-use crate::population::Population as _;
+use crate::harness::population::Population as _;
 use crate::real::{Fleet, RealLayer, Times, Users};
 
 impl RealLayer for SyncLayer {
@@ -71,7 +69,6 @@ pub(crate) struct SyncUsers {
     /// Keys of such a list. It can be newer than the next events of the node, which are then ignored.
     listed: BTreeSet<(NodeIndex, Key)>,
     phase: Phase,
-    times: Histogram<u64>,
 }
 
 impl SyncUsers {
@@ -96,9 +93,8 @@ impl SyncUsers {
         self.truth.learn(id, node);
         self.replicas.set(node, key, Held { last: Some(id), is_live: true });
         if before.last != Some(id) && by != node && fleet.is_steady_since(node, at) {
-            let took = fleet.now().saturating_sub(at).as_micros() as u64;
-            self.times.saturating_record(took);
-            self.phase.times.saturating_record(took);
+            let took = fleet.now().saturating_sub(at);
+            self.phase.times.record_time(took);
         }
         Ok(())
     }
@@ -158,13 +154,12 @@ impl Users<SyncLayer> for SyncUsers {
             items: BTreeMap::new(),
             restarted: BTreeMap::new(),
             listed: BTreeSet::new(),
-            phase: Phase::new(Duration::ZERO),
-            times: histogram(),
+            phase: Phase::default(),
         }
     }
 
     fn begin(&mut self, fleet: &Fleet) {
-        self.phase = Phase::new(fleet.now());
+        self.phase.begin(fleet.now());
     }
 
     fn act(&mut self, fleet: &mut Fleet, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
@@ -273,7 +268,6 @@ impl Users<SyncLayer> for SyncUsers {
     }
 
     fn distributions(&self) -> Vec<Distribution> {
-        let times = distribution("from a write to another node", "ms", &self.times, 1e3);
-        vec![times].into_iter().filter(|it| it.count > 0).collect()
+        self.phase.distributions()
     }
 }

@@ -10,7 +10,8 @@ use rs2p_sync::{Replica, SyncNode, WriteError};
 use serde::Deserialize;
 
 use super::truth::{Key, Truth, WriteId, numbered, numbered_delta};
-use crate::population::Population;
+use crate::harness::population::Population;
+use crate::harness::workload::{choose, number, short_text, size};
 
 /// What users do: they write.
 #[derive(Clone, Debug, Deserialize)]
@@ -25,42 +26,22 @@ pub struct Workload {
     size: Spread<u64>,
     /// In how many of a hundred writes users let alone what others have leased: they leave it to
     /// the one who has.
-    #[serde(default = "most")]
+    #[serde(default = "number::<90>")]
     respect: u32,
     /// How often what is written is a whole value, a change to one, the end of one, or the same
     /// once more: shares of their sum.
-    #[serde(default = "six")]
+    #[serde(default = "number::<6>")]
     set: u32,
-    #[serde(default = "two")]
+    #[serde(default = "number::<2>")]
     delta: u32,
-    #[serde(default = "one")]
+    #[serde(default = "number::<1>")]
     delete: u32,
-    #[serde(default = "one")]
+    #[serde(default = "number::<1>")]
     renew: u32,
     /// How long a node has to be there for its user to write. One that has just come has not heard
     /// of all leases yet.
     #[serde(default)]
     settled: Option<Spread<Span>>,
-}
-
-fn short_text() -> Spread<u64> {
-    Spread::between(8, 64)
-}
-
-fn most() -> u32 {
-    90
-}
-
-fn six() -> u32 {
-    6
-}
-
-fn two() -> u32 {
-    2
-}
-
-fn one() -> u32 {
-    1
 }
 
 /// What a user does.
@@ -99,7 +80,7 @@ impl Workload {
         let keys = self.keys.draw(seed, "keys").clamp(1, Truth::MAX_KEYS.into());
         let key = rng.random_range(0..keys) as Key;
         let operation = self.operation(rng);
-        let size = rng.random_range(self.size.least()..=self.size.most());
+        let size = size(rng, self.size);
         let respects = rng.random_range(0..100) < self.respect;
         if (respects || operation == Operation::Renew)
             && let Some(owner) = owner_of(node, key).filter(|owner| is_free(*owner))
@@ -111,7 +92,7 @@ impl Workload {
         } else {
             Operation::Set
         };
-        Some(Plan { node, key, operation, size: usize::try_from(size).unwrap_or(usize::MAX) })
+        Some(Plan { node, key, operation, size })
     }
 
     fn operation(&self, rng: &mut Xoshiro256PlusPlus) -> Operation {
@@ -121,15 +102,7 @@ impl Workload {
             (self.delete, Operation::Delete),
             (self.renew, Operation::Renew),
         ];
-        let sum: u32 = shares.iter().map(|(share, _)| *share).sum();
-        let mut at = rng.random_range(0..sum.max(1));
-        for (share, operation) in shares {
-            if at < share {
-                return operation;
-            }
-            at -= share;
-        }
-        Operation::Set
+        choose(rng, &shares).unwrap_or(Operation::Set)
     }
 }
 

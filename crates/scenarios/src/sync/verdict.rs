@@ -7,7 +7,7 @@ use rs2p_simnet::{Broken, NodeIndex};
 use super::BACK;
 use super::replicas::{Held, Replicas};
 use super::truth::{Key, Truth, WriteId, bits};
-use crate::population::Population;
+use crate::harness::population::Population;
 
 /// What became of all writes, by the nodes that count.
 #[derive(Clone, Debug, Default)]
