@@ -11,17 +11,27 @@ use crate::workspace::Workspace;
 #[command(after_help = "Examples:\n  \
     cargo xtask bench\n  \
     cargo xtask bench wire\n  \
+    cargo xtask bench --peers\n  \
     cargo xtask bench wire -- decode --quick    # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
     /// Only this benchmark of benches/.
     name: Option<String>,
-    /// Words handed on to criterion.
+    /// Compare encrypted nodes with rust-libp2p's gossipsub and with chitchat, in place of the others.
+    #[arg(long, conflicts_with = "name")]
+    peers: bool,
+    /// Words handed on to the benchmark.
     #[arg(last = true, value_name = "WORDS")]
     words: Vec<String>,
 }
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let root = &workspace.root;
+    if args.peers {
+        let peers = "--release --manifest-path benches/peers/Cargo.toml --target-dir target/peers";
+        // Not pinned: gossipsub wakes a timer thread for each message, which would interrupt its nodes.
+        let step = Step::new("bench peers", &format!("cargo run {peers} --"));
+        return Ok(args.words.iter().fold(step, Step::arg).run(root)?);
+    }
     let targets = workspace.benches().into_iter().flat_map(|package| &package.targets);
     let all: Vec<_> = targets.filter(|t| t.kind == "bench").map(|t| t.name.as_str()).collect();
     let chosen = match args.name.as_deref() {

@@ -121,6 +121,7 @@ impl Check {
             Self::Format => vec![
                 step("cargo fmt --all --check"),
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
+                step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
             ],
             Self::Lints => {
                 vec![step(&format!("cargo clippy {EVERYTHING} --all-targets -- -D warnings"))]
