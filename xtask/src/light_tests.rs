@@ -11,26 +11,16 @@ use std::process::{Command, ExitCode};
 use crate::step::Step;
 
 /// The test programs that do gain from optimization, by the name of their crate.
-const HEAVY: [&str; 11] = [
-    "bootstrap",
-    "bytestag",
-    "byzantine",
-    "chaos",
-    "chord",
-    "damage",
-    "memory",
-    "mesh",
-    "rs2p_store",
-    "scenarios",
-    "sync",
-];
+const HEAVY: [&str; 7] =
+    ["bootstrap", "byzantine", "chaos", "damage", "memory", "rs2p_store", "scenarios"];
 
 /// `cargo test` with these arguments. Cargo keeps its results apart from those of a plain `cargo test`.
 pub(crate) fn cargo_test(name: &str, arguments: &str) -> Step {
     let mut step = Step::new(name, &format!("cargo test {arguments}"));
     if cfg!(target_os = "linux") {
-        // The compiler takes a tenth less time when its allocator, jemalloc, uses huge pages.
-        step = step.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+        // The compiler takes less time when its allocator, jemalloc, uses huge pages and keeps them.
+        step =
+            step.env("MALLOC_CONF", "thp:always,metadata_thp:always,narenas:1,dirty_decay_ms:-1");
     }
     match env::current_exe() {
         Ok(program) => step.env("RUSTC_WORKSPACE_WRAPPER", program.to_string_lossy()),
@@ -71,7 +61,7 @@ mod tests {
             |line: &str| is_light_test(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(is_light("--crate-name rs2p_mesh src/lib.rs --test"));
         assert!(!is_light("--crate-name rs2p_mesh src/lib.rs --crate-type lib"));
-        assert!(!is_light("--crate-name mesh tests/mesh/main.rs --test"));
+        assert!(!is_light("--crate-name chaos tests/chaos.rs --test"));
         assert!(!is_light("-vV"));
     }
 }
