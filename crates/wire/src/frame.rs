@@ -118,7 +118,8 @@ impl Frame {
     #[must_use]
     pub fn compressed(&self, method: Compression) -> Bytes {
         let mut frame = vec![0; LENGTH];
-        if !method.compress(&self.plain[LENGTH..], &mut frame) {
+        // Without its digest, a frame can become shorter than a receiver accepts.
+        if !method.compress(&self.plain[LENGTH..], &mut frame) || frame.len() < FRAME_HEAD {
             return self.plain.clone();
         }
         let length = (frame.len() - LENGTH) as u32;
