@@ -16,7 +16,7 @@ pub(crate) enum Links {
     Compressed,
     /// With a network key, but without signed broadcasts.
     Encrypted,
-    /// As it is by default with a network key.
+    /// With a network key of format 1, which signs each broadcast.
     Signed,
 }
 
