@@ -1,10 +1,10 @@
-//! What the DHT costs: nodes on real sockets in one process, each with links to the others, and
+//! What the DHT costs: nodes with a network key in one process, each with links to the others, and
 //! values written and read from all of them.
 //!
-//! `cargo bench -p rs2p --bench chord` uses two cores. The floor is a question and an answer of the
+//! `cargo bench -p rs2p-benches --bench chord` uses two cores. The floor is a question and an answer of the
 //! same sizes between two sockets, one at a time and sixteen at a time.
 //!
-//! `cargo bench -p rs2p --bench chord -- mixed` does so in a ring with py2p nodes, which `cargo xtask
+//! `cargo bench -p rs2p-benches --bench chord -- mixed` does so in a ring with py2p nodes, which `cargo xtask
 //! interop` installs.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]
@@ -40,7 +40,7 @@ fn main() {
     if !std::env::args().any(|word| word == "--bench") {
         // `cargo test` only wants to know whether it runs.
         runtime().block_on(async {
-            let nodes = nodes::start(3).await;
+            let nodes = nodes::start(3, true).await;
             for load in [load::puts(&nodes, 30, 4, VALUE).await, load::gets(&nodes, 30, 4).await] {
                 assert_eq!(load.failed, 0);
             }
@@ -57,7 +57,7 @@ fn main() {
     runtime().block_on(async {
         for at_once in [1, 16] {
             let count = if at_once == 1 { ALONE } else { TOGETHER };
-            let nodes = nodes::start(NODES).await;
+            let nodes = nodes::start(NODES, true).await;
             show(
                 &format!("put, {at_once} at once"),
                 &load::puts(&nodes, count, at_once, VALUE).await,
@@ -70,7 +70,7 @@ fn main() {
 
 /// In a ring with py2p nodes, all in processes of their own, on the same cores.
 async fn mixed() {
-    let nodes = nodes::start(OURS).await;
+    let nodes = nodes::start(OURS, false).await;
     let mut olds = Vec::new();
     for node in nodes.iter().take(THEIRS) {
         olds.push(old::start(node).await);

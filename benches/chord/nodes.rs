@@ -1,12 +1,16 @@
 //! The ring that is measured.
 
-use rs2p::chord::ChordSocket;
+use rs2p::chord::{ChordSocket, NetworkKey};
 
-/// Starts members, and waits until each has the lease of its final range.
-pub(crate) async fn start(count: usize) -> Vec<ChordSocket> {
+/// Starts members, and waits until each has the lease of its final range. With `has_key`, they are in a
+/// trusting network.
+pub(crate) async fn start(count: usize, has_key: bool) -> Vec<ChordSocket> {
     let mut nodes: Vec<ChordSocket> = Vec::with_capacity(count);
+    let key = NetworkKey::generate().unwrap().with_signatures(false);
     for _ in 0..count {
-        let node = ChordSocket::builder().creates(nodes.is_empty()).start().await.unwrap();
+        let builder = ChordSocket::builder().creates(nodes.is_empty());
+        let builder = if has_key { builder.key(key.clone()) } else { builder };
+        let node = builder.start().await.unwrap();
         if let Some(first) = nodes.first() {
             node.connect(first.address().unwrap()).await.unwrap();
         }
