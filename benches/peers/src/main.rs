@@ -7,6 +7,8 @@ mod gossipsub;
 mod rs2p;
 
 use std::error::Error;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::runtime::Builder;
@@ -28,8 +30,13 @@ struct Broadcasts {
 }
 
 impl Broadcasts {
+    /// Distinct, and not compressible: only rs2p would compress it.
     fn payload(self, number: u32) -> Vec<u8> {
-        let mut payload = vec![7; self.bytes];
+        static NOISE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+            let hasher = RandomState::new();
+            (0..128).flat_map(|word| hasher.hash_one(word).to_le_bytes()).collect()
+        });
+        let mut payload = NOISE[..self.bytes].to_vec();
         payload[..4].copy_from_slice(&number.to_be_bytes());
         payload
     }
