@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
 use portmapper::{Client, Config, Protocol};
@@ -39,6 +40,10 @@ pub struct PortMapping {
     running: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
+
+// A panic cannot leave its channels in an invalid state, and released programs may rely on these traits.
+impl UnwindSafe for PortMapping {}
+impl RefUnwindSafe for PortMapping {}
 
 impl PortMapping {
     /// Begins to ask for the port at which the node listens, in the background. The node runs whether there is
