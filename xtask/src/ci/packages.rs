@@ -76,7 +76,15 @@ impl User<'_> {
         }
         let url = format!("file://{repository}");
         self.run_example("git", example, &format!("{{ git = '{url}' }}"))?;
-        self.run_program("git", &["--git", &url, PROGRAM])
+        // Cargo takes the build of an earlier snapshot for current, unless its profile differs.
+        let units = 256 + process::id();
+        let setting = |it: &Package| {
+            format!("--config=profile.dev.package.{}.codegen-units={units}", it.name)
+        };
+        let settings: Vec<_> = self.workspace.published().map(setting).collect();
+        let mut arguments = vec!["--git", &url, PROGRAM];
+        arguments.extend(settings.iter().map(String::as_str));
+        self.run_program("git", &arguments)
     }
 
     fn unpack(&self, package: &Package) -> Result {
