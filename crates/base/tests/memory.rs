@@ -24,7 +24,7 @@ use rs2p_wire::{Compression, Message};
 use talk::Talk;
 use tokio::io::AsyncWrite;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use ways::{Peer, Way};
 
 /// In MiB.
@@ -153,6 +153,15 @@ impl Target {
         Self::answer(&mut self.lines).parse().unwrap()
     }
 
+    /// Returns the number of links. A dial ends before the node has accepted and opened the link.
+    async fn wait_for_links(&mut self, wanted: usize) -> usize {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        while self.links() < wanted && Instant::now() < deadline {
+            sleep(Duration::from_millis(20)).await;
+        }
+        self.links()
+    }
+
     /// The most memory that the node has used, in MiB.
     fn peak(&self) -> u64 {
         let status =
@@ -235,7 +244,7 @@ async fn a_node_under_attack_stays_small() {
         // Nearly `max_links`. With a key, a link holds more, and the limit is for the peers that a mesh accepts.
         let wanted = if way.key { 512 } else { 928 };
         let _peers = unfinished_frames(way, node.address, wanted).await;
-        let (links, peak) = (node.links(), node.peak());
+        let (links, peak) = (node.wait_for_links(wanted).await, node.peak());
         println!("{links} links, {peak} MiB");
         assert!(links >= wanted && peak < LIMIT, "unfinished frames");
     }
