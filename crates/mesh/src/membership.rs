@@ -136,9 +136,9 @@ impl Membership {
 #[derive(Debug)]
 struct Opening {
     to: Endpoint,
-    /// The node that it is meant for, if not for whoever is there.
+    /// The expected id of the peer. `None` accepts any node.
     node: Option<NodeId>,
-    /// Whether that is an rs2p node for sure.
+    /// Whether the peer is known to be an rs2p node.
     is_strict: bool,
     /// Calls that wait for it.
     calls: Vec<Call>,

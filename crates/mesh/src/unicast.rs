@@ -324,7 +324,7 @@ impl Unicast {
         membership.dial_known(cx, address, id);
     }
 
-    /// Somebody knows a node with this node's id, and that is not where this one is.
+    /// Handles a report that a node at another address has this node's id.
     fn look_at_duplicate(
         &mut self,
         cx: &mut Cx,
@@ -377,7 +377,7 @@ fn read_answer(cx: &Cx, message: &Message) -> Option<(Vec<u8>, (Endpoint, NodeId
     Some((request.text_bytes()?.to_vec(), read_listed(&found)?))
 }
 
-/// When nobody has answered a request so long, it is repeated in js2p's form.
+/// The node repeats a request in js2p's encoding if no answer arrives within this time.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Addresses dialled for one message or search. Anyone may answer a request, and with anything.
 const MAX_DIALS: u8 = 4;

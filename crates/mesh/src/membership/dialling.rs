@@ -116,7 +116,7 @@ impl Membership {
         self.dial(cx, to, Some(node).filter(|_| !is_open), Vec::new())
     }
 
-    /// Dials one node, or whoever is there.
+    /// Dials an address, and optionally expects a certain node id there.
     fn dial(
         &mut self,
         cx: &mut Cx,
