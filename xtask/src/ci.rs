@@ -10,10 +10,10 @@ use std::error::Error;
 use clap::ValueEnum;
 
 use crate::step::{Step, now};
-use crate::tools;
 use crate::workspace::Workspace;
+use crate::{test, tools};
 
-/// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages.
+/// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages, long tests.
 ///
 /// Runs all steps even if one fails, and ends with a summary. Any warning is a failure. A step
 /// whose tool is missing is skipped, but fails if the variable CI is `true`. `.ci/tools` installs
@@ -50,6 +50,8 @@ enum Check {
     Macos,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
+    /// The tests that take minutes each: those in modules named `long`.
+    Long,
     /// Licences and sources of dependencies.
     Deny,
     /// Security advisories of dependencies; downloads the RustSec database.
@@ -138,6 +140,7 @@ impl Check {
                     .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
             ],
             Self::Api => vec![step("cargo xtask api")],
+            Self::Long => vec![test::long(workspace)],
             Self::Features => return features::check(workspace),
             Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
             Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),

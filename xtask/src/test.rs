@@ -53,6 +53,12 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
     report.finish()
 }
 
+/// The ignored tests in modules named `long`. They run one at a time, because each keeps the machine busy.
+pub(crate) fn long(workspace: &Workspace) -> Step {
+    let arguments = format!("{} --no-fail-fast --tests -- --ignored long::", workspace.selection());
+    test_step("long", &arguments).env("RUST_TEST_THREADS", "1")
+}
+
 /// Runs the tests with legacy peers during the build. They mostly wait, but fail under load, so the build
 /// has the lowest priority meanwhile.
 fn build_beside_interop(
