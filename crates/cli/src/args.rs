@@ -1,16 +1,23 @@
 //! The commands of `rs2p`. The options of a node are declared in [`settings`](crate::settings).
 
+mod groups;
+
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
 use rs2p_base::NodeId;
 use rs2p_chord::Bootstrap;
 
-use crate::control::Verb;
+use crate::control::{Prompted, Verb};
 use crate::session::CommandSpec;
 use crate::settings::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions, node_name};
 use crate::{chord, doctor, kad, mesh, sync};
+
+/// The command line, with its commands in groups.
+pub(crate) fn command() -> clap::Command {
+    groups::grouped(Cli::command())
+}
 
 /// Shared state without a server: run a peer-to-peer node, or command one that runs.
 #[derive(Debug, Parser)]
@@ -25,10 +32,10 @@ A dictionary that all nodes share:
   rs2p -n sync get colour                 # from a script: reads it from the node that runs
 
 Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for files, `rs2p mesh` for
-messages.
+messages. `rs2p help COMMAND` describes a command.
 
-Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reached or running, 4 no such key, 7 leased
-to another node or changed by it, 8 incompatible network, 130 interrupted."
+Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node is reached, runs or answers, 4 no such key,
+7 leased to another node or changed by it, 8 incompatible network, 130 interrupted."
 )]
 pub(crate) struct Cli {
     /// Name of the running node that a command is for; needed only if several run
@@ -85,6 +92,9 @@ pub(crate) enum Command {
     Seed(SeedOptions),
     #[command(flatten)]
     Node(Verb),
+    // After `Node`, whose declarations have priority.
+    #[command(flatten)]
+    Prompted(Prompted),
     /// Create the key of an encrypted network, which all its nodes need; replace it, or exclude nodes.
     #[command(after_help = "\
 Example:
@@ -329,8 +339,6 @@ Examples:
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]

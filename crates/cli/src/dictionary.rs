@@ -105,10 +105,7 @@ pub(crate) const fn on_key(
 pub(crate) async fn run(dictionary: &dyn Dictionary, call: Call<'_>) -> Option<Answer> {
     Some(match call.name {
         "popitem" => popitem(dictionary).await,
-        "ls" => list(dictionary, call.words.first().map_or("", String::as_str)).await,
-        "keys" => dictionary.keys().await.map(|keys| key_list("keys", &keys)),
-        "len" => count(dictionary).await,
-        "values" | "items" | "copy" => whole(dictionary, call).await,
+        "ls" | "keys" | "len" | "values" | "items" | "copy" => whole(dictionary, call).await,
         "update" => update(dictionary, call.words).await,
         "get" | "set" | "del" | "pop" | "delta" => one_key(dictionary, call).await,
         _ => return None,
@@ -175,14 +172,18 @@ async fn count(dictionary: &dyn Dictionary) -> Answer {
     Ok(Output::reply("len").field("len", count).line([plain_line(count.to_string())]))
 }
 
-/// All values. The reply counts as a failure if some may be missing.
+/// A command on all keys. The reply counts as a failure if some may be missing.
 async fn whole(dictionary: &dyn Dictionary, call: Call<'_>) -> Answer {
     let before = gap(dictionary, call).await?;
-    let output = items(dictionary, call.name).await?;
+    let output = match call.name {
+        "ls" => list(dictionary, call.words.first().map_or("", String::as_str)).await?,
+        "keys" => key_list("keys", &dictionary.keys().await?),
+        "len" => count(dictionary).await?,
+        name => items(dictionary, name).await?,
+    };
     let gap = if before.is_some() { before } else { gap(dictionary, call).await? };
     let Some(gap) = gap else { return Ok(output) };
-    let text = format!("keys may be missing: {gap}");
-    Ok(output.field("incomplete", &*text).line([remark(text)]).fails(ErrorKind::Failed))
+    Ok(output.incomplete(&format!("keys may be missing: {gap}")))
 }
 
 /// Why the node may lack records of its network.

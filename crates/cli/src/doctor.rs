@@ -3,12 +3,13 @@
 mod local;
 mod remote;
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use rs2p_base::Endpoint;
 use serde_json::json;
 
+use crate::control::Deadline;
 use crate::failure::Failure;
 use crate::network;
 use crate::session::{ErrorKind, Output, Style, shows_colours};
@@ -32,6 +33,9 @@ pub(crate) struct Args {
     /// Print one JSON object
     #[arg(long)]
     json: bool,
+
+    #[command(flatten)]
+    deadline: Deadline,
 }
 
 /// What a check has found.
@@ -141,14 +145,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     runtime.block_on(async {
         match &args.target {
             Some(target) => remote::check(&mut report, target, args.subnet.as_deref(), key).await,
-            None => local::check(&mut report).await,
+            None => local::check(&mut report, args.deadline.timeout).await,
         }
     });
     runtime.shutdown_background();
-    let (output, mut out) = (report.to_output(), io::stdout());
+    let (output, out) = (report.to_output(), io::stdout());
     let coloured = out.is_terminal() && shows_colours(&out);
     let text = if args.json { output.to_json() } else { output.to_text(coloured) };
-    out.write_all(text.as_bytes()).map_err(Failure::failed)?;
+    crate::stdout::write(text)?;
     let is_wrong = report.0.iter().any(|check| check.finding == Finding::Wrong);
     if is_wrong { Err(Failure::command(ErrorKind::Failed, None)) } else { Ok(()) }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::session::ErrorKind;
+use crate::session::{ErrorKind, Output};
 
 /// An end that is not a good one. Each kind has an exit status of its own.
 #[derive(Debug)]
@@ -56,6 +56,18 @@ impl Failure {
             Self::Child(status) => *status,
             Self::Interrupted => 130,
         }
+    }
+
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Command(kind, _) => *kind,
+            _ => ErrorKind::of_status(self.status().into()),
+        }
+    }
+
+    /// The error object for programs; nothing when the failure has been printed.
+    pub(crate) fn to_output(&self) -> Option<Output> {
+        self.text().map(|text| Output::error(text, self.kind(), ""))
     }
 
     /// What to say about it; nothing when the user knows.

@@ -5,10 +5,11 @@
 //! name takes commands. [`folders`] chooses the name of a node that has none. No folder is ever deleted.
 
 mod folders;
+mod presence;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -16,8 +17,10 @@ use etcetera::base_strategy::{BaseStrategy as _, choose_native_strategy};
 
 use crate::failure::Failure;
 use folders::{file_name, is_unused, names};
+use presence::{lock, runs_in};
 
 pub(crate) use folders::Start;
+pub(crate) use presence::{Presence, ShortPath, file_id, names_in, socket_in};
 
 /// What a node asks for when it looks for its place.
 #[derive(Clone, Debug)]
@@ -47,9 +50,9 @@ pub(crate) struct Home {
     pub(crate) store: Option<PathBuf>,
     /// The folder that records how the node was started.
     folder: Option<PathBuf>,
-    /// Where commands are taken; nothing where there is no place for it.
-    pub(crate) socket: Option<PathBuf>,
-    _locks: Vec<File>,
+    /// Its name among the running nodes; nothing where there is no place for a socket.
+    pub(crate) presence: Option<Presence>,
+    _folder_lock: Option<File>,
 }
 
 impl Home {
@@ -69,6 +72,8 @@ impl Home {
                 places.data = None;
             }
         }
+        let usable = places.socket_directories().into_iter().find(|it| make_private(it).is_ok());
+        places.runtime = usable.unwrap_or(places.runtime);
         if let Err(error) = make_private(&places.runtime) {
             // Services often have no such directory, and work without.
             tracing::warn!(
@@ -126,38 +131,36 @@ impl Places {
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty());
         let runtime = runtime.map(PathBuf::from).or_else(session);
         let runtime = runtime.map(|directory| directory.join(PROGRAM));
-        let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join("run")));
+        let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join(RUN)));
         let runtime = runtime.unwrap_or_else(|| std::env::temp_dir().join(PROGRAM));
         Self { data, runtime }
     }
 
-    /// The names that nodes had here since the machine was started, in order: some may run.
-    pub(crate) fn known(&self) -> Vec<String> {
-        let entries = fs::read_dir(&self.runtime).into_iter().flatten().flatten();
-        let name = |entry: fs::DirEntry| {
-            entry.file_name().to_str()?.strip_suffix(LOCK).map(ToOwned::to_owned)
-        };
-        let mut names: Vec<_> = entries.filter_map(name).collect();
+    /// Where nodes are found: the runtime directory, and one that all logins of the user share.
+    pub(crate) fn socket_directories(&self) -> Vec<PathBuf> {
+        let shared = self.data.as_ref().map(|data| data.join(RUN));
+        let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let shared = shared.filter(|shared| resolved(shared) != resolved(&self.runtime));
+        std::iter::once(self.runtime.clone()).chain(shared).collect()
+    }
+
+    /// The names of the running nodes, in order.
+    pub(crate) fn running(&self) -> Vec<String> {
+        let directories = self.socket_directories();
+        let mut names: Vec<_> = directories.iter().flat_map(|it| names_in(it)).flatten().collect();
         names.sort_by_key(|name| (name.len(), name.clone()));
+        names.dedup();
         names
     }
 
     /// Whether a node of this name runs.
     pub(crate) fn is_running(&self, name: &str) -> bool {
-        matches!(lock(&self.runtime.join(format!("{name}{LOCK}"))), Ok(None))
-    }
-
-    /// Where the node of this name takes commands.
-    pub(crate) fn socket(&self, name: &str) -> PathBuf {
-        if cfg!(windows) {
-            return PathBuf::from(format!(r"\\.\pipe\{PROGRAM}-{name}"));
-        }
-        self.runtime.join(format!("{name}.sock"))
+        self.socket_directories().iter().any(|directory| runs_in(directory, name))
     }
 
     /// A place for a node that no other process can command.
     fn without_socket(&self, request: &Request<'_>, name: String) -> Result<Home, Failure> {
-        let (mut store, mut locks) = (None, Vec::new());
+        let (mut store, mut held) = (None, None);
         match (&request.keep, &self.data) {
             (Keep::File(path), _) => store = Some(path.clone()),
             (Keep::Folder, Some(data)) => {
@@ -168,12 +171,12 @@ impl Places {
                         format!("a node named `{name}` is running already: choose another --name");
                     Failure::Failed(text)
                 })?;
-                locks.push(locked);
+                held = Some(locked);
                 store = Some(folder.join(request.start.kind));
             }
             _ => {}
         }
-        Ok(Home { name, store, folder: None, socket: None, _locks: locks })
+        Ok(Home { name, store, folder: None, presence: None, _folder_lock: held })
     }
 
     /// A free place; nothing if the name asked for is taken.
@@ -235,23 +238,13 @@ impl Places {
         store: Option<PathBuf>,
         folder: Option<File>,
     ) -> io::Result<Option<Home>> {
-        let Some(held) = lock(&self.runtime.join(format!("{name}{LOCK}")))? else {
-            return Ok(None);
-        };
-        let locks = folder.into_iter().chain([held]).collect();
-        let socket = Some(self.socket(name));
-        Ok(Some(Home { name: name.to_owned(), store, folder: None, socket, _locks: locks }))
-    }
-}
-
-/// An exclusive lock on a file, which ends with the process at the latest; nothing if another
-/// process has it.
-fn lock(path: &Path) -> io::Result<Option<File>> {
-    let file = OpenOptions::new().create(true).write(true).truncate(false).open(path)?;
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Ok(None),
-        Err(TryLockError::Error(error)) => Err(error),
+        Ok(Presence::claim(name, self.socket_directories())?.map(|presence| Home {
+            name: name.to_owned(),
+            store,
+            folder: None,
+            presence: Some(presence),
+            _folder_lock: folder,
+        }))
     }
 }
 
@@ -269,5 +262,5 @@ fn make_private(directory: &Path) -> io::Result<()> {
 /// Names this program's directories.
 const PROGRAM: &str = "rs2p";
 
-/// Ends the name of the file that a running node locks.
-const LOCK: &str = ".lock";
+/// The socket directory within the data directory.
+const RUN: &str = "run";

@@ -1,6 +1,6 @@
 //! `rs2p inspect`: one thing taken apart, as one JSON object.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 
 use rs2p_base::NetworkId;
 use rs2p_chord::Table;
@@ -23,7 +23,7 @@ pub(crate) fn run(what: &Inspect) -> Result<(), Failure> {
         Inspect::Key { key } => key::parse(key).map(|key| json!({ "positions": positions(&key) })),
     };
     let found = found.map_err(Failure::Failed)?;
-    writeln!(io::stdout(), "{found}").map_err(Failure::failed)
+    crate::stdout::write(format!("{found}\n"))
 }
 
 /// A frame within the limits that a node has by default: what a node would say to it.

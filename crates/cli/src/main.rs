@@ -9,6 +9,7 @@
 
 mod args;
 mod chord;
+mod classify;
 mod control;
 mod dictionary;
 mod doctor;
@@ -24,12 +25,14 @@ mod network;
 mod pages;
 mod session;
 mod settings;
+mod stdout;
 mod sync;
 mod text;
 mod transfer;
 mod words;
 
 use std::env;
+use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use crate::args::{Cli, Command};
@@ -37,14 +40,18 @@ use crate::failure::Failure;
 use crate::session::CommandSpec;
 
 fn main() -> ExitCode {
-    // Wrong usage ends here, with exit status 2.
-    let cli = settings::parse(env::args_os(), |name| env::var_os(name));
-    let cli = cli.unwrap_or_else(|error| error.exit());
-    match run(cli) {
+    let result = match settings::parse(env::args_os(), |name| env::var_os(name)) {
+        Ok(cli) => run(cli),
+        // Wrong usage ends here, with exit status 2.
+        Err(error) if error.use_stderr() => error.exit(),
+        Err(help) => help.print().map_err(|error| stdout::lost(&error)),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if let Some(text) = failure.text() {
-                eprintln!("error: {text}");
+                // If this fails as well, the status remains.
+                let _ = writeln!(io::stderr(), "error: {text}");
             }
             ExitCode::from(failure.status())
         }
@@ -59,6 +66,7 @@ fn run(Cli { node, command }: Cli) -> Result<(), Failure> {
         Command::Kad(options) => kad::run(&options),
         Command::Seed(options) => chord::run(&options.into()),
         Command::Node(verb) => control::run(verb, node),
+        Command::Prompted(command) => control::run(control::Verb::Prompted(command), node),
         Command::Network(args) => network::run(&args.command),
         Command::Doctor(args) => doctor::run(&args),
         Command::Inspect(args) => inspect::run(&args.what),
@@ -66,6 +74,9 @@ fn run(Cli { node, command }: Cli) -> Result<(), Failure> {
         Command::Man { directory } => pages::manual(&directory),
     }
 }
+
+/// The names of the layers. A seed is a `chord` node.
+const LAYERS: [&str; 4] = ["sync", "chord", "kad", "mesh"];
 
 /// The commands of a running node, by the name of its layer.
 fn commands_of(layer: &str) -> Vec<&'static CommandSpec> {

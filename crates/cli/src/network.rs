@@ -4,7 +4,7 @@ mod key_file;
 mod rotate;
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(crate) fn run(command: &NetworkCommand) -> Result<(), Failure> {
         NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
         NetworkCommand::Rotate(args) => rotate::run(args)?,
     };
-    io::stdout().write_all(text.as_bytes()).map_err(Failure::failed)
+    crate::stdout::write(text)
 }
 
 fn new_network(file: &Path, signs: bool) -> Result<String, Failure> {

@@ -1,7 +1,6 @@
 //! What packagers install beside the program: completion scripts and manual pages.
 
 use std::fs;
-use std::io::{self, Write as _};
 use std::path::Path;
 
 use clap::CommandFactory as _;
@@ -14,7 +13,7 @@ use crate::failure::Failure;
 pub(crate) fn completions(shell: Shell) -> Result<(), Failure> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "rs2p", &mut script);
-    io::stdout().write_all(&script).map_err(Failure::failed)
+    crate::stdout::write(script)
 }
 
 /// Writes a page for the program and one for each of its commands.

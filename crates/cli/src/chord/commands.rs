@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::ChordNode;
 use super::place::{NO_RING, standing};
+use crate::classify::Classify as _;
 use crate::dictionary::{Answer, Dictionary, Item, Replicas, on, on_key, parse_key, read, written};
 use crate::session::{CommandError, CommandSpec, Completes, ErrorKind, Output, Style};
 use crate::words;
@@ -74,7 +75,8 @@ impl ChordNode {
     pub(super) async fn join(&self) -> Answer {
         let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
             let (waited, reason) = (JOINING.as_secs(), standing(&self.socket.status()?));
-            return Err(format!("still joining after {waited} s: {reason}").into());
+            let text = format!("still joining after {waited} s: {reason}");
+            return Err(CommandError::new(ErrorKind::Timeout, text));
         };
         joined?;
         Ok(Output::reply("join").line([done("this node stores for the network")]))
@@ -83,12 +85,12 @@ impl ChordNode {
     pub(super) async fn unjoin(&self) -> Answer {
         let membership = self.socket.status()?.membership;
         let lost = self.socket.unjoin().await?;
-        let line = match (membership, lost) {
-            (Membership::Leeching, _) => done("this node stores nothing anyway"),
-            (_, 0) => done("all records are handed over"),
-            (_, lost) => (Style::Bad, format!("{lost} records were not handed over in time")),
-        };
-        Ok(Output::reply("unjoin").field("lost", lost).line([line]))
+        let output = Output::reply("unjoin").field("lost", lost);
+        Ok(match (membership, lost) {
+            (Membership::Leeching, _) => output.line([done("this node stores nothing anyway")]),
+            (_, 0) => output.line([done("all records are handed over")]),
+            (_, lost) => output.incomplete(&format!("{lost} records were not handed over in time")),
+        })
     }
 }
 
@@ -156,13 +158,9 @@ impl Dictionary for ChordNode {
 }
 
 pub(super) fn refused(error: ChordError) -> CommandError {
-    let kind = match error {
-        ChordError::Write(WriteError::Absent) => ErrorKind::NotFound,
-        ChordError::Write(WriteError::Conflict) => ErrorKind::Conflict,
-        _ => ErrorKind::Failed,
-    };
     // The library's advice does not name the options of this program.
-    CommandError::new(kind, error.to_string().replace(&Unavailable::NoRoute.to_string(), NO_RING))
+    let text = error.to_string().replace(&Unavailable::NoRoute.to_string(), NO_RING);
+    CommandError::new(error.kind(), text)
 }
 
 fn expected(what: &str, word: &str) -> CommandError {

@@ -1,36 +1,37 @@
 //! One command to a running node, and its answer on standard output.
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use super::connection::Connection;
 use super::progress::Bar;
 use super::verbs::Target;
 use crate::failure::Failure;
-use crate::home::Places;
 use crate::session::{Output, printable, shows_colours};
+use crate::stdout;
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     let mut bar = Bar::default();
+    let mut printed = Ok(());
     let answer = node.ask(words, |event| {
         if target.json {
-            print(event.to_json().as_bytes());
+            if printed.is_ok() {
+                printed = stdout::write(event.to_json());
+            }
         } else if !target.quiet {
             bar.show(event);
         }
     });
     let answer = answer.await;
     bar.finish();
-    answer.and_then(|answer| finish(target, &answer))
+    finish(target, &answer?).and(printed)
 }
 
 /// Prints events until the node ends.
 pub(super) async fn watch(target: &Target, words: &[String]) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     let reply = node.ask(words, |_| {}).await?;
     if reply.kind().is_some() {
         return finish(target, &reply);
@@ -45,27 +46,18 @@ pub(super) async fn watch(target: &Target, words: &[String]) -> Result<(), Failu
             },
             (false, false) => change(&output),
         };
-        match write(text.as_bytes()) {
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
-            written => written.map_err(unwritable)?,
-        }
+        stdout::write(text)?;
     }
     Err(node.ended())
 }
 
 /// Ends a node, and waits until its process has let go of its files.
 pub(super) async fn stop(target: &Target) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     let answer = node.ask(&["stop"], |_| {}).await?;
-    let places = Places::of_this_machine();
-    while places.is_running(&node.node) {
-        tokio::time::sleep(GLANCE).await;
-    }
+    node.wait_for_end().await?;
     finish(target, &answer)
 }
-
-/// How often to look whether a node has ended.
-const GLANCE: Duration = Duration::from_millis(20);
 
 /// A change for scripts: `set`, key and value, or `del` and the key, separated by tabs.
 fn change(output: &Output) -> String {
@@ -82,7 +74,7 @@ fn change(output: &Output) -> String {
 pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
     let error = answer.get("error").and_then(Json::as_str);
     if target.json {
-        deliver(answer.to_json().as_bytes())?;
+        stdout::write(answer.to_json().as_bytes())?;
     } else if error.is_none() && !target.quiet {
         let (data, remarks) = answer.to_data();
         let is_terminal = io::stdout().is_terminal();
@@ -91,17 +83,17 @@ pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
             // Values come from the network, and may hold anything.
             let text = String::from_utf8_lossy(&data);
             for line in text.lines() {
-                deliver((printable(line) + "\n").as_bytes())?;
+                stdout::write((printable(line) + "\n").as_bytes())?;
             }
         } else if is_terminal {
-            deliver(answer.to_text(shows_colours(&io::stdout())).as_bytes())?;
+            stdout::write(answer.to_text(shows_colours(&io::stdout())).as_bytes())?;
         } else if let Some(text) = answer.get("value").and_then(Json::as_str).filter(|_| target.raw)
         {
-            deliver(text.as_bytes())?;
+            stdout::write(text.as_bytes())?;
         } else {
-            deliver(&data)?;
+            stdout::write(&data)?;
         }
-        if answer.kind().is_some() {
+        if answer.kind().is_some() && (!is_terminal || is_value) {
             // Nobody may read remarks.
             let _ = io::stderr().write_all(remarks.as_bytes());
         }
@@ -122,33 +114,11 @@ pub(super) fn check(answer: &Output) -> Result<(), Failure> {
 /// Prints the summary of a long command. Scripts see its text only if it `is_notable`.
 pub(super) fn report(target: &Target, summary: &Output, is_notable: bool) -> Result<(), Failure> {
     if target.json {
-        return deliver(summary.to_json().as_bytes());
+        return stdout::write(summary.to_json().as_bytes());
     }
     if !target.quiet && (is_notable || io::stderr().is_terminal()) {
         // Nobody may read remarks.
         let _ = io::stderr().write_all(summary.to_text(false).as_bytes());
     }
     Ok(())
-}
-
-/// Writes an answer to standard output. A reader such as `head` may stop early.
-fn deliver(data: &[u8]) -> Result<(), Failure> {
-    match write(data) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        written => written.map_err(unwritable),
-    }
-}
-
-fn unwritable(error: io::Error) -> Failure {
-    Failure::Failed(format!("cannot write to standard output: {error}"))
-}
-
-/// Writes to standard output; `false` when nobody reads it any more.
-pub(super) fn print(data: &[u8]) -> bool {
-    write(data).is_ok()
-}
-
-fn write(data: &[u8]) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    out.write_all(data).and_then(|()| out.flush())
 }

@@ -1,6 +1,6 @@
 //! The prompt of a node that runs in another process.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use super::connection::Connection;
 use super::verbs::Target;
 use crate::failure::Failure;
 use crate::session::{
-    CANDIDATES, Editor, ErrorKind, Format, Input, Inputs, LAST_WORDS, Output, Printer, Terminal,
-    WATCH, is_interactive, read_input, shows_colours,
+    CANDIDATES, Editor, ErrorKind, Format, Input, Inputs, Output, Printer, Terminal, WATCH,
+    is_interactive, read_input, shows_colours,
 };
 use crate::words;
 
 /// Reads commands and prints answers and events until the input or the node ends.
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     let commands = crate::commands_of(&node.layer);
     let (editor, above) =
         if !target.json && is_interactive() { Editor::open() } else { None }.unzip();
@@ -30,7 +30,8 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let mut inputs = match editor {
         Some(editor) => {
             // Completion asks the node by a connection of its own.
-            let helper = Arc::new(Mutex::new(Connection::open(Some(&node.node)).await?));
+            let helper = Connection::open(Some(&node.node), target.deadline.timeout).await?;
+            let helper = Arc::new(Mutex::new(helper));
             let runtime = tokio::runtime::Handle::current();
             editor.read(commands.clone(), move |of, begun| {
                 let words = [CANDIDATES.to_owned(), of.name().to_owned(), begun.to_owned()];
@@ -53,8 +54,10 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
     printer.print(Output::note(&text)).await;
     let result = converse(&mut node, &mut inputs, &printer, is_terminal).await;
-    printer.finish(LAST_WORDS).await;
-    result
+    // The node is not held up by a slow reader, so all output is waited for.
+    let written = printer.finish(None).await;
+    let is_script = !target.json && !io::stdin().is_terminal();
+    result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
 }
 
 async fn converse(
@@ -71,7 +74,7 @@ async fn converse(
         let typed = tokio::select! {
             output = node.next() => {
                 let Some(output) = output? else {
-                    return if stops { Ok(()) } else { Err(node.ended()) };
+                    return if stops && unanswered == 0 { Ok(()) } else { Err(node.ended()) };
                 };
                 if !output.is_event() {
                     waiting = None;
@@ -102,7 +105,12 @@ async fn converse(
         };
         let Some(name) = words.first() else { continue };
         if matches!(name.as_str(), "quit" | "exit") {
-            return Ok(());
+            // A script gets the answers to its earlier commands first.
+            if is_terminal {
+                return Ok(());
+            }
+            has_input = false;
+            continue;
         }
         let goes_on = commands.iter().any(|spec| spec.name == name && spec.in_background);
         stops |= name == "stop";

@@ -1,21 +1,36 @@
-//! The connection of a client to a running node.
+//! The connection of a client to a running node. No call waits for a node that is frozen.
+//!
+//! The client asks the node for heartbeats, so a command can take as long as it needs, and silence
+//! for the time limit is a failure.
 
 use std::io;
+use std::time::Duration;
 
+use bytes::BytesMut;
 use interprocess::local_socket::tokio::Stream;
-use interprocess::local_socket::traits::tokio::Stream as _;
-use interprocess::local_socket::{GenericFilePath, ToFsName as _};
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
+use tokio::time::{Instant, timeout_at};
 
+use super::search;
 use crate::failure::Failure;
 use crate::home::Places;
-use crate::session::{MAX_LINE, Output, RECORDS};
+use crate::session::{ErrorKind, HEARTBEAT, MAX_LINE, Output, RECORDS};
 
 /// Commands go out, output comes in.
 pub(crate) struct Connection {
-    reader: Lines<BufReader<ReadHalf<Stream>>>,
+    reader: ReadHalf<Stream>,
     writer: WriteHalf<Stream>,
-    /// The layer of the node.
+    /// What was read and not returned yet.
+    received: BytesMut,
+    /// So many of those bytes contain no line ending.
+    searched: usize,
+    /// How long the node may be silent.
+    limit: Duration,
+    silent_since: Instant,
+    /// Nodes of earlier releases send none.
+    has_heartbeat: bool,
+    unanswered: usize,
+    /// The layer of the node; empty until it has answered.
     pub(crate) layer: String,
     /// The node's name.
     pub(crate) node: String,
@@ -23,84 +38,105 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Connects to the node of this name, or to the only one that runs.
-    pub(crate) async fn open(name: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) async fn open(name: Option<&str>, limit: Duration) -> Result<Self, Failure> {
         let places = Places::of_this_machine();
-        if let Some(name) = name {
-            let stream = connect(&places, name).await.map_err(|error| {
-                let running = running_nodes(&places.known());
-                Failure::Unreachable(match error.kind() {
-                    io::ErrorKind::PermissionDenied => {
-                        format!("the node `{name}` belongs to another user")
-                    }
-                    _ => format!(
-                        "no node named `{name}` is running here{running}. Start it with, for example: \
-                         rs2p sync --name {name}"
-                    ),
-                })
-            })?;
-            return Self::begin(stream, name.to_owned()).await;
-        }
-        let mut found = Vec::new();
-        for name in places.known() {
-            if let Ok(stream) = connect(&places, &name).await {
-                found.push((name, stream));
-            }
-        }
-        if found.len() > 1 {
-            let names: Vec<_> = found.iter().map(|(name, _)| &**name).collect();
-            return Err(Failure::Usage(format!(
-                "{} nodes are running here: choose one of {} with -n NAME, or with RS2P_NODE",
-                names.len(),
-                names.join(", ")
-            )));
-        }
-        let Some((name, stream)) = found.pop() else {
-            let text = "no node is running here. Start one in another terminal, for example a shared \
-                        dictionary: rs2p sync";
-            return Err(Failure::Unreachable(text.to_owned()));
+        let node = match name {
+            Some(name) => name.to_owned(),
+            None => search::only_node(&places)?,
         };
-        Self::begin(stream, name).await
-    }
-
-    async fn begin(stream: Stream, node: String) -> Result<Self, Failure> {
-        let (reader, writer) = tokio::io::split(stream);
-        let mut new =
-            Self { reader: BufReader::new(reader).lines(), writer, layer: String::new(), node };
-        new.send(&[RECORDS]).await?;
-        // Without the text for people, which it has not been asked for before.
-        if let Some(reply) = new.next().await? {
-            let layer = reply.get("layer").and_then(|layer| layer.as_str());
-            new.layer = layer.unwrap_or_default().to_owned();
+        let (reader, writer) = tokio::io::split(search::connect(&places, &node, limit).await?);
+        let mut new = Self {
+            reader,
+            writer,
+            received: BytesMut::new(),
+            searched: 0,
+            limit,
+            silent_since: Instant::now(),
+            has_heartbeat: false,
+            unanswered: 0,
+            layer: String::new(),
+            node,
+        };
+        let interval = (limit / HEARTBEATS).as_millis().to_string();
+        let mut reply = new.ask(&[RECORDS, &interval], |_| {}).await?;
+        new.has_heartbeat = reply.get("layer").is_some();
+        if !new.has_heartbeat {
+            reply = new.ask(&[RECORDS], |_| {}).await?;
         }
+        let layer = reply.get("layer").and_then(|layer| layer.as_str());
+        new.layer = layer.unwrap_or_default().to_owned();
         Ok(new)
     }
 
     /// Sends a command, word by word.
     pub(crate) async fn send(&mut self, words: &[impl AsRef<str>]) -> Result<(), Failure> {
         let words: Vec<_> = words.iter().map(AsRef::as_ref).collect();
-        let line = serde_json::json!(words).to_string() + "\n";
+        let line = serde_json::to_string(&words).map_err(Failure::failed)? + "\n";
         if line.len() > MAX_LINE {
             let text = format!("the command is over the limit of {MAX_LINE} bytes");
-            return Err(Failure::Failed(text));
+            return Err(Failure::command(ErrorKind::TooLarge, Some(&text)));
         }
-        self.send_line(&line).await
-    }
-
-    /// Sends what was typed.
-    pub(crate) async fn send_line(&mut self, line: &str) -> Result<(), Failure> {
-        self.writer.write_all(line.as_bytes()).await.map_err(|error| self.lost(&error))
+        if self.unanswered == 0 {
+            self.silent_since = Instant::now();
+        }
+        self.unanswered += 1;
+        let mut rest = line.as_bytes();
+        while !rest.is_empty() {
+            let deadline = self.silent_since + self.limit;
+            self.received.reserve(CHUNK);
+            // A node that is busy with earlier commands reads nothing, and still sends heartbeats.
+            let step = async {
+                tokio::select! {
+                    biased;
+                    written = self.writer.write(rest) => written.map(|count| (count, count)),
+                    read = self.reader.read_buf(&mut self.received) => read.map(|count| (count, 0)),
+                }
+            };
+            match until(deadline, step).await.ok_or_else(|| self.silent())? {
+                Ok((0, _)) => return Err(self.ended()),
+                Ok((_, written)) => rest = &rest[written..],
+                Err(error) => return Err(self.lost(&error)),
+            }
+            self.silent_since = Instant::now();
+        }
+        Ok(())
     }
 
     /// The next output; nothing once the node has ended. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Output>, Failure> {
-        match self.reader.next_line().await {
-            Ok(None) => Ok(None),
-            Ok(Some(line)) => Output::from_record(&line).map(Some).map_err(|error| {
-                let text =
-                    format!("the node `{}` answers with what is no JSON: {error}", self.node);
-                Failure::Failed(text)
-            }),
-            Err(error) => Err(self.lost(&error)),
+        while let Some(line) = self.next_line().await? {
+            let output = Output::from_record(&String::from_utf8_lossy(&line)).map_err(|error| {
+                let node = &self.node;
+                Failure::Failed(format!("the answer of the node `{node}` is not JSON: {error}"))
+            })?;
+            match output.get("event") {
+                Some(event) if event == HEARTBEAT => continue,
+                Some(_) => {}
+                None => self.unanswered = self.unanswered.saturating_sub(1),
+            }
+            return Ok(Some(output));
+        }
+        Ok(None)
+    }
+
+    async fn next_line(&mut self) -> Result<Option<BytesMut>, Failure> {
+        loop {
+            if let Some(at) = self.received[self.searched..].iter().position(|it| *it == b'\n') {
+                let length = std::mem::take(&mut self.searched) + at + 1;
+                return Ok(Some(self.received.split_to(length)));
+            }
+            self.searched = self.received.len();
+            self.received.reserve(CHUNK);
+            let read = self.reader.read_buf(&mut self.received);
+            let read = if self.has_heartbeat || self.unanswered > 0 {
+                until(self.silent_since + self.limit, read).await.ok_or_else(|| self.silent())?
+            } else {
+                read.await
+            };
+            if read.map_err(|error| self.lost(&error))? == 0 {
+                return Ok(None);
+            }
+            self.silent_since = Instant::now();
         }
     }
 
@@ -126,12 +162,35 @@ impl Connection {
             return Ok(());
         }
         let Self { node, layer, .. } = self;
-        Err(Failure::Usage(match layer.as_str() {
+        let text = match layer.as_str() {
             "sync" | "chord" => {
                 format!("the node `{node}` runs an older rs2p: restart it with this one")
             }
             _ => format!("`{node}` is a {layer} node: this command needs a sync or chord node"),
-        }))
+        };
+        Err(Failure::command(ErrorKind::Unsupported, Some(&text)))
+    }
+
+    /// Waits until the node has ended, and its process has released its files.
+    pub(super) async fn wait_for_end(mut self) -> Result<(), Failure> {
+        loop {
+            match self.next().await {
+                Ok(Some(_)) => {}
+                Err(failure) if failure.kind() == ErrorKind::Unresponsive => return Err(failure),
+                Ok(None) | Err(_) => break,
+            }
+        }
+        let limit = if self.has_heartbeat { self.limit } else { self.limit.max(HANDOVER) };
+        let (places, deadline) = (Places::of_this_machine(), Instant::now() + limit);
+        while places.is_running(&self.node) {
+            if Instant::now() > deadline {
+                let (node, limit) = (&self.node, humantime::format_duration(limit));
+                let text = format!("the node `{node}` is stopping, and still runs after {limit}");
+                return Err(Failure::command(ErrorKind::Unresponsive, Some(&text)));
+            }
+            tokio::time::sleep(search::POLL).await;
+        }
+        Ok(())
     }
 
     pub(crate) fn ended(&self) -> Failure {
@@ -141,13 +200,36 @@ impl Connection {
     fn lost(&self, error: &io::Error) -> Failure {
         Failure::Unreachable(format!("the connection to the node `{}` is lost: {error}", self.node))
     }
+
+    fn silent(&self) -> Failure {
+        let is_sent = self.unanswered > 0 && !self.layer.is_empty();
+        let text = format!(
+            "the node `{}` has not answered for {}: its process is suspended, overloaded, or has too many \
+             clients. {}\
+             --timeout raises the limit",
+            self.node,
+            humantime::format_duration(self.limit),
+            if is_sent { "The command may still take effect. " } else { "" },
+        );
+        Failure::command(ErrorKind::Unresponsive, Some(&text))
+    }
 }
 
-async fn connect(places: &Places, name: &str) -> io::Result<Stream> {
-    Stream::connect(places.socket(name).to_fs_name::<GenericFilePath>()?).await
+/// Waits until a deadline. If this process was suspended or busy itself, the deadline passes before
+/// the runtime has seen what has arrived, so the wait continues for a moment.
+async fn until<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+    let mut future = std::pin::pin!(future);
+    match timeout_at(deadline, &mut future).await {
+        Ok(done) => Some(done),
+        Err(_) => timeout_at(Instant::now() + search::POLL, future).await.ok(),
+    }
 }
 
-/// Names that may be worth a try.
-fn running_nodes(names: &[String]) -> String {
-    if names.is_empty() { String::new() } else { format!(" (known names: {})", names.join(", ")) }
-}
+/// Heartbeats within the time limit.
+const HEARTBEATS: u32 = 10;
+
+/// Bytes that are read at a time.
+const CHUNK: usize = 64 << 10;
+
+/// How long a node without heartbeats may take to hand over its records and end.
+const HANDOVER: Duration = Duration::from_secs(60);

@@ -12,11 +12,11 @@ use super::progress::meter;
 use super::verbs::Target;
 use crate::dictionary::{count_of_keys, remark};
 use crate::failure::Failure;
-use crate::session::{Output, Signals, printable};
+use crate::session::{ErrorKind, Output, Signals, printable};
 use crate::transfer::{EXPORT_PAGE, FORCE, Line};
 
 pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     node.require(EXPORT_PAGE).await?;
     let export = Export { node, force, shows_progress: !target.quiet, is_for_terminal: false };
     let Some(path) = path.filter(|path| *path != Path::new("-")) else {
@@ -112,5 +112,6 @@ impl Export {
 }
 
 fn unwritable(name: &str, error: &io::Error) -> Failure {
-    Failure::Failed(format!("the export is incomplete: cannot write to {name}: {error}"))
+    let text = format!("the export is incomplete: cannot write to {name}: {error}");
+    Failure::command(ErrorKind::Output, Some(&text))
 }

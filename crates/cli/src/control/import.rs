@@ -18,7 +18,7 @@ use crate::session::{Output, printable};
 use crate::transfer::{DROP_EXPIRY, FORCE, Flags, IMPORT_LINES};
 
 pub(super) async fn run(target: &Target, path: &Path, flags: Flags) -> Result<(), Failure> {
-    let mut node = Connection::open(target.node.as_deref()).await?;
+    let mut node = target.connect().await?;
     node.require(IMPORT_LINES).await?;
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };

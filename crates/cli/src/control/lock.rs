@@ -50,7 +50,7 @@ struct Lease {
 
 impl Lease {
     async fn new(target: &Target, key: &str) -> Result<Self, Failure> {
-        let node = Connection::open(target.node.as_deref()).await?;
+        let node = target.connect().await?;
         if node.layer != "sync" {
             let text = format!(
                 "the node `{}` is one of `rs2p {}`, which has no leases: locks need `rs2p sync`",

@@ -13,9 +13,13 @@ mod export;
 mod import;
 mod lock;
 mod progress;
+mod prompt;
+mod search;
 mod server;
+mod socket;
 mod verbs;
 
 pub(crate) use connection::Connection;
+pub(crate) use prompt::Prompted;
 pub(crate) use server::serve;
-pub(crate) use verbs::{Verb, run};
+pub(crate) use verbs::{Deadline, Verb, run};

@@ -1,69 +1,49 @@
 //! The node's side of the control socket.
 
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use interprocess::local_socket::tokio::Listener;
 use interprocess::local_socket::traits::tokio::Listener as _;
-use interprocess::local_socket::{GenericFilePath, ListenerOptions, ToFsName as _};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::codec::{FramedRead, LinesCodec};
 
-use crate::home::Home;
+use super::socket::SocketFile;
+use crate::home::Presence;
 use crate::session::{self, Host, Input, Inputs, Typed};
 
 /// Takes commands until it is dropped.
 pub(crate) struct Control {
     accepting: JoinHandle<()>,
-    path: PathBuf,
+    file: Arc<Mutex<Option<SocketFile>>>,
 }
 
-/// Listens for other processes. A node that cannot runs all the same, and says why.
-pub(crate) fn serve(home: &Home, host: Arc<Host>) -> Option<Control> {
-    let path = home.socket.clone()?;
-    match listen(&path) {
-        Ok(listener) => {
-            let accepting = tokio::spawn(accept(listener, host));
-            Some(Control { accepting, path })
+/// Listens for other processes. A node that cannot runs all the same, says why, and tries again.
+pub(crate) fn serve(presence: Presence, host: Arc<Host>) -> Control {
+    let mut file = SocketFile::new(presence);
+    let mut listener = file.restore();
+    let file = Arc::new(Mutex::new(Some(file)));
+    let shared = file.clone();
+    let accepting = tokio::spawn(async move {
+        let places = Arc::new(Semaphore::new(MAX_CLIENTS));
+        loop {
+            tokio::select! {
+                () = accept(listener.as_ref(), &places, &host) => {}
+                () = tokio::time::sleep(RESTORE) => {}
+            }
+            let mut file = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            listener = file.as_mut().and_then(SocketFile::restore).or(listener);
         }
-        Err(error) => {
-            tracing::warn!(
-                "other processes cannot command this node: {} cannot be opened: {error}",
-                path.display()
-            );
-            None
-        }
-    }
+    });
+    Control { accepting, file }
 }
 
-fn listen(path: &Path) -> io::Result<Listener> {
-    // The node holds the lock on this name: whatever is there is a leftover.
-    if cfg!(unix) {
-        let _ = std::fs::remove_file(path);
-    }
-    let options =
-        || Ok::<_, io::Error>(ListenerOptions::new().name(path.to_fs_name::<GenericFilePath>()?));
-    #[cfg(unix)]
-    {
-        use interprocess::os::unix::local_socket::ListenerOptionsExt as _;
-        match options()?.mode(0o600).create_tokio() {
-            // Its directory is closed to others, too.
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => {}
-            result => return result,
-        }
-    }
-    options()?.create_tokio()
-}
-
-async fn accept(listener: Listener, host: Arc<Host>) {
-    let places = Arc::new(Semaphore::new(MAX_CLIENTS));
-    loop {
-        // Never closed.
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+/// Serves connections for ever. Cancel safe.
+async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc<Host>) {
+    // The semaphore is never closed.
+    while let (Some(listener), Ok(place)) = (listener, places.clone().acquire_owned().await) {
         let stream = match listener.accept().await {
             Ok(stream) => stream,
             Err(error) => {
@@ -79,6 +59,7 @@ async fn accept(listener: Listener, host: Arc<Host>) {
             session::serve_process(host, read(reader), writer).await;
         });
     }
+    std::future::pending().await
 }
 
 /// The lines of a connection, as they come.
@@ -104,14 +85,15 @@ fn read(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -> Inputs {
 impl Drop for Control {
     fn drop(&mut self) {
         self.accepting.abort();
-        if cfg!(unix) {
-            let _ = std::fs::remove_file(&self.path);
-        }
+        drop(self.file.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 }
 
 /// Connections at the same time. Others wait.
 const MAX_CLIENTS: usize = 256;
+
+/// How often the node checks that its socket exists.
+const RESTORE: Duration = Duration::from_millis(500);
 
 /// How long to wait when the system accepts no connection.
 const AFTER_ERROR: Duration = Duration::from_millis(100);

@@ -7,13 +7,15 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use super::connection::Connection;
+use super::prompt::Prompted;
 use super::{ask, attach, export, import, lock};
 use crate::failure::Failure;
 use crate::settings::{Lease, expiry, node_name, timeout};
 use crate::transfer::Flags;
 
 /// Which node is meant, and how its answer is printed.
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct Target {
     /// Name of the running node; needed only if several run
     #[arg(short, long, value_name = "NAME", env = "RS2P_NODE", value_parser = node_name)]
@@ -27,9 +29,32 @@ pub(crate) struct Target {
     #[arg(short, long, conflicts_with = "json")]
     pub(crate) quiet: bool,
 
+    #[command(flatten)]
+    pub(crate) deadline: Deadline,
+
     /// Whether text is printed without a line ending of this program's.
     #[arg(skip)]
     pub(crate) raw: bool,
+}
+
+impl Target {
+    pub(super) async fn connect(&self) -> Result<Connection, Failure> {
+        Connection::open(self.node.as_deref(), self.deadline.timeout).await
+    }
+}
+
+// No doc comment: clap would show it as the description of each command.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    /// Fail if the node shows no sign of life for this long
+    #[arg(
+        long,
+        value_name = "DURATION",
+        env = "RS2P_CLIENT_TIMEOUT",
+        default_value = "15s",
+        value_parser = timeout
+    )]
+    pub(crate) timeout: Duration,
 }
 
 /// A command to a running node.
@@ -273,6 +298,8 @@ Example:
         #[command(flatten)]
         target: Target,
     },
+    #[command(skip)]
+    Prompted(Prompted),
 }
 
 /// Runs a command on a running node. `node` is the name that stands before the command.
@@ -280,13 +307,17 @@ pub(crate) fn run(mut verb: Verb, node: Option<String>) -> Result<(), Failure> {
     let target = verb.target();
     // The one beside the command may come from the environment.
     target.node = node.or(target.node.take());
-    let quiet = target.quiet;
+    let (quiet, json) = (target.quiet, target.json);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(Failure::failed)?;
     let result = runtime.block_on(carry_out(verb));
     runtime.shutdown_background();
+    if let Some(error) = result.as_ref().err().filter(|_| json).and_then(Failure::to_output) {
+        // Standard error and the exit status report the failure, too.
+        let _ = crate::stdout::write(error.to_json());
+    }
     result.map_err(|failure| if quiet { Failure::Child(failure.status()) } else { failure })
 }
 
@@ -309,7 +340,8 @@ impl Verb {
             | Self::Fetch { target, .. }
             | Self::Lock { target, .. }
             | Self::Attach { target }
-            | Self::Stop { target } => target,
+            | Self::Stop { target }
+            | Self::Prompted(Prompted { target, .. }) => target,
         }
     }
 }
@@ -361,12 +393,13 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
         }
         Verb::Attach { target } => return attach::run(&target).await,
         Verb::Stop { target } => return ask::stop(&target).await,
+        Verb::Prompted(command) => (command.target.clone(), command.words()?),
     };
     ask::ask(&target, &words).await
 }
 
 /// A value as the node reads it: what a file or standard input holds, byte by byte.
-fn value_word(word: String) -> Result<String, Failure> {
+pub(super) fn value_word(word: String) -> Result<String, Failure> {
     let unreadable = |what: &str, error| Failure::Failed(format!("cannot read {what}: {error}"));
     let bytes = if word == "-" {
         let mut bytes = Vec::new();
@@ -386,7 +419,7 @@ fn value_word(word: String) -> Result<String, Failure> {
 }
 
 /// A path as another process finds it.
-fn path_word(path: &Path) -> Result<String, Failure> {
+pub(super) fn path_word(path: &Path) -> Result<String, Failure> {
     let absolute = std::path::absolute(path).map_err(Failure::failed)?;
     absolute.into_os_string().into_string().map_err(|path| {
         Failure::Usage(format!("the path {} is not UTF-8", Path::new(&path).display()))

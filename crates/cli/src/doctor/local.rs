@@ -1,9 +1,11 @@
 //! This machine: where data is kept, and the nodes that run.
 
-use std::fs;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use rs2p_base::CloseReason;
 use rs2p_base::IpScope;
 use serde_json::Value as Json;
@@ -15,7 +17,7 @@ use crate::dictionary::bytes;
 use crate::home::Places;
 use crate::session::Output;
 
-pub(super) async fn check(report: &mut Report) {
+pub(super) async fn check(report: &mut Report, limit: Duration) {
     let places = Places::of_this_machine();
     match &places.data {
         Some(directory) => check_directory(report, "data", directory),
@@ -25,21 +27,31 @@ pub(super) async fn check(report: &mut Report) {
             "set HOME or XDG_DATA_HOME, or give nodes a file with --store",
         ),
     }
-    check_directory(report, "sockets", &places.runtime);
-    let mut any = false;
-    for name in places.known() {
-        if let Ok(mut node) = Connection::open(Some(&name)).await {
-            any = true;
-            match node.ask(&["status"], |_| {}).await {
-                Ok(status) => check_node(report, &name, &node.layer, &status),
-                Err(failure) => {
-                    let text = failure.text().unwrap_or("it does not answer").to_owned();
-                    report.wrong(&*name, text, "end its process and start it anew");
-                }
+    let directories = places.socket_directories();
+    let usable = directories.iter().find(|it| writable(it).is_ok()).unwrap_or(&places.runtime);
+    check_directory(report, "sockets", usable);
+    let names = places.running();
+    // All at once, so that frozen nodes do not add up their time limits.
+    let answers = join_all(names.iter().map(async |name| {
+        let mut node = Connection::open(Some(name), limit).await?;
+        node.ask(&["status"], |_| {}).await.map(|status| (node.layer, status))
+    }));
+    for (name, answer) in names.iter().zip(answers.await) {
+        match answer {
+            Ok((layer, status)) if status.kind().is_none() => {
+                check_node(report, name, &layer, &status)
+            }
+            Ok((_, error)) => {
+                let text = error.get("error").and_then(Json::as_str).unwrap_or("`status` fails");
+                report.wrong(name, text, "restart the node");
+            }
+            Err(failure) => {
+                let text = failure.text().unwrap_or("it does not answer");
+                report.wrong(name, text, "resume its process, or restart it");
             }
         }
     }
-    if !any {
+    if names.is_empty() {
         let advice = "start one, for example a shared dictionary: rs2p sync";
         report.doubtful("nodes", "no node is running here", advice);
     }
@@ -47,17 +59,18 @@ pub(super) async fn check(report: &mut Report) {
 
 /// Whether files can be made there, and how much room there is.
 fn check_directory(report: &mut Report, subject: &str, directory: &Path) {
-    let probe = directory.join(format!(".probe-{}", std::process::id()));
-    let written = fs::create_dir_all(directory).and_then(|()| fs::write(&probe, "rs2p"));
-    // If it is there, it is ours.
-    let _ = fs::remove_file(&probe);
     let shown = directory.display();
-    if let Err(error) = written {
-        let advice = "see to its owner and permissions, or choose another place with XDG_DATA_HOME";
-        return report.wrong(subject, format!("{shown} cannot be written: {error}"), advice);
-    }
-    match room(directory) {
-        Some(room) if room < LITTLE => report.wrong(
+    let existing = match writable(directory) {
+        Ok(existing) => existing,
+        Err(error) => {
+            let advice =
+                "check its owner and permissions, or choose another place with XDG_DATA_HOME";
+            return report.wrong(subject, format!("{shown} cannot be written: {error}"), advice);
+        }
+    };
+    match room(existing) {
+        // Sockets take no room, and their file system is often small.
+        Some(room) if room < LITTLE && subject == "data" => report.wrong(
             subject,
             format!("{shown} has {} left", bytes(room)),
             "free some room: nodes keep unsaved data in memory until there is some",
@@ -65,6 +78,12 @@ fn check_directory(report: &mut Report, subject: &str, directory: &Path) {
         Some(room) => report.good(subject, format!("{shown} can be written, {} free", bytes(room))),
         None => report.good(subject, format!("{shown} can be written")),
     }
+}
+
+/// Checks the directory, or the one in which a node would create it, and leaves nothing behind.
+fn writable(directory: &Path) -> io::Result<&Path> {
+    let existing = directory.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."));
+    tempfile::tempfile_in(existing).map(|_| existing)
 }
 
 /// Bytes that an ordinary user can still write there.

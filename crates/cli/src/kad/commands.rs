@@ -7,14 +7,14 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "ping",
         "ping HOST:PORT",
-        "who is there, and how far away",
+        "show the id and the response time of a node",
         (1, Some(1)),
         Completes::Addresses,
     ),
     CommandSpec::new(
         "join",
         "join HOST:PORT...",
-        "join the network by these nodes",
+        "join the network through these nodes",
         (1, None),
         Completes::Addresses,
     ),
@@ -28,9 +28,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     .needs_network()
     .in_background(),
     on_key("get", "get KEY [INDEX]", "a value under a key", (1, Some(2))).in_background(),
-    on_key("find", "find KEY", "the nodes nearest to a key", (1, Some(1))),
-    on_key("values", "values [KEY]", "what is under a key, or on this node", (0, Some(1))),
-    on_key("withdraw", "withdraw KEY [INDEX]", "keep a value no longer", (1, Some(2))),
+    on_key("find", "find KEY", "list the nodes nearest to a key", (1, Some(1))),
+    on_key("values", "values [KEY]", "list the values of a key, or of this node", (0, Some(1))),
+    on_key("withdraw", "withdraw KEY [INDEX]", "stop publishing a value", (1, Some(2))),
     CommandSpec::new(
         "share",
         "share [--hidden] PATH",
@@ -39,8 +39,14 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         Completes::Paths,
     )
     .in_background(),
-    CommandSpec::new("unshare", "unshare PATH", "stop sharing it", (1, Some(1)), Completes::Shared),
-    plain("shared", "the shared files, and their links"),
+    CommandSpec::new(
+        "unshare",
+        "unshare PATH",
+        "stop sharing a file or directory",
+        (1, Some(1)),
+        Completes::Shared,
+    ),
+    plain("shared", "list the shared files, and their links"),
     CommandSpec::new(
         "fetch",
         "fetch MAGNET [PATH]",
@@ -52,7 +58,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     .in_background(),
     plain(WAIT, "wait until put, get, share and fetch are done"),
     plain(CANCEL, "stop them"),
-    plain("table", "the nodes this one knows"),
+    plain("table", "list the nodes in the routing table"),
     CommandSpec::new(
         "backup",
         "backup FILE",
@@ -61,7 +67,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         Completes::Paths,
     ),
     plain("status", "how the node is doing"),
-    plain("id", "the node's own id"),
+    plain("id", "print the node's id"),
 ];
 
 /// A command without arguments, about this node alone.

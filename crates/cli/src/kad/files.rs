@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::nodes::explained;
 use super::progress_bar::{StageProgress, Step};
 use super::{KadNode, notice};
+use crate::classify::Classify as _;
 use crate::dictionary::{Answer, bytes};
 use crate::session::{CommandError, Output, Progress, Style};
 
@@ -71,7 +72,13 @@ impl KadNode {
         progress.print(lines.into_iter().fold(event, Output::line)).await;
         let unpublished = self.publish(path, &shared, progress).await?;
         let output = describe(Output::reply("share")).field("unpublished", unpublished);
-        let output = Skipped::of(&shared.notes, shared.notes_left_out).describe(output, &before);
+        let skipped = Skipped::of(&shared.notes, shared.notes_left_out);
+        let output = match (skipped.describe(output, &before), skipped.failures()) {
+            (output, 0) => output,
+            (output, count) => output.incomplete(&format!(
+                "the link lacks {count} of the entries: they are unreadable, have changed, or exceed a limit"
+            )),
+        };
         let line = match unpublished {
             0 => (Style::Good, "other nodes have a copy: this node can stop".to_owned()),
             count => {
@@ -162,7 +169,7 @@ impl KadNode {
         });
         let fetched = fetched.await.map_err(|error| match error {
             FetchError::Node(error) => explained(error),
-            error => error.into(),
+            error => error.classified(),
         })?;
         let path = fetched.path.strip_prefix(".").unwrap_or(&fetched.path);
         let output = Output::reply("fetch")
@@ -203,6 +210,12 @@ impl Skipped {
             kinds.entry(note.reason.kind()).or_insert_with(|| (0, note.clone())).0 += 1;
         }
         Self { total: notes.len() as u64 + more, kinds }
+    }
+
+    /// The entries that should have been shared. Others are left out on purpose.
+    fn failures(&self) -> u64 {
+        let kinds = ["unreadable", "changed", "too_large", "too_many", "too_deep"];
+        kinds.iter().filter_map(|kind| self.kinds.get(kind)).map(|(count, _)| count).sum()
     }
 
     /// Adds the numbers, and a line for each kind that was not described before.

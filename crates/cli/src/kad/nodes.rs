@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::files::place;
 use super::{KadNode, parse_key};
+use crate::classify::Classify as _;
 use crate::dictionary::{Answer, bytes};
 use crate::session::{CommandError, ErrorKind, Output, Span, Style, row};
 use crate::settings::dial_address;
@@ -207,12 +208,10 @@ pub(super) fn nodes(count: usize) -> String {
 /// What is said of a failed operation, in words that help at the command line.
 pub(super) fn explained(error: DhtError) -> CommandError {
     match error {
-        DhtError::Get(rs2p_bytestag::GetError::Alone) => {
-            "no node is known: `join HOST:PORT` joins a network".into()
-        }
-        DhtError::Get(rs2p_bytestag::GetError::Absent { .. }) => {
-            CommandError::new(ErrorKind::NotFound, error.to_string())
-        }
-        error => error.into(),
+        DhtError::Get(rs2p_bytestag::GetError::Alone) => CommandError::new(
+            ErrorKind::NoPeers,
+            "no node is known: `join HOST:PORT` joins a network",
+        ),
+        error => error.classified(),
     }
 }

@@ -8,18 +8,19 @@ use serde_json::{Value as Json, json};
 
 use super::nodes::{explained, nodes};
 use super::{KadNode, parse_key};
+use crate::classify::Classify as _;
 use crate::dictionary::{Answer, bytes};
-use crate::session::{CommandError, Output, Style};
+use crate::session::{CommandError, ErrorKind, Output, Style};
 
 impl KadNode {
     pub(super) async fn put(&self, words: &[String]) -> Answer {
         let value = value_of(&words[0]).await?;
         if value.len() > MAX_VALUE {
             let length = value.len();
-            return Err(format!(
+            let text = format!(
                 "a value of {length} bytes, where {MAX_VALUE} are the most: `share` it as a file"
-            )
-            .into());
+            );
+            return Err(CommandError::new(ErrorKind::TooLarge, text));
         }
         let id = ValueId::of(&value);
         let copies = match self.node.put(value).await {
@@ -28,7 +29,7 @@ impl KadNode {
             Err(DhtError::Put(PutError::Nowhere { refused, silent })) => {
                 Copies { refused, silent, ..Copies::default() }
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(error.classified()),
         };
         let text = match copies.stored + copies.had {
             0 => "  is kept here, and published as soon as a node takes it".to_owned(),
@@ -56,7 +57,7 @@ impl KadNode {
     pub(super) async fn values(&self, words: &[String]) -> Answer {
         let Some(word) = words.first() else { return self.values_here() };
         let key = parse_key(word)?;
-        let found = self.node.find_value(key, None).await?;
+        let found = self.node.find_value(key, None).await.map_err(explained)?;
         let list: Json = found
             .values
             .iter()
@@ -96,7 +97,7 @@ impl KadNode {
         Ok(match (values.is_empty(), more) {
             (true, _) => output.line([(Style::Faint, "there are none here".to_owned())]),
             (false, 0) => output,
-            (false, more) => output.line([(Style::Faint, format!("and {more} more"))]),
+            (false, more) => output.incomplete(&format!("{more} more values are not listed")),
         })
     }
 
@@ -104,7 +105,8 @@ impl KadNode {
         let (key, index) = parse_id(words)?;
         let id = ValueId { key, index: index.unwrap_or(key) };
         if !self.node.withdraw(id)? {
-            return Err(format!("no value of {key} with the index {} is here", id.index).into());
+            let text = format!("no value of {key} with the index {} is here", id.index);
+            return Err(CommandError::new(ErrorKind::NotFound, text));
         }
         let text = "kept here no longer; other nodes keep it until it expires, a day at the most";
         Ok(Output::reply("withdraw")
@@ -137,17 +139,20 @@ async fn value_of(word: &str) -> Result<Bytes, CommandError> {
     }
     let path = path.to_owned();
     let read = tokio::task::spawn_blocking(move || {
-        let failed = |reason: String| format!("{path}: {reason}");
+        let failed = |reason: String| CommandError::from(format!("{path}: {reason}"));
         let metadata = std::fs::metadata(&path).map_err(|error| failed(error.to_string()))?;
         if !metadata.is_file() {
             return Err(failed("is no file; `share` takes directories".to_owned()));
         }
         if metadata.len() > MAX_VALUE as u64 {
             let length = metadata.len();
-            return Err(failed(format!(
-                "has {length} bytes, where {MAX_VALUE} are the most of a value: `share {path}` \
+            return Err(CommandError::new(
+                ErrorKind::TooLarge,
+                format!(
+                    "{path}: has {length} bytes, where {MAX_VALUE} are the most of a value: `share {path}` \
                  shares it as a file"
-            )));
+                ),
+            ));
         }
         let mut value = Vec::new();
         let file = std::fs::File::open(&path).map_err(|error| failed(error.to_string()))?;
@@ -156,7 +161,7 @@ async fn value_of(word: &str) -> Result<Bytes, CommandError> {
         file.read_to_end(&mut value).map_err(|error| failed(error.to_string()))?;
         Ok(Bytes::from(value))
     });
-    Ok(read.await??)
+    read.await?
 }
 
 /// A value for people: text as such, the beginning of anything else.

@@ -20,6 +20,7 @@ use super::render::{message, place, sent};
 use super::status::{
     access, mismatch_fields, status_fields, status_lines, versions_json, versions_text,
 };
+use crate::classify::Classify;
 use crate::failure::Failure;
 use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Output, Style, name, row};
@@ -236,8 +237,13 @@ impl MeshPart {
         match name {
             "connect" => self.connect(&words[0]).await,
             "peers" => self.peers(),
-            "send" => Ok(sent("send", self.socket.send(packets()?).await?)),
-            "whisper" => Ok(sent("whisper", self.socket.whisper(packets()?).await?)),
+            "send" => {
+                Ok(sent("send", self.socket.send(packets()?).await.map_err(Classify::classified)?))
+            }
+            "whisper" => Ok(sent(
+                "whisper",
+                self.socket.whisper(packets()?).await.map_err(Classify::classified)?,
+            )),
             "reply" => self.reply(packets()?).await,
             "disconnect" => self.disconnect(&words[0]),
             "request_peers" => {
@@ -408,7 +414,7 @@ impl MeshPart {
     async fn reply(&self, packets: Vec<Value>) -> Result<Output, CommandError> {
         let last = self.memory().last.clone();
         let last = last.ok_or("no message has come yet that could be answered")?;
-        let id = self.socket.reply(&last, packets).await?;
+        let id = self.socket.reply(&last, packets).await.map_err(Classify::classified)?;
         let output = Output::reply("reply").field("id", id.to_string());
         let to = String::from_utf8_lossy(last.sender()).into_owned();
         Ok(output.line([(Style::Faint, "answered ".to_owned()), name(&to)]))

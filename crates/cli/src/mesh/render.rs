@@ -1,7 +1,5 @@
 //! What people and programs are output of a mesh.
 
-use std::fmt::Write as _;
-
 use rs2p_mesh::{PeerInfo, Receipt, Received};
 use rs2p_wire::{MainFlag, Value};
 
@@ -9,11 +7,12 @@ use crate::json;
 use crate::session::{Output, Style, name};
 
 pub(super) fn sent(command: &str, Receipt { id, peers, skipped }: Receipt) -> Output {
-    let mut peers = if peers == 1 { "1 peer".to_owned() } else { format!("{peers} peers") };
-    if skipped > 0 {
-        let _ = write!(peers, ", not to {skipped} that read too slowly");
-    }
+    let peers = if peers == 1 { "1 peer".to_owned() } else { format!("{peers} peers") };
     let output = Output::reply(command).field("id", id.to_string());
+    if skipped > 0 {
+        return output
+            .incomplete(&format!("sent to {peers}, not to {skipped} that read too slowly"));
+    }
     output.line([(Style::Faint, format!("sent to {peers}"))])
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::task::{AbortHandle, Id, JoinSet};
 
-use super::layer::ErrorKind;
+use super::error_kind::ErrorKind;
 use super::output::Output;
 
 /// What goes on, and the lines that it was given in.

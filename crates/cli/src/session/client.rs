@@ -12,10 +12,11 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinSet;
 
 use super::background::{Background, LAST_WAIT};
+use super::error_kind::ErrorKind;
 use super::help::{self, Built};
 use super::host::Host;
 use super::input::{Input, Inputs, Typed};
-use super::layer::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind};
+use super::layer::{Ahead, Call, CommandError, CommandSpec, Completes};
 use super::output::{Output, Style};
 use super::printer::{Format, Printer};
 use super::progress::Progress;
@@ -229,8 +230,11 @@ impl Client {
         let answer = match (name.as_str(), words) {
             (CANCEL, []) if spec.is_some() => Ok(self.cancel()),
             (WAIT, []) if spec.is_some() => self.wait().await?,
-            (RECORDS, []) if matches!(self.kind, Kind::Process) => {
+            (RECORDS, [] | [_]) if matches!(self.kind, Kind::Process) => {
                 self.printer = self.printer.with_format(Format::Records);
+                if let [interval] = words {
+                    super::heartbeat::start(self.host.clone(), self.printer.clone(), interval);
+                }
                 Ok(Output::reply(RECORDS).field("layer", self.host.layer.name()))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
@@ -514,5 +518,5 @@ pub(crate) const LOCK: &str = "lock";
 /// Lists words that complete an argument.
 pub(crate) const CANDIDATES: &str = "candidates";
 
-/// Adds the text for people to each object.
+/// Adds the text for people to each object, and with an interval starts heartbeats.
 pub(crate) const RECORDS: &str = "records";

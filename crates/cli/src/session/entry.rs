@@ -8,8 +8,9 @@ use futures_util::stream::FuturesUnordered;
 use super::Settings;
 use tokio::time::Instant;
 
+use super::error_kind::ErrorKind;
 use super::host::{Entry, Host};
-use super::layer::{Call, CommandError, ErrorKind};
+use super::layer::{Call, CommandError};
 use super::output::{Output, Span, Style};
 use super::printer::Printer;
 use super::progress::Progress;

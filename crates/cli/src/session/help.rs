@@ -1,6 +1,7 @@
 //! `help`, commands that every session has, and what to say of one that does not exist.
 
-use super::layer::{CommandError, CommandSpec, Completes, ErrorKind};
+use super::error_kind::ErrorKind;
+use super::layer::{CommandError, CommandSpec, Completes};
 use super::output::{Output, Style};
 
 /// A command that ends something.
@@ -78,6 +79,15 @@ pub(super) fn unknown(name: &str, commands: &[&CommandSpec]) -> CommandError {
         .filter(|(distance, known)| *distance <= 1 + known.len() / 4)
         .min();
     let meant = synonym.map(|(_, meant)| *meant).or(similar.map(|(_, known)| known));
+    let has_it = |layer: &&str| crate::commands_of(layer).iter().any(|spec| spec.name == name);
+    let layers: Vec<_> = crate::LAYERS.into_iter().filter(has_it).collect();
+    if !layers.is_empty() {
+        let layers = layers.join("` or `rs2p ");
+        let hint =
+            synonym.map(|(_, meant)| format!("; did you mean `{meant}`?")).unwrap_or_default();
+        let text = format!("this node has no command `{name}`: it needs `rs2p {layers}`{hint}");
+        return CommandError::new(ErrorKind::Unsupported, text);
+    }
     let name: String = name.chars().take(64).collect();
     let text = match meant {
         Some(meant) => format!("there is no command `{name}`: did you mean `{meant}`?"),
@@ -138,5 +148,6 @@ mod tests {
             assert!(meant(word).ends_with(&format!("did you mean `{name}`?")), "{}", meant(word));
         }
         assert!(meant("frobnicate").contains("`help`"));
+        assert!(meant("cas").ends_with("it needs `rs2p chord`"), "{}", meant("cas"));
     }
 }

@@ -8,6 +8,7 @@ use rs2p_base::net::{NetProblem, RecvError};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 
+use super::error_kind::ErrorKind;
 use super::output::Output;
 use super::progress::Progress;
 use crate::failure::Failure;
@@ -211,49 +212,6 @@ pub(crate) struct CommandError {
 impl CommandError {
     pub(crate) fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
         Self { text: text.into(), kind }
-    }
-}
-
-/// What kind of failure it was, by which scripts tell them apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorKind {
-    Failed,
-    Usage,
-    /// No node was reached.
-    Unreachable,
-    /// There is no such key.
-    NotFound,
-    /// Another node has the key's lease, or the key does not have the expected value.
-    Conflict,
-    OtherNetwork,
-    /// The node speaks another version. Unlike its network, that changes when it is upgraded.
-    OtherVersion,
-}
-
-impl ErrorKind {
-    const ALL: [Self; 6] = [
-        Self::Failed,
-        Self::Usage,
-        Self::Unreachable,
-        Self::NotFound,
-        Self::Conflict,
-        Self::OtherNetwork,
-    ];
-
-    /// The exit status of a program that fails so.
-    pub(crate) const fn status(self) -> u8 {
-        match self {
-            Self::Failed => 1,
-            Self::Usage => 2,
-            Self::Unreachable => 3,
-            Self::NotFound => 4,
-            Self::Conflict => 7,
-            Self::OtherNetwork | Self::OtherVersion => 8,
-        }
-    }
-
-    pub(crate) fn of_status(status: u64) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| u64::from(kind.status()) == status)
     }
 }
 

@@ -10,6 +10,8 @@ mod background;
 mod client;
 mod editor;
 mod entry;
+mod error_kind;
+mod heartbeat;
 mod help;
 mod host;
 mod input;
@@ -38,11 +40,11 @@ use host::Entry;
 
 pub(crate) use client::{CANCEL, CANDIDATES, LOCK, RECORDS, WAIT, WATCH};
 pub(crate) use editor::{Editor, Terminal};
+pub(crate) use error_kind::ErrorKind;
+pub(crate) use heartbeat::HEARTBEAT;
 pub(crate) use host::Host;
 pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as read_input};
-pub(crate) use layer::{
-    Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, Layer, event,
-};
+pub(crate) use layer::{Ahead, Call, CommandError, CommandSpec, Completes, Layer, event};
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
@@ -122,14 +124,16 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
         let printer = Printer::start(format, above);
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
         let request = settings.request();
-        let home = Home::open(&request)?;
+        let mut home = Home::open(&request)?;
         let layer = start(home.store.clone()).await?;
         home.record(&request.start);
         let host = Arc::new(Host::new(layer, home.name.clone()));
         // A node without one runs all the same.
-        let control = control::serve(&home, host.clone());
+        let control = home.presence.take().map(|presence| control::serve(presence, host.clone()));
         let session = Session { host, printer, settings };
         let result = session.run(signals, editor).await;
+        // The name last: `rs2p stop` waits for it, and a restart needs the folder.
+        drop(home);
         drop(control);
         result
     });
@@ -147,10 +151,15 @@ pub(crate) async fn serve_process(
     let printer = Printer::to_process(writer, Format::Json);
     let mut client = Client::new(host.clone(), printer.clone(), Kind::Process);
     let end = client.serve(&mut inputs).await;
-    printer.finish(LAST_WORDS).await;
-    if end == End::Stop {
+    if end == End::Stop && host.stopping().now_or_never().is_none() {
+        // The node ends after this answer, whether the client reads it or not.
+        let _ = timeout(LAST_WORDS, printer.flush()).await;
         host.stop();
+        // The connection, with its heartbeats, lasts as long as the process.
+        return std::future::pending().await;
     }
+    // The client notices an answer that is missing.
+    let _ = printer.finish(Some(LAST_WORDS)).await;
 }
 
 struct Session<'a> {
@@ -200,6 +209,11 @@ impl Session<'_> {
         let is_script =
             !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
         let failed = self.printer.failure().filter(|_| is_script && matches!(end, Ok(End::Quit)));
+        let limit = match end {
+            Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),
+            Ok(End::Quit) => None,
+            _ => Some(LAST_WORDS),
+        };
         let result = match end {
             Ok(End::Quit | End::Stop | End::NoInput) => {
                 match self.host.never_entered().or(failed) {
@@ -209,13 +223,12 @@ impl Session<'_> {
             }
             Ok(End::Interrupt) => Err(Failure::Interrupted),
             Ok(End::Signal(signal)) => signal.into_result(),
-            Ok(End::Unread) => {
-                Err(Failure::Failed("nobody reads standard output any more".to_owned()))
-            }
+            // The printer knows the reason.
+            Ok(End::Unread) => Ok(()),
             Ok(End::Failed) => Err(Failure::Failed("the node has stopped".to_owned())),
             Err(failure) => Err(failure),
         };
-        let ended = self.end(client, events).await;
+        let ended = self.end(client, events, limit).await;
         result.and(ended)
     }
 
@@ -225,17 +238,18 @@ impl Session<'_> {
         self,
         mut client: Client,
         events: tokio::task::JoinHandle<()>,
+        limit: Option<Duration>,
     ) -> Result<(), Failure> {
         let orderly = async {
             let closed = self.host.layer.close().await;
             // The events end with the node; only a reader that does not read can hold them up.
             let _ = timeout(LAST_WORDS, events).await;
-            self.printer.finish(LAST_WORDS).await;
-            closed
+            closed.and(self.printer.finish(limit).await)
         };
         tokio::select! {
             closed = orderly => closed,
-            () = client.signalled() => Ok(()),
+            // A script that is still printing has lost the rest.
+            () = client.signalled() => limit.map(drop).ok_or(Failure::Interrupted),
         }
     }
 }
@@ -246,4 +260,7 @@ fn is_terminal() -> bool {
 }
 
 /// How long the last output may take.
-pub(crate) const LAST_WORDS: Duration = Duration::from_secs(2);
+const LAST_WORDS: Duration = Duration::from_secs(2);
+
+/// How long a program may take to read the output after its `quit`.
+const LAST_ANSWERS: Duration = Duration::from_secs(30);

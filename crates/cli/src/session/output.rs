@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use super::layer::ErrorKind;
+use super::error_kind::ErrorKind;
 use crate::{json, key};
 
 /// What is printed, in both forms.
@@ -67,7 +67,7 @@ impl Output {
         if shown.len() < command.len() {
             shown.push('…');
         }
-        let output = Self::of("error", reason).field("command", shown).fails(kind);
+        let output = Self::of("error", reason).field("command", shown).fails(kind).with_kind();
         output.line([(Style::Bad, "error: ".to_owned()), (Style::Plain, reason.to_owned())])
     }
 
@@ -101,6 +101,17 @@ impl Output {
     /// The command was answered, and did not do what it is for.
     pub(crate) fn fails(self, kind: ErrorKind) -> Self {
         Self { kind: Some(kind), ..self }
+    }
+
+    /// The reply has only a part of the data, for this reason.
+    pub(crate) fn incomplete(self, reason: &str) -> Self {
+        let output = self.field("incomplete", reason).fails(ErrorKind::Incomplete).with_kind();
+        output.line([(Style::Faint, reason.to_owned())])
+    }
+
+    fn with_kind(self) -> Self {
+        let kind = serde_json::json!(self.kind);
+        self.field(KIND, kind)
     }
 
     /// Why the command did not do what it is for, if it did not.
@@ -140,8 +151,13 @@ impl Output {
     pub(crate) fn from_record(line: &str) -> Result<Self, serde_json::Error> {
         let mut json: Map<String, Json> = serde_json::from_str(line)?;
         let lines = json.remove(TEXT).map(serde_json::from_value).transpose()?;
-        let kind = json.remove(STATUS).and_then(|it| ErrorKind::of_status(it.as_u64()?));
-        Ok(Self { json, lines: lines.unwrap_or_default(), kind })
+        let status = json.remove(STATUS).and_then(|it| it.as_u64());
+        // Earlier releases send no kind, and later ones may have more.
+        let named = json.get(KIND).and_then(|it| ErrorKind::deserialize(it).ok());
+        let kind = status.map(|status| named.unwrap_or(ErrorKind::of_status(status)));
+        let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
+        let output = Self { json, lines: lines.unwrap_or_default(), kind };
+        Ok(if lacks_kind { output.with_kind() } else { output })
     }
 
     /// The lines for people; nothing for a reply that has none.
@@ -157,7 +173,7 @@ impl Output {
             return (Vec::new(), self.to_text(false));
         }
         match self.bare() {
-            Some(data) if data.is_empty() => (data, remarks()),
+            Some(data) if data.is_empty() || self.kind.is_some() => (data, remarks()),
             Some(data) => (data, String::new()),
             None => {
                 let data = self.lines.iter().filter(|line| !is_remark(line));
@@ -260,6 +276,8 @@ fn push_printable(text: &mut String, span: &str) {
     }
 }
 
+const KIND: &str = "kind";
+
 /// Fields that only another process of this program is sent.
 const TEXT: &str = "text";
 const STATUS: &str = "status";
@@ -316,5 +334,13 @@ mod tests {
         assert!(read.to_json().len() < 5_000, "a long command is not repeated");
         assert_eq!(read.to_text(true), output.to_text(true));
         assert_eq!(read.kind(), Some(ErrorKind::NotFound));
+        let full = Output::error("no", ErrorKind::Full, "set").to_record();
+        assert_eq!(Output::from_record(&full).unwrap().kind(), Some(ErrorKind::Full));
+    }
+
+    #[test]
+    fn the_error_of_an_earlier_release_gets_the_kind_of_its_status() {
+        let read = Output::from_record(r#"{"error":"leased","status":7}"#).unwrap();
+        assert_eq!(read.to_json(), "{\"error\":\"leased\",\"kind\":\"conflict\"}\n");
     }
 }

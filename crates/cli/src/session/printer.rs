@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::editor::Above;
-use super::layer::ErrorKind;
+use super::error_kind::ErrorKind;
 use super::output::Output;
 use crate::failure::Failure;
 
@@ -28,6 +28,8 @@ pub(crate) struct Printer {
     columns: Option<u16>,
     /// The first answer that reported a failure.
     failure: Arc<OnceLock<(ErrorKind, Option<String>)>>,
+    /// Why standard output has failed.
+    write_error: Arc<OnceLock<io::Error>>,
 }
 
 /// How output is written.
@@ -52,6 +54,10 @@ enum Line {
     Bar(u64, Option<String>),
     /// A line was typed: what stood above it does so no longer.
     Typed,
+    /// Dropped when all earlier lines are written.
+    Mark {
+        _done: oneshot::Sender<()>,
+    },
 }
 
 /// The bars directly above the line that is edited, each on a row.
@@ -67,7 +73,7 @@ impl Bars {
     fn take(&mut self, line: Line) -> Option<String> {
         let text = match line {
             Line::Text(text) => text,
-            Line::Data(..) => return None,
+            Line::Data(..) | Line::Mark { .. } => return None,
             Line::Bar(number, Some(bar)) => {
                 self.bars.insert(number, bar);
                 String::new()
@@ -102,6 +108,7 @@ impl Printer {
     pub(crate) fn start(format: Format, mut above: Option<Above>) -> Self {
         let columns = above.as_ref().map(Above::columns);
         let (printer, mut lines, end) = Self::new(format, columns);
+        let write_error = printer.write_error.clone();
         std::thread::spawn(move || {
             let mut out = io::BufWriter::new(io::stdout());
             let mut bars = Bars::default();
@@ -118,11 +125,14 @@ impl Printer {
                     }
                     (None, _) => Ok(()),
                 };
-                if written.is_err() {
+                if let Err(error) = written {
+                    write_error.get_or_init(|| error);
                     break;
                 }
             }
-            let _ = out.flush();
+            if let Err(error) = out.flush() {
+                write_error.get_or_init(|| error);
+            }
             // There may be no receiver left.
             let _ = end.send(true);
         });
@@ -156,7 +166,8 @@ impl Printer {
         let (queue, lines) = mpsc::channel(QUEUE);
         let (end, ended) = watch::channel(false);
         let queue = Arc::new(Mutex::new(Some(queue)));
-        (Self { queue, ended, format, columns, failure: Arc::default() }, lines, end)
+        let (failure, write_error) = (Arc::default(), Arc::default());
+        (Self { queue, ended, format, columns, failure, write_error }, lines, end)
     }
 
     /// The same place, in another format.
@@ -173,6 +184,12 @@ impl Printer {
         {
             self.failure.get_or_init(|| (kind, incomplete.map(ToOwned::to_owned)));
         }
+        if output.get("event").is_some_and(|event| event == "missed")
+            && self.format != (Format::Data { events: false })
+        {
+            let text = "events were dropped: they came faster than they were read";
+            self.failure.get_or_init(|| (ErrorKind::Incomplete, Some(text.to_owned())));
+        }
         let Some(queue) = self.queue() else { return false };
         match self.line(&output) {
             Some(line) => queue.send(line).await.is_ok(),
@@ -180,8 +197,8 @@ impl Printer {
         }
     }
 
-    /// The first command that has failed.
-    pub(super) fn failure(&self) -> Option<Failure> {
+    /// The first command that has failed, or the first gap in the events.
+    pub(crate) fn failure(&self) -> Option<Failure> {
         self.failure.get().map(|(kind, text)| Failure::command(*kind, text.as_deref()))
     }
 
@@ -252,10 +269,24 @@ impl Printer {
         let _ = self.ended.clone().wait_for(|ended| *ended).await;
     }
 
-    /// Takes nothing more, and waits until all is written, for a limited time.
-    pub(crate) async fn finish(&self, limit: Duration) {
+    /// Waits until all that is queued has been written to another process.
+    pub(super) async fn flush(&self) {
+        let (_done, written) = oneshot::channel();
+        if let Some(queue) = self.queue() {
+            // The mark is dropped in either case.
+            let _ = queue.send(Line::Mark { _done }).await;
+            let _ = written.await;
+        }
+    }
+
+    /// Takes nothing more, and waits until all is written. Fails if output is lost.
+    pub(crate) async fn finish(&self, limit: Option<Duration>) -> Result<(), Failure> {
         drop(self.queue.lock().unwrap_or_else(PoisonError::into_inner).take());
-        let _ = tokio::time::timeout(limit, self.closed()).await;
+        if tokio::time::timeout(limit.unwrap_or(Duration::MAX), self.closed()).await.is_err() {
+            let text = "the last output is lost, because standard output was not read in time";
+            return Err(Failure::command(ErrorKind::Output, Some(text)));
+        }
+        self.write_error.get().map_or(Ok(()), |error| Err(crate::stdout::lost(error)))
     }
 
     fn queue(&self) -> Option<mpsc::Sender<Line>> {

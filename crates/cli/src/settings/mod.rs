@@ -19,9 +19,7 @@ use std::path::Path;
 use clap::builder::{BoolishValueParser, Resettable};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{
-    Arg, ArgAction, ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _, Id,
-};
+use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches as _, Id};
 
 use crate::args::{self, Cli};
 
@@ -41,7 +39,7 @@ pub(crate) fn parse(
     environment: impl Fn(&OsStr) -> Option<OsString>,
 ) -> Result<Cli, Error> {
     let words: Vec<_> = words.into_iter().collect();
-    let declared = Cli::command();
+    let declared = args::command();
     let command = declared.clone().mut_subcommands(|it| it.mut_args(flag));
     let matches = match command.clone().try_get_matches_from(&words) {
         // Only the original declaration shows the variables.

@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 
 use super::SyncNode;
 use super::render::{seconds, time};
+use crate::classify::Classify;
 use crate::dictionary::{
     self, Answer, Dictionary, Item, Replicas, duration, no_such_key, on_key, parse_key, remark,
     value_text,
@@ -69,7 +70,7 @@ impl SyncNode {
             let saved = socket.set_later(&key, value, options).await;
             let saved = saved.map_err(|error| self.refused(error))?;
             let output = dictionary::on(call.name, &key).line([remark(done)]);
-            let wait = async move { Ok(saved.wait().await?) }.boxed();
+            let wait = async move { saved.wait().await.map_err(Classify::classified) }.boxed();
             Ok(Ahead { output, wait })
         };
         match call.name {
@@ -240,9 +241,8 @@ impl SyncNode {
 
     /// Why a write was refused, in terms of clocks and command lines.
     pub(super) fn refused(&self, error: SyncError) -> CommandError {
-        let SyncError::Write(error) = error else { return error.into() };
         match &error {
-            WriteError::Leased { key, owner, until } => {
+            SyncError::Write(WriteError::Leased { key, owner, until }) => {
                 let left = self.network_time().map(|now| seconds(*until, now)).unwrap_or_default();
                 let text = format!(
                     "{} is leased to {owner} for another {}, until {}: wait, or override it with --force",
@@ -252,10 +252,7 @@ impl SyncNode {
                 );
                 CommandError::new(ErrorKind::Conflict, text)
             }
-            WriteError::NoSuchKey { .. } => {
-                CommandError::new(ErrorKind::NotFound, error.to_string())
-            }
-            _ => error.into(),
+            _ => error.classified(),
         }
     }
 }

@@ -48,7 +48,7 @@ impl Transfer for SyncNode {
                 break;
             }
         }
-        socket.save().await?;
+        socket.save().await.map_err(|error| self.refused(error))?;
         Ok(outcomes)
     }
 

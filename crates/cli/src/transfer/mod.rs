@@ -116,7 +116,8 @@ async fn export(node: &dyn Transfer, call: Call<'_>) -> Answer {
         && !flags.force
         && let Some(gap) = dictionary::gap(node, call).await?
     {
-        return Err(format!("{gap}. Use another node, or {FORCE} for what this one has").into());
+        let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
+        return Err(CommandError::new(ErrorKind::Incomplete, text));
     }
     let text = format!("{}; `rs2p export` prints all", dictionary::count_of_keys(records.len()));
     let lines: Json = records.into_iter().map(|record| Line::Record(record).to_text()).collect();

@@ -71,7 +71,7 @@ fn a_command_that_fails_says_why_and_the_node_goes_on() {
     let mut node = Node::start(&[]);
     let mut refused = |line: &str, reason: &str| {
         let answer = node.ask(line);
-        assert_eq!((answer.as_object().unwrap().len(), &answer["command"]), (2, &json!(line)));
+        assert_eq!((answer.as_object().unwrap().len(), &answer["command"]), (3, &json!(line)));
         let error = text(&answer["error"]);
         assert!(error.contains(reason), "{line}: {error}");
     };

@@ -1,5 +1,8 @@
 //! Commands to a node that runs: `rs2p get` and the others.
 
+mod failures;
+#[cfg(unix)]
+mod reach;
 mod transfer;
 
 use std::fs;
@@ -40,6 +43,28 @@ fn a_script_reads_and_writes_the_keys_of_a_running_node() {
     assert_eq!(run(&node, &["get", "-q", "list"]), (Some(4), String::new(), String::new()));
     assert!(run(&node, &["status"]).1.contains(&node.id));
     assert_eq!(run(&node, &["share", "."]).0, Some(2), "this layer has no such command");
+}
+
+#[test]
+fn the_commands_of_the_prompt_are_subcommands() {
+    let node = Node::start_sync(&[]);
+    let data = |args: &[&str]| {
+        let (status, data, error) = run(&node, args);
+        assert_eq!(status, Some(0), "{args:?}: {error}");
+        data
+    };
+    fs::write(node.directory().join("file"), "two").unwrap();
+    data(&["update", "a", "json:{}", "b", "@file"]);
+    data(&["delta", "a", "{\"x\":1}"]);
+    data(&["renew", "a", "10m"]);
+    data(&["release", "a"]);
+    assert_eq!(data(&["len"]), "2\n");
+    assert_eq!(data(&["id"]).trim(), node.id);
+    assert_eq!(data(&["pop", "b"]), "two\n");
+    let entry: Value = serde_json::from_str(&data(&["entry", "a", "--json"])).unwrap();
+    assert_eq!(entry["value"], json!({ "x": 1 }));
+    let (status, _, error) = run(&node, &["unjoin"]);
+    assert!(status == Some(2) && error.contains("`rs2p chord`"), "{error}");
 }
 
 #[test]

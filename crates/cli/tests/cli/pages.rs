@@ -12,7 +12,9 @@ fn every_shell_gets_a_completion_script() {
         let done = output(&["completions", shell]);
         assert!(done.status.success(), "{shell}");
         let script = String::from_utf8(done.stdout).unwrap();
-        for word in ["advertise", "inspect", "no-leasing", "partition", "bootstrap", "capacity"] {
+        for word in
+            ["advertise", "inspect", "no-leasing", "partition", "bootstrap", "capacity", "unjoin"]
+        {
             assert!(script.contains(word), "{shell}: {word}");
         }
     }
@@ -33,6 +35,7 @@ fn there_is_a_manual_page_for_each_command() {
     assert!(page.contains("capacity") && page.contains("fetch MAGNET"), "{page}");
     let page = fs::read_to_string(into.join("rs2p-seed.1")).unwrap();
     assert!(page.contains("bootstrap network"), "{page}");
+    assert!(fs::read_to_string(into.join("rs2p-renew.1")).unwrap().contains("LEASE"));
     assert!(into.join("rs2p.1").exists() && into.join("rs2p-inspect-frame.1").exists());
 }
 

@@ -29,7 +29,7 @@ fn read_help(command: &[&str], listing: &mut Listing) {
         let mut flags = Vec::new();
         if indent == 0 {
             section = line;
-        } else if section == "Commands:" && indent == 2 && !text.starts_with("help ") {
+        } else if lists_commands(command, section) && indent == 2 && !text.starts_with("help ") {
             read_help(&[command, &[text.split(' ').next().unwrap()]].concat(), listing);
         } else if indent <= 6 && text.starts_with('-') && !text.starts_with("- ") {
             let usage = text.split("  ").next().unwrap();
@@ -56,6 +56,13 @@ fn read_help(command: &[&str], listing: &mut Listing) {
         }
     }
     listing.extend(facts.iter().map(|fact| format!("{name}: {fact}")));
+}
+
+/// The program's own help has a heading for each group of commands.
+fn lists_commands(command: &[&str], section: &str) -> bool {
+    let is_group =
+        section.ends_with(':') && section != "Options:" && !section.starts_with("A dictionary");
+    section == "Commands:" || command.is_empty() && is_group
 }
 
 /// Whether the program accepts something that its help does not show.

@@ -132,7 +132,7 @@ fn a_command_that_fails_says_why_and_the_node_goes_on() {
         let answer = node.ask(line);
         let command = answer["command"].as_str().unwrap();
         assert!(line.starts_with(command.trim_end_matches('…')), "{line}: {command}");
-        assert_eq!(answer.as_object().unwrap().len(), 2);
+        assert_eq!(answer.as_object().unwrap().len(), 3);
         let error = answer["error"].as_str().unwrap();
         assert!(error.contains(reason), "{line}: {error}");
     };

@@ -1,0 +1,64 @@
+//! The list of commands in `rs2p --help`, in groups. clap has only one heading for all of them.
+
+use std::fmt::Write as _;
+
+use clap::Command;
+
+/// Replaces the flat list of commands.
+pub(super) fn grouped(program: Command) -> Command {
+    let (heading, literal) =
+        (program.get_styles().get_header(), program.get_styles().get_literal());
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    let visible: Vec<_> = program.get_subcommands().filter(|it| !it.is_hide_set()).collect();
+    let width = visible.iter().map(|it| it.get_name().len()).max().unwrap_or(0);
+    let is_listed = |name| GROUPS.iter().any(|(_, names)| names.split(' ').any(|it| it == name));
+    let others: Vec<_> =
+        visible.iter().map(|it| it.get_name()).filter(|it| !is_listed(*it)).collect();
+    let groups = GROUPS.iter().map(|(title, names)| (*title, names.split(' ').collect()));
+    for (title, names) in groups.chain([("Other commands", others)]).filter(|it| !it.1.is_empty()) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(template, "\n{heading}{title}:{heading:#}");
+        for command in names.into_iter().filter_map(|name| program.find_subcommand(name)) {
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let _ =
+                writeln!(template, "  {literal}{:width$}{literal:#}  {about}", command.get_name());
+        }
+    }
+    let _ = write!(template, "\n{heading}Options:{heading:#}\n{{options}}{{after-help}}");
+    program.help_template(template)
+}
+
+const GROUPS: &[(&str, &str)] = &[
+    ("Run a node", "sync chord kad mesh seed"),
+    ("Read keys", "get ls watch entry len keys values items copy get_signed"),
+    ("Write keys", "set del cas update delta pop popitem set_signed"),
+    ("Locks and leases", "lock renew release"),
+    ("Files and published values", "share fetch shared unshare put withdraw"),
+    ("Messages", "send whisper reply"),
+    (
+        "Peers and routing",
+        "peers connect disconnect bootstrap request_peers join unjoin ring explain ping find table",
+    ),
+    ("Manage a running node", "status id attach stop export import backup"),
+    ("Tools", "network doctor inspect completions"),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_help_lists_each_command_once_under_a_heading() {
+        let mut program = crate::args::command();
+        for name in GROUPS.iter().flat_map(|(_, names)| names.split(' ')) {
+            assert!(program.find_subcommand(name).is_some(), "{name}");
+        }
+        let visible = program.get_subcommands().filter(|it| !it.is_hide_set());
+        let names: Vec<_> = visible.map(|it| it.get_name().to_owned()).collect();
+        let help = program.render_help().to_string();
+        for name in names {
+            assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}: {help}");
+        }
+        assert!(help.contains("\nRun a node:\n  sync "), "{help}");
+    }
+}

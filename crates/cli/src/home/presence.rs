@@ -1,0 +1,161 @@
+//! How other processes see that a node runs, and where its socket is.
+//!
+//! A running node locks `NAME.lock` in each [socket directory](super::Places::socket_directories).
+//! Only the holder of that lock touches `NAME.sock` beside it.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::{PROGRAM, make_private};
+
+/// The locks on the name of a running node.
+#[derive(Debug)]
+pub(crate) struct Presence {
+    name: String,
+    directories: Vec<(PathBuf, Option<File>)>,
+}
+
+impl Presence {
+    /// Locks a name; nothing if a running node has it. Only the first directory has to be usable.
+    pub(super) fn claim(name: &str, directories: Vec<PathBuf>) -> io::Result<Option<Self>> {
+        let mut held = Vec::new();
+        for directory in directories {
+            match make_private(&directory).and_then(|()| lock(&lock_in(&directory, name))) {
+                Ok(None) => return Ok(None),
+                Err(error) if held.is_empty() => return Err(error),
+                locked => held.push((directory, locked.ok().flatten())),
+            }
+        }
+        Ok(Some(Self { name: name.to_owned(), directories: held }))
+    }
+
+    /// Replaces lock files that were removed. Returns the socket paths that belong to this node,
+    /// beginning with the preferred one.
+    pub(crate) fn renew(&mut self) -> Vec<PathBuf> {
+        let mut sockets = Vec::new();
+        for (directory, held) in &mut self.directories {
+            let path = lock_in(directory, &self.name);
+            let own = held.as_ref().and_then(|file| file.metadata().ok()).map(|it| file_id(&it));
+            if own.is_none() || own != fs::metadata(&path).ok().map(|it| file_id(&it)) {
+                // The directory above belongs to a login, and ends with it.
+                if directory.parent().is_some_and(Path::is_dir) {
+                    // `lock` fails as well.
+                    let _ = make_private(directory);
+                }
+                *held = lock(&path).ok().flatten();
+            }
+            if held.is_some() {
+                sockets.push(socket_in(directory, &self.name));
+            }
+        }
+        sockets
+    }
+}
+
+/// The names of the nodes that run according to a directory, in order.
+pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let name =
+        |entry: fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(LOCK)?.to_owned());
+    let mut names: Vec<_> = entries.flatten().filter_map(name).collect();
+    names.retain(|name| runs_in(directory, name));
+    names.sort_by_key(|name| (name.len(), name.clone()));
+    Ok(names)
+}
+
+/// Whether a node holds its lock in a directory. Creates nothing.
+pub(super) fn runs_in(directory: &Path, name: &str) -> bool {
+    File::open(lock_in(directory, name))
+        .is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
+/// Where a node takes commands.
+pub(crate) fn socket_in(directory: &Path, name: &str) -> PathBuf {
+    if cfg!(windows) {
+        return PathBuf::from(format!(r"\\.\pipe\{PROGRAM}-{name}"));
+    }
+    directory.join(format!("{name}.sock"))
+}
+
+fn lock_in(directory: &Path, name: &str) -> PathBuf {
+    directory.join(format!("{name}{LOCK}"))
+}
+
+/// An exclusive lock on a file, which ends with the process at the latest; nothing if another
+/// node has it.
+pub(super) fn lock(path: &Path) -> io::Result<Option<File>> {
+    let file = OpenOptions::new().create(true).read(true).write(true).truncate(false).open(path)?;
+    for _ in 0..ATTEMPTS {
+        match file.try_lock() {
+            Ok(()) => return Ok(Some(file)),
+            Err(TryLockError::WouldBlock) => {}
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+        // A shared lock is that of a client in `runs_in`, and ends at once.
+        if file.try_lock_shared().is_err() {
+            break;
+        }
+        file.unlock()?;
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    Ok(None)
+}
+
+/// Distinguishes a file from another one that has replaced it, where the system allows that.
+pub(crate) fn file_id(metadata: &fs::Metadata) -> (u64, u64) {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::MetadataExt as _;
+        (metadata.dev(), metadata.ino())
+    }
+    #[cfg(not(unix))]
+    {
+        let _ = metadata;
+        (0, 0)
+    }
+}
+
+/// A path to a socket that fits into a socket address. A long one leads through a temporary link.
+pub(crate) struct ShortPath {
+    path: PathBuf,
+    _link: Option<tempfile::TempDir>,
+}
+
+impl ShortPath {
+    pub(crate) fn to(path: &Path) -> io::Result<Self> {
+        #[cfg(unix)]
+        if path.as_os_str().len() > LONGEST_ADDRESS
+            && let (Some(directory), Some(name)) = (path.parent(), path.file_name())
+        {
+            use std::os::unix::fs::PermissionsExt as _;
+            // TMPDIR may be as long as the path.
+            let mut builder = tempfile::Builder::new();
+            let holder = builder.permissions(fs::Permissions::from_mode(0o700)).tempdir_in("/tmp");
+            let holder = holder.map_err(|error| {
+                io::Error::other(format!("too long for a socket, and /tmp takes no link: {error}"))
+            })?;
+            let link = holder.path().join("d");
+            std::os::unix::fs::symlink(std::path::absolute(directory)?, &link)?;
+            return Ok(Self { path: link.join(name), _link: Some(holder) });
+        }
+        Ok(Self { path: path.to_owned(), _link: None })
+    }
+
+    pub(crate) fn as_path(&self) -> &Path {
+        &self.path
+    }
+}
+
+/// Bytes of the path in a socket address on macOS and the BSDs. Linux allows 107.
+#[cfg(unix)]
+const LONGEST_ADDRESS: usize = 103;
+
+/// Ends the name of the file that a running node locks.
+const LOCK: &str = ".lock";
+
+/// How often a starting node tries a lock that clients are looking at.
+const ATTEMPTS: usize = 1_000;

@@ -1,0 +1,111 @@
+//! A running node is found, and no client waits for one that is frozen.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::Stdio;
+use std::rc::Rc;
+
+use nix::sys::signal::Signal;
+use tempfile::TempDir;
+
+use super::run;
+use crate::node::{Node, rs2p, wait_for};
+
+#[test]
+fn every_client_gives_up_on_a_frozen_node() {
+    let node = Node::start_sync(&[]);
+    node.signal(Signal::SIGSTOP);
+    // A thread can answer until the signal has reached it.
+    while run(&node, &["status", "--timeout", "100ms"]).0 == Some(0) {}
+    let lines = [
+        "get a",
+        "len",
+        "stop",
+        "watch",
+        "attach",
+        "export",
+        "import -",
+        "lock a -- true",
+        "doctor",
+    ];
+    let clients = lines.map(|line| {
+        let mut command = node.command(&Vec::from_iter(line.split(' ')));
+        command.env("RS2P_CLIENT_TIMEOUT", "100ms").stdin(Stdio::null());
+        (line, command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+    });
+    for (line, mut client) in clients {
+        let status = wait_for(&mut client).code();
+        let done = client.wait_with_output().unwrap();
+        let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+        assert_eq!(status, Some(if line == "doctor" { 1 } else { 3 }), "{line}: {text}");
+        assert!(text.contains("has not answered for 100ms"), "{line}: {text}");
+    }
+}
+
+#[test]
+fn a_client_notices_a_node_that_freezes_later() {
+    let node = Node::start_sync(&[]);
+    let mut client = loop {
+        let mut command = node.command(&["attach", "--json", "--timeout", "1s"]);
+        let mut client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        // On a busy machine it can time out before the first answer.
+        let _ = client.stdin.as_mut().unwrap().write_all(b"id\n");
+        let mut line = String::new();
+        BufReader::new(client.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        if line.contains(&node.id) {
+            break client;
+        }
+        assert!(line.contains("unresponsive"), "{line}");
+        wait_for(&mut client);
+    };
+    node.signal(Signal::SIGSTOP);
+    assert_eq!(wait_for(&mut client).code(), Some(3));
+}
+
+#[test]
+fn a_node_sends_heartbeats_to_a_client_that_asks_for_them() {
+    let node = Node::start(&[]);
+    let path = node.directory().join("rs2p/mesh.sock");
+    let mut stream = std::os::unix::net::UnixStream::connect(path).unwrap();
+    stream.set_read_timeout(Some(crate::node::DEADLINE)).unwrap();
+    stream.write_all(b"records 10\n").unwrap();
+    let lines = BufReader::new(&stream).lines().take(3).map(Result::unwrap);
+    assert_eq!(lines.filter(|line| line.contains("heartbeat")).count(), 2);
+}
+
+#[test]
+fn a_node_is_reached_from_another_login_and_after_its_files_are_removed() {
+    let home = Rc::new(TempDir::new().unwrap());
+    let long = format!("boot/{}", "x".repeat(120));
+    for runtime in ["login", &long] {
+        let runtime = home.path().join(runtime);
+        fs::create_dir_all(&runtime).unwrap();
+        let text: &str = runtime.to_str().unwrap().to_owned().leak();
+        let node = Node::run_in(home.clone(), &["sync", "--memory"], [("XDG_RUNTIME_DIR", text)]);
+        let is_reached = |runtime: &std::path::Path| {
+            let done = node.command(&["id"]).env("XDG_RUNTIME_DIR", runtime).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&done.stdout).trim(), node.id, "{done:?}");
+        };
+        is_reached(&runtime);
+        is_reached(&home.path().join("other"));
+        fs::remove_file(runtime.join("rs2p/sync.sock")).unwrap();
+        is_reached(&runtime);
+        // Renamed, because the node may create files while a directory is being emptied.
+        fs::rename(runtime.join("rs2p"), runtime.join("old")).unwrap();
+        is_reached(&runtime);
+        fs::rename(&runtime, runtime.with_extension("old")).unwrap();
+        is_reached(&runtime);
+        assert!(run(&node, &["doctor"]).1.contains("`rs2p sync` on"));
+        assert_eq!(run(&node, &["stop"]).0, Some(0));
+        assert_eq!(run(&node, &["id"]).0, Some(3));
+    }
+}
+
+#[test]
+fn doctor_and_clients_create_nothing() {
+    let home = TempDir::new().unwrap();
+    for args in [&["doctor"][..], &["status"], &["stop", "-n", "a"]] {
+        rs2p(&home, args).output().unwrap();
+        assert_eq!(fs::read_dir(&home).unwrap().count(), 0, "{args:?}");
+    }
+}
