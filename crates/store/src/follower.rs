@@ -49,6 +49,8 @@ struct HandedOver {
     count: u64,
     /// The writer's number for the last of them.
     number: u64,
+    /// Whether it has got a large batch for which the task has not waited yet.
+    is_busy: bool,
     /// Something up to this count can never be written.
     refused: Option<(u64, Arc<StoreError>)>,
     /// The keys whose latest record is too large for the file.
@@ -57,6 +59,16 @@ struct HandedOver {
     known_peers: Option<Vec<u8>>,
     /// When they were last written, and how long that should do.
     peers_written: Option<(Instant, Duration)>,
+}
+
+/// Which changes the writer needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    All,
+    /// See [`Persistent::take_batch`].
+    Batch,
+    /// A batch, unless it has got so many changes.
+    Count(u64),
 }
 
 /// Why changes are not durable. The enum is exhaustive, so a layer can map each variant to its own
@@ -107,7 +119,7 @@ impl Follower {
     /// The file cannot be written now, or the node has stopped before. A record that is too large for
     /// the file fails each call until the record is replaced or removed.
     pub async fn save(&self) -> Result<(), FollowError> {
-        self.shared.hand_over(None)?;
+        self.shared.hand_over(Wanted::All)?;
         self.shared.hand_over_peers(true)?;
         let (number, lacking) = {
             let handed_over = self.shared.handed_over();
@@ -134,7 +146,7 @@ impl Follower {
     /// As [`saved`](Self::saved), for a caller that checks the sizes of its records itself.
     #[doc(hidden)]
     pub async fn written(&self, count: u64) -> Result<(), FollowError> {
-        let number = self.shared.hand_over(Some(count))?;
+        let number = self.shared.hand_over(Wanted::Count(count))?;
         Ok(self.shared.writer.saved(number).await?)
     }
 
@@ -152,7 +164,7 @@ impl Follower {
     ///
     /// `path` exists, the copy cannot be written, or the node has stopped.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, FollowError> {
-        self.shared.hand_over(None)?;
+        self.shared.hand_over(Wanted::All)?;
         self.shared.hand_over_peers(true)?;
         Ok(self.shared.writer.backup(path).await?)
     }
@@ -171,7 +183,7 @@ impl Follower {
     /// [`StoreError::Unsaved`]: some changes could not be written, and are lost.
     pub async fn close(&self) -> Result<(), Arc<StoreError>> {
         // A node that has stopped has nothing new.
-        let _ = self.shared.hand_over(None);
+        let _ = self.shared.hand_over(Wanted::All);
         let _ = self.shared.hand_over_peers(true);
         self.shared.writer.close().await?;
         let handed_over = self.shared.handed_over();
@@ -199,13 +211,12 @@ impl Shared {
         self.handed_over.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives the writer what has changed, unless it has got as many changes as `count`
-    /// already. Returns the writer's number for them.
-    fn hand_over(&self, count: Option<u64>) -> Result<u64, Stopped> {
+    /// Gives the writer what has changed. Returns the writer's number for it.
+    fn hand_over(&self, wanted: Wanted) -> Result<u64, Stopped> {
         // Held until the writer has got them: otherwise an older record could come last.
         let mut handed_over = self.handed_over();
         let is_incomplete = self.writer.take_incomplete();
-        if is_incomplete || count.is_none_or(|count| count > handed_over.count) {
+        if is_incomplete || !matches!(wanted, Wanted::Count(count) if count <= handed_over.count) {
             let mut changes = Changes::new();
             if is_incomplete {
                 tracing::warn!("the store has lost data, and is written anew from memory");
@@ -223,7 +234,11 @@ impl Shared {
                 changes.set_meta(REVOCATIONS, revocations.clone());
                 handed_over.revocations = revocations;
             }
-            let unsaved = self.node.take_unsaved(is_incomplete)?;
+            let unsaved = if is_incomplete || wanted == Wanted::All {
+                self.node.take_unsaved(is_incomplete)?
+            } else {
+                self.node.take_batch()?
+            };
             self.write(&mut handed_over, changes, unsaved)?;
         }
         Ok(handed_over.number)
@@ -235,6 +250,12 @@ impl Shared {
         let handed_over = self.handed_over();
         let is_awaited = self.node.awaits_disk().unwrap_or(false);
         is_awaited.then_some((handed_over.count, handed_over.number))
+    }
+
+    /// The writer's number for what it has got, if that includes a large batch.
+    fn take_busy(&self) -> Option<u64> {
+        let mut handed_over = self.handed_over();
+        std::mem::take(&mut handed_over.is_busy).then_some(handed_over.number)
     }
 
     /// Gives the writer the known peers, if they have changed and it is time.
@@ -284,6 +305,10 @@ impl Shared {
                 }
             }
         }
+        if changes.bytes() >= LARGE_BATCH || self.writer.queued_bytes() >= LARGE_QUEUE {
+            handed_over.is_busy = true;
+            self.wake.notify_one();
+        }
         // All sizes are checked, and any number may wait: it was closed.
         handed_over.number = self.writer.write(changes).map_err(|_| Stopped)?;
         handed_over.count = count;
@@ -302,22 +327,29 @@ async fn run(weak: Weak<Shared>, wake: Arc<Notify>) {
         // A handle that waits here would keep the node alive.
         let _ = tokio::time::timeout(TICK, wake.notified()).await;
         let Some(shared) = weak.upgrade() else { return };
-        let handed_over = shared.hand_over(None);
+        let handed_over = shared.hand_over(Wanted::Batch);
         if shared.hand_over_peers(false).is_err() || handed_over.is_err() {
             // Whoever has a handle can still ask what became of the last changes.
             let _ = shared.writer.close().await;
             return;
         }
-        let Some((count, number)) = shared.awaited() else { continue };
+        // Behind a large batch, further changes wait in the node, where they take no memory of their own.
+        let (awaited, busy) = (shared.awaited(), shared.take_busy());
+        let Some(number) = awaited.map(|(_, number)| number).or(busy) else { continue };
         let writer = shared.writer.clone();
         drop(shared);
         let saved = writer.saved(number).await;
         let Some(shared) = weak.upgrade() else { return };
-        let count = saved.is_ok().then_some(count);
-        let _ = shared.node.on_saved(count);
+        if let Some((count, _)) = awaited {
+            let _ = shared.node.on_saved(saved.is_ok().then_some(count));
+        }
     }
 }
 
+/// From so many bytes on, a batch can be followed by records that the node has held back.
+const LARGE_BATCH: usize = 256 << 10;
+/// From so many bytes on, the writer is behind.
+const LARGE_QUEUE: usize = 1 << 20;
 /// Changes of which no event tells wait no longer than this.
 const TICK: Duration = Duration::from_secs(2);
 /// How long known peers that keep changing may wait.

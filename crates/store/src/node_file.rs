@@ -29,6 +29,8 @@ pub struct NodeFile {
     fingerprints: (Vec<u8>, Vec<u8>),
     /// [`id`](Self::id), as the file has it.
     saved_id: Option<NodeId>,
+    /// Whether the records were left in the file.
+    is_streamed: bool,
     /// Keys and their records, in the order of the keys.
     pub records: Vec<(Bytes, Vec<u8>)>,
     /// The machine's state besides its records; `None` if it has never written anything.
@@ -55,7 +57,7 @@ impl NodeFile {
         kind: impl Into<String>,
     ) -> Result<Self, StoreError> {
         let (path, purpose) = (path.into(), Purpose::new(kind, None));
-        unblock(move || Self::read(purpose.open(&path)?.0)).await
+        unblock(move || Self::read(purpose.open(&path)?.0, false)).await
     }
 
     /// Opens the file, or creates it, and reads all of it.
@@ -72,7 +74,8 @@ impl NodeFile {
         let path = path.into();
         unblock(move || {
             let (store, is_outdated) = purpose.open(&path)?;
-            let mut file = Self::read(store)?;
+            let is_streamed = purpose.streamed.iter().any(|kind| kind == store.kind());
+            let mut file = Self::read(store, is_streamed)?;
             purpose.check(&path, &file.fingerprints.1)?;
             file.fingerprints.0 = purpose.fingerprints();
             file.new_kind = is_outdated.then_some(purpose.kind);
@@ -86,6 +89,30 @@ impl NodeFile {
     #[must_use]
     pub fn kind(&self) -> &str {
         self.store.kind()
+    }
+
+    /// Passes on the records that [`Purpose::streams`] has left in the file, a few at a time and in the order of
+    /// their keys. It blocks.
+    ///
+    /// # Errors
+    ///
+    /// The file has become unreadable.
+    #[doc(hidden)]
+    pub fn stream(&self, mut take: impl FnMut(Vec<(Bytes, Vec<u8>)>)) -> Result<(), StoreError> {
+        if !self.is_streamed || !self.store.is_open() {
+            return Ok(());
+        }
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        self.store.entries(|key, value| {
+            records.push((Bytes::copy_from_slice(key), value.to_vec()));
+            bytes += key.len() + value.len();
+            if bytes >= STREAMED_AT_ONCE {
+                take(std::mem::take(&mut records));
+                bytes = 0;
+            }
+        })?;
+        take(records);
+        Ok(())
     }
 
     /// Sets the kind as which [`follow`](Self::follow) rewrites the file. With `None`, the file stays as it is.
@@ -135,14 +162,16 @@ impl NodeFile {
         Ok(Follower::start(Box::new(node), writer, label, known_peers, revocations)?)
     }
 
-    fn read(store: Store) -> Result<Self, StoreError> {
+    fn read(store: Store, is_streamed: bool) -> Result<Self, StoreError> {
         let meta = |name| if store.is_open() { store.meta(name) } else { Ok(None) };
         let mut records = Vec::new();
         if store.is_open() {
-            store.entries(|key, value| {
-                records.push((Bytes::copy_from_slice(key), value.to_vec()));
-            })?;
-            tracing::info!(path = %store.path().display(), records = records.len(), "opened the store");
+            if !is_streamed {
+                store.entries(|key, value| {
+                    records.push((Bytes::copy_from_slice(key), value.to_vec()));
+                })?;
+            }
+            tracing::info!(path = %store.path().display(), records = store.len()?, "opened the store");
         }
         let secret = meta(SECRET)?.and_then(|secret| secret.try_into().ok());
         let id = meta(ID)?.filter(|id| !id.is_empty()).and_then(|id| NodeId::from_text(&id).ok());
@@ -151,6 +180,7 @@ impl NodeFile {
             new_kind: None,
             fingerprints: (fingerprints.clone(), fingerprints),
             saved_id: id,
+            is_streamed,
             records,
             memory: meta(MEMORY)?,
             identity: secret.map(Identity::from_secret),
@@ -200,6 +230,8 @@ async fn unblock<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -
     }
 }
 
+/// Bytes of keys and records.
+const STREAMED_AT_ONCE: usize = 64 << 10;
 /// The name beside the entries under which a machine's memory lies.
 pub(crate) const MEMORY: &str = "memory";
 /// The peers that the node knew.

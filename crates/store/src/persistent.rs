@@ -30,6 +30,17 @@ pub trait Persistent: Send + Sync + 'static {
     /// The node has stopped.
     fn take_unsaved(&self, all: bool) -> Result<Unsaved, Stopped>;
 
+    /// As [`take_unsaved`](Self::take_unsaved), but it may hold back records for which no single caller waits, if it
+    /// returns at least 256 KiB of others ([`Changes::bytes`](crate::Changes::bytes)). It is called again once
+    /// those are written.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    #[doc(hidden)]
+    fn take_batch(&self) -> Result<Unsaved, Stopped> {
+        self.take_unsaved(false)
+    }
+
     /// Calls [`Alarm::ring`] after changes from now on, until the result is dropped. The changes are then
     /// written at once. Others are written within two seconds.
     ///

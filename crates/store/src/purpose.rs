@@ -18,6 +18,7 @@ pub struct Purpose {
     migrated: Vec<String>,
     pub(crate) key: Option<NetworkKey>,
     adopts: bool,
+    pub(crate) streamed: Vec<String>,
 }
 
 impl Purpose {
@@ -25,7 +26,13 @@ impl Purpose {
     /// with a higher format is reported as [`StoreError::NewerFormat`].
     #[must_use]
     pub fn new(kind: impl Into<String>, key: Option<&NetworkKey>) -> Self {
-        Self { kind: kind.into(), migrated: Vec::new(), key: key.cloned(), adopts: false }
+        Self {
+            kind: kind.into(),
+            migrated: Vec::new(),
+            key: key.cloned(),
+            adopts: false,
+            streamed: Vec::new(),
+        }
     }
 
     /// Also opens a file of this earlier kind, whose records the node has to be able to read.
@@ -40,6 +47,15 @@ impl Purpose {
     #[must_use]
     pub fn adopts(mut self, adopts: bool) -> Self {
         self.adopts = adopts;
+        self
+    }
+
+    /// The records of a file of these kinds are not read when it is opened, but by
+    /// [`NodeFile::stream`](crate::NodeFile::stream).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn streams(mut self, kinds: Vec<String>) -> Self {
+        self.streamed = kinds;
         self
     }
 

@@ -230,6 +230,12 @@ impl Writer {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }
 
+    /// The size of the changes that are not durable yet: see [`Changes::bytes`].
+    #[cfg(feature = "follow")]
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.shared.state().bytes()
+    }
+
     /// Watches the current write error, which is `None` while writes succeed.
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {

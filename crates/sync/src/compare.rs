@@ -519,6 +519,7 @@ impl Comparisons {
             }
             Some(Answer::Records { .. }) => {
                 let records = next_records(store, answers);
+                let records: Vec<_> = records.iter().map(|(key, it)| (&key[..], it)).collect();
                 messages::send_records(cx, link, &records);
             }
         }
@@ -526,10 +527,7 @@ impl Comparisons {
 }
 
 /// A message's worth of the records that come next. Several questions can share a message.
-fn next_records<'a>(
-    store: &'a Store,
-    answers: &mut VecDeque<Answer>,
-) -> Vec<(&'a [u8], &'a Record)> {
+fn next_records(store: &Store, answers: &mut VecDeque<Answer>) -> Vec<(Key, Record)> {
     let (mut records, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
     while let Some(Answer::Records { part, known, after }) = answers.front_mut() {
         let items = store.table.tree.next_run(*part, after.as_ref());
@@ -548,12 +546,12 @@ fn next_records<'a>(
                 && !record.is_merged
             {
                 bytes += record.size(&item.key);
-                records.push((&item.key[..], record));
+                records.push((item.key.clone(), record));
             }
             last = Some(item);
         }
         let Some(last) = last else { break };
-        *after = Some((last.position, last.key.clone()));
+        *after = Some((last.position, last.key));
     }
     records
 }
@@ -565,7 +563,7 @@ fn question(tree: &crate::merkle::Tree, part: Part) -> Question {
         let mut after = None;
         let items = std::iter::from_fn(|| {
             let item = tree.next(part, after.as_ref())?;
-            after = Some((item.position, item.key.clone()));
+            after = Some((item.position, item.key));
             Some(item.hash)
         });
         items.take(SMALL).collect()

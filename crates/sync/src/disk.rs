@@ -11,6 +11,7 @@ use crate::replica::persist::Changes;
 
 impl Durable for Replica {
     const FORMAT: u8 = 2;
+    const LOADS_IN_PARTS: bool = true;
 
     fn load(&mut self, stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.keep_changes();
@@ -21,7 +22,8 @@ impl Durable for Replica {
         if changes.wants_all() {
             self.note_all();
         }
-        let Changes { records, memory, .. } = self.take_changes();
+        let Changes { records, memory, .. } =
+            if changes.is_batch { self.take_batch() } else { self.take_changes() };
         (changes.records, changes.memory) = (records, memory);
     }
 

@@ -1,8 +1,15 @@
 //! What has changed and is not on the disk yet.
+//!
+//! Changes are saved in one transaction, which needs several times their memory. A node that catches up can receive
+//! records faster than its disk takes them. It *defers* those: the table marks them, and they are saved in batches.
+//! If a crash loses some, the next comparison brings them again.
 
 use std::collections::BTreeSet;
 
 use crate::key::Key;
+
+/// Fetched records that wait before further ones are deferred, and deferred ones in a batch.
+pub(crate) const BATCH: usize = 4_096;
 
 /// Keys whose records are to be written down. There are never more than the table has, or has had
 /// since they were last taken.
@@ -12,6 +19,8 @@ pub(crate) struct Journal {
     keys: BTreeSet<Key>,
     /// How many changes have been noted so far.
     noted: u64,
+    /// Whether the current changes come from a comparison.
+    pub(crate) is_fetching: bool,
 }
 
 impl Journal {
@@ -29,6 +38,17 @@ impl Journal {
             self.keys.insert(key.clone());
             self.noted += 1;
         }
+    }
+
+    /// As [`note`](Self::note), unless it returns `false`: the caller then has to defer the record.
+    pub(crate) fn try_note(&mut self, key: &Key) -> bool {
+        let defers = self.is_fetching && self.keys.len() >= BATCH;
+        if defers {
+            self.noted += 1;
+        } else {
+            self.note(key);
+        }
+        !defers
     }
 
     pub(crate) fn noted(&self) -> u64 {

@@ -22,8 +22,8 @@ pub(crate) fn renew(
     key: &[u8],
     lease: Duration,
 ) -> Result<(), WriteError> {
-    let held = writer.store.table.get(key).and_then(|held| Some((held, held.live()?.clone())));
-    let (held, value) = held.ok_or_else(|| no_such_key(key))?;
+    let held = writer.store.table.get(key).and_then(|held| Some((held.live()?.clone(), held)));
+    let (value, held) = held.ok_or_else(|| no_such_key(key))?;
     let mut options = WriteOptions::new().lease(lease);
     if held.stamp.ttl > 0 {
         options = options.expire_after(Duration::from_secs(held.stamp.ttl.into()));

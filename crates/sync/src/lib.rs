@@ -76,12 +76,14 @@ mod merkle;
 mod messages;
 mod migration;
 mod options;
+mod order;
 mod owner;
 mod proof;
 mod record;
 mod remote;
 mod replica;
 mod shares;
+mod slots;
 #[cfg(feature = "plain")]
 mod socket;
 mod stamp;

@@ -9,9 +9,8 @@ use std::cmp::Ordering;
 use rs2p_wire::Sha256;
 
 use crate::key::Key;
-
-/// The first 128 bits of a SHA-256. Zeros stand for a part without records.
-pub(crate) type Hash = [u8; 16];
+pub(crate) use crate::record::Hash;
+use crate::slots::{Id, Slots};
 
 /// Parts into which a part is split.
 pub(crate) const FAN_OUT: usize = 16;
@@ -19,6 +18,8 @@ pub(crate) const FAN_OUT: usize = 16;
 const BITS: u32 = 4;
 /// A part is split when it has more records.
 const LEAF: usize = 32;
+/// Records by which a leaf grows. Doubling would waste a third of all leaves.
+const GROWTH: usize = 4;
 
 /// A part of all positions: those that begin with the same digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,16 +67,18 @@ impl Part {
     }
 }
 
-/// All records by their position and key.
+/// All records by their position and key. A part without records has a hash of zeros.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     root: Node,
+    /// A change of a record has to be followed by [`insert`](Self::insert), unless its digest stays.
+    pub(crate) slots: Slots,
 }
 
 /// The records of a part.
 #[derive(Debug, Default)]
 struct Node {
-    count: usize,
+    count: u32,
     /// Nothing if it has to be computed again.
     hash: Option<Hash>,
     records: Records,
@@ -84,13 +87,28 @@ struct Node {
 #[derive(Debug)]
 enum Records {
     /// In order.
-    Few(Vec<Item>),
+    Few(Vec<Entry>),
     Many(Box<[Node; FAN_OUT]>),
 }
 
 impl Default for Records {
     fn default() -> Self {
         Self::Few(Vec::new())
+    }
+}
+
+/// A record in a leaf: 12 bytes.
+#[derive(Clone, Copy, Debug)]
+#[repr(C, packed(4))]
+struct Entry {
+    position: u64,
+    id: Id,
+}
+
+impl Entry {
+    fn cmp_to(self, position: u64, key: &[u8], slots: &Slots) -> Ordering {
+        let own = self.position;
+        own.cmp(&position).then_with(|| slots.key(self.id)[..].cmp(key))
     }
 }
 
@@ -103,137 +121,146 @@ pub(crate) struct Item {
     pub(crate) hash: Hash,
 }
 
-impl Item {
-    fn cmp_to(&self, position: u64, key: &[u8]) -> Ordering {
-        self.position.cmp(&position).then_with(|| self.key[..].cmp(key))
-    }
-}
-
 impl Tree {
-    /// Adds a record, or replaces the one with the same key.
-    pub(crate) fn insert(&mut self, item: Item) {
-        self.root.insert(item, 0);
+    /// Adds the record of a slot, or notes that it has changed.
+    pub(crate) fn insert(&mut self, position: u64, id: Id) {
+        self.root.insert(Entry { position, id }, 0, &self.slots);
     }
 
-    pub(crate) fn remove(&mut self, position: u64, key: &[u8]) {
-        self.root.remove(position, key, 0);
+    pub(crate) fn remove(&mut self, position: u64, id: Id) {
+        self.root.remove(Entry { position, id }, 0);
     }
 
     /// How many records a part has.
     pub(crate) fn count(&self, part: Part) -> usize {
-        match self.root.find(part) {
-            Found::Node(node) => node.count,
-            Found::Within(items) => items.len(),
+        let mut node = &self.root;
+        for depth in 0..part.depth {
+            match &node.records {
+                Records::Few(entries) => return within(entries, part).len(),
+                Records::Many(nodes) => node = &nodes[digit(part.start, depth)],
+            }
         }
+        node.count as usize
     }
 
     /// The hash of all records of a part.
     pub(crate) fn hash(&mut self, part: Part) -> Hash {
         let mut node = &mut self.root;
         for depth in 0..part.depth {
-            let digit = digit(part.start, depth);
-            match &mut node.records {
-                Records::Many(_) => {}
-                Records::Few(items) => return hash_of_few(within(items, part)),
+            if let Records::Few(entries) = &node.records {
+                return hash_of_few(within(entries, part), &self.slots);
             }
-            // Asked once more, because the borrow above would last too long.
+            // Asked once more, because a single borrow would last too long.
             let Records::Many(nodes) = &mut node.records else { return Hash::default() };
-            node = &mut nodes[digit];
+            node = &mut nodes[digit(part.start, depth)];
         }
-        node.hash()
+        node.hash(&self.slots)
     }
 
     /// The first record of a part that comes after a position and key.
-    pub(crate) fn next(&self, part: Part, after: Option<&(u64, Key)>) -> Option<&Item> {
-        let item = match after {
-            Some((position, key)) => self.root.after(*position, key, 0),
-            None => self.root.from(part.start, 0),
-        };
-        item.filter(|item| part.contains(item.position))
+    pub(crate) fn next(&self, part: Part, after: Option<&(u64, Key)>) -> Option<Item> {
+        self.run(part, after).first().map(|entry| self.item(*entry))
     }
 
     /// As [`next`](Self::next), with the records that follow in the same leaf.
-    pub(crate) fn next_run(&self, part: Part, after: Option<&(u64, Key)>) -> &[Item] {
-        let Some(first) = self.next(part, after) else { return &[] };
-        let items = within(self.root.leaf(first.position, 0), part);
-        &items[items.partition_point(|it| it.cmp_to(first.position, &first.key).is_lt())..]
+    pub(crate) fn next_run(&self, part: Part, after: Option<&(u64, Key)>) -> Vec<Item> {
+        self.run(part, after).iter().map(|entry| self.item(*entry)).collect()
+    }
+
+    /// All records, by position.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = Id> {
+        let first = self.root.first();
+        let runs = std::iter::successors(Some(first), |run| {
+            let Entry { position, id } = *run.last()?;
+            let is_past = |it: &Entry| it.cmp_to(position, self.slots.key(id), &self.slots).is_le();
+            Some(self.root.run(position, &is_past, 0))
+        });
+        runs.flatten().map(|entry| entry.id)
+    }
+
+    fn run(&self, part: Part, after: Option<&(u64, Key)>) -> &[Entry] {
+        let run = match after {
+            Some((position, key)) => {
+                let is_past = |it: &Entry| it.cmp_to(*position, key, &self.slots).is_le();
+                self.root.run(*position, &is_past, 0)
+            }
+            None => self.root.run(part.start, &|it| it.position < part.start, 0),
+        };
+        within(run, part)
+    }
+
+    fn item(&self, Entry { position, id }: Entry) -> Item {
+        Item { position, key: self.slots.key(id).clone(), hash: self.slots.digest(id) }
     }
 }
 
-/// Where the records of a part are.
-enum Found<'a> {
-    Node(&'a Node),
-    Within(&'a [Item]),
-}
-
 impl Node {
-    fn insert(&mut self, item: Item, depth: u8) {
+    fn insert(&mut self, entry: Entry, depth: u8, slots: &Slots) {
         self.hash = None;
         match &mut self.records {
-            Records::Few(items) => {
-                let at = items.binary_search_by(|it| it.cmp_to(item.position, &item.key));
-                match at {
-                    Ok(at) => items[at] = item,
-                    Err(at) => items.insert(at, item),
+            Records::Few(entries) => {
+                let key = slots.key(entry.id);
+                let at = entries.binary_search_by(|it| it.cmp_to(entry.position, key, slots));
+                let Err(at) = at else { return };
+                if entries.len() == entries.capacity() {
+                    entries.reserve_exact(GROWTH);
                 }
-                self.count = items.len();
-                if self.count > LEAF && depth < Part::DEEPEST {
+                entries.insert(at, entry);
+                self.count += 1;
+                if entries.len() > LEAF && depth < Part::DEEPEST {
                     let mut nodes: Box<[Self; FAN_OUT]> = Box::default();
-                    for item in std::mem::take(items) {
-                        nodes[digit(item.position, depth)].insert(item, depth + 1);
+                    for entry in std::mem::take(entries) {
+                        nodes[digit(entry.position, depth)].insert(entry, depth + 1, slots);
                     }
                     self.records = Records::Many(nodes);
                 }
             }
             Records::Many(nodes) => {
-                let node = &mut nodes[digit(item.position, depth)];
+                let node = &mut nodes[digit(entry.position, depth)];
                 self.count -= node.count;
-                node.insert(item, depth + 1);
+                node.insert(entry, depth + 1, slots);
                 self.count += node.count;
             }
         }
     }
 
-    fn remove(&mut self, position: u64, key: &[u8], depth: u8) {
+    fn remove(&mut self, entry: Entry, depth: u8) {
+        self.hash = None;
         match &mut self.records {
-            Records::Few(items) => {
-                if let Ok(at) = items.binary_search_by(|it| it.cmp_to(position, key)) {
-                    items.remove(at);
-                    self.hash = None;
-                }
-                self.count = items.len();
+            Records::Few(entries) => {
+                entries.retain(|it| it.id != entry.id);
+                self.count = entries.len() as u32;
             }
             Records::Many(nodes) => {
-                let node = &mut nodes[digit(position, depth)];
+                let node = &mut nodes[digit(entry.position, depth)];
                 self.count -= node.count;
-                node.remove(position, key, depth + 1);
+                node.remove(entry, depth + 1);
                 self.count += node.count;
-                self.hash = None;
-                if self.count <= LEAF {
-                    let mut items = Vec::with_capacity(self.count);
-                    nodes.iter_mut().for_each(|node| node.take_all(&mut items));
-                    self.records = Records::Few(items);
+                if self.count as usize <= LEAF {
+                    let mut entries = Vec::with_capacity(self.count as usize);
+                    nodes.iter_mut().for_each(|node| node.take_all(&mut entries));
+                    self.records = Records::Few(entries);
                 }
             }
         }
     }
 
-    fn take_all(&mut self, into: &mut Vec<Item>) {
+    fn take_all(&mut self, into: &mut Vec<Entry>) {
         match &mut self.records {
-            Records::Few(items) => into.append(items),
+            Records::Few(entries) => into.append(entries),
             Records::Many(nodes) => nodes.iter_mut().for_each(|node| node.take_all(into)),
         }
     }
 
-    fn hash(&mut self) -> Hash {
+    fn hash(&mut self, slots: &Slots) -> Hash {
         if let Some(hash) = self.hash {
             return hash;
         }
         let hash = match &mut self.records {
-            Records::Few(items) => hash_of_few(items),
+            Records::Few(entries) => hash_of_few(entries, slots),
             Records::Many(nodes) => {
                 let mut hash = Sha256::new_with_prefix([1]);
-                nodes.iter_mut().for_each(|node| hash.update(node.hash()));
+                nodes.iter_mut().for_each(|node| hash.update(node.hash(slots)));
                 first(&hash.finalize())
             }
         };
@@ -241,57 +268,29 @@ impl Node {
         hash
     }
 
-    fn find(&self, part: Part) -> Found<'_> {
-        let mut node = self;
-        for depth in 0..part.depth {
-            match &node.records {
-                Records::Few(items) => return Found::Within(within(items, part)),
-                Records::Many(nodes) => node = &nodes[digit(part.start, depth)],
-            }
-        }
-        Found::Node(node)
-    }
-
-    fn leaf(&self, position: u64, depth: u8) -> &[Item] {
+    /// The first record that is not past, with the rest of its leaf. The past ends at `position`.
+    fn run(&self, position: u64, is_past: &impl Fn(&Entry) -> bool, depth: u8) -> &[Entry] {
         match &self.records {
-            Records::Few(items) => items,
-            Records::Many(nodes) => nodes[digit(position, depth)].leaf(position, depth + 1),
-        }
-    }
-
-    /// The first record from a position on.
-    fn from(&self, position: u64, depth: u8) -> Option<&Item> {
-        match &self.records {
-            Records::Few(items) => items.get(items.partition_point(|it| it.position < position)),
+            Records::Few(entries) => &entries[entries.partition_point(is_past)..],
             Records::Many(nodes) => {
                 let digit = digit(position, depth);
-                let first = nodes[digit].from(position, depth + 1);
-                first.or_else(|| nodes[digit + 1..].iter().find_map(Self::first))
+                let run = nodes[digit].run(position, is_past, depth + 1);
+                if run.is_empty() { first_leaf(&nodes[digit + 1..]) } else { run }
             }
         }
     }
 
-    /// The first record after a position and key.
-    fn after(&self, position: u64, key: &[u8], depth: u8) -> Option<&Item> {
+    /// The first leaf that has records.
+    fn first(&self) -> &[Entry] {
         match &self.records {
-            Records::Few(items) => {
-                let is_told = |it: &Item| it.cmp_to(position, key) != Ordering::Greater;
-                items.get(items.partition_point(is_told))
-            }
-            Records::Many(nodes) => {
-                let digit = digit(position, depth);
-                let next = nodes[digit].after(position, key, depth + 1);
-                next.or_else(|| nodes[digit + 1..].iter().find_map(Self::first))
-            }
+            Records::Few(entries) => entries,
+            Records::Many(nodes) => first_leaf(&nodes[..]),
         }
     }
+}
 
-    fn first(&self) -> Option<&Item> {
-        match &self.records {
-            Records::Few(items) => items.first(),
-            Records::Many(nodes) => nodes.iter().find_map(Self::first),
-        }
-    }
+fn first_leaf(nodes: &[Node]) -> &[Entry] {
+    nodes.iter().find(|node| node.count > 0).map(Node::first).unwrap_or_default()
 }
 
 /// The digit of a position that follows the first `depth` ones.
@@ -301,18 +300,18 @@ fn digit(position: u64, depth: u8) -> usize {
 }
 
 /// The records of a part among those of a larger one.
-fn within(items: &[Item], part: Part) -> &[Item] {
-    let from = items.partition_point(|it| it.position < part.start);
-    let count = items[from..].partition_point(|it| part.contains(it.position));
-    &items[from..from + count]
+fn within(entries: &[Entry], part: Part) -> &[Entry] {
+    let from = entries.partition_point(|it| it.position < part.start);
+    let count = entries[from..].partition_point(|it| part.contains(it.position));
+    &entries[from..from + count]
 }
 
-fn hash_of_few(items: &[Item]) -> Hash {
-    if items.is_empty() {
+fn hash_of_few(entries: &[Entry], slots: &Slots) -> Hash {
+    if entries.is_empty() {
         return Hash::default();
     }
     let mut hash = Sha256::new_with_prefix([0]);
-    items.iter().for_each(|item| hash.update(item.hash));
+    entries.iter().for_each(|entry| hash.update(slots.digest(entry.id)));
     first(&hash.finalize())
 }
 
@@ -326,6 +325,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::record::Expired;
 
     /// Positions that often have many digits in common.
     fn item() -> impl Strategy<Value = Item> {
@@ -339,8 +339,25 @@ mod tests {
 
     fn tree(items: &[Item]) -> Tree {
         let mut tree = Tree::default();
-        items.iter().for_each(|item| tree.insert(item.clone()));
+        items.iter().for_each(|item| insert(&mut tree, item));
         tree
+    }
+
+    /// An expired record can have any digest.
+    fn insert(tree: &mut Tree, item: &Item) {
+        remove(tree, item);
+        let mut record = crate::record::tests::record(None, 0);
+        record.expired = Some(Expired { digest: item.hash, is_signed: false });
+        let id = tree.slots.add(item.key.clone(), record);
+        tree.insert(item.position, id);
+    }
+
+    fn remove(tree: &mut Tree, item: &Item) {
+        let entries = tree.run(Part::at(item.position), None).iter();
+        if let Some(id) = entries.map(|it| it.id).find(|id| *tree.slots.key(*id) == item.key) {
+            tree.remove(item.position, id);
+            tree.slots.remove(id);
+        }
     }
 
     fn all(tree: &Tree, part: Part) -> Vec<(u64, Key)> {
@@ -362,11 +379,11 @@ mod tests {
             // With others that come and go, in another order, and hashed in between.
             let mut detour = tree(&others);
             detour.hash(Part::ALL);
-            items.iter().for_each(|item| detour.insert(item.clone()));
+            items.iter().for_each(|item| insert(&mut detour, item));
             detour.hash(Part::ALL);
             for other in &others {
                 if !items.iter().any(|it| (it.position, &it.key) == (other.position, &other.key)) {
-                    detour.remove(other.position, &other.key);
+                    remove(&mut detour, other);
                 }
             }
             let mut parts = vec![Part::ALL];
@@ -385,6 +402,7 @@ mod tests {
             let mut sorted: Vec<_> = items.iter().map(|it| (it.position, it.key.clone())).collect();
             sorted.sort();
             sorted.dedup();
+            prop_assert_eq!(detour.ids().count(), sorted.len());
             prop_assert_eq!(all(&detour, Part::ALL), sorted);
         }
 
@@ -397,9 +415,9 @@ mod tests {
             let root = tree.hash(Part::ALL);
             let mut changed = at.get(&items).clone();
             changed.hash[0] ^= 1;
-            tree.insert(changed.clone());
+            insert(&mut tree, &changed);
             prop_assert_ne!(tree.hash(Part::ALL), root);
-            tree.remove(changed.position, &changed.key);
+            remove(&mut tree, &changed);
             prop_assert_ne!(tree.hash(Part::ALL), root);
         }
     }

@@ -1,6 +1,6 @@
 //! The messages of rs2p nodes, as bytes (`docs/protocol/sync.md`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::{LinkId, Signature};
 use rs2p_mesh::Received;
@@ -9,7 +9,7 @@ use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, Raw
 use crate::context::Cx;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
-use crate::record::Record;
+use crate::record::{Expired, Record};
 use crate::shares::Source;
 use crate::stamp::Stamp;
 
@@ -126,12 +126,21 @@ pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Opt
 /// How many packets some records take, and about how many bytes.
 pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
-        record.size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES)
+        let once =
+            record.size(key) + 64 + record.signature.as_ref().map_or(0, |_| Signature::BYTES);
+        if record.is_expired() { 2 * once + size_of::<Hash>() } else { once }
     });
-    (2 + RECORD * records.len(), bytes.sum::<usize>() + 72)
+    let listed = records.iter().filter(|(_, record)| is_listed(record)).count();
+    (2 + RECORD * listed, bytes.sum::<usize>() + 72)
 }
 
-/// Writes records: the owners, then the packets of each record.
+/// Whether a record has packets. Those of an expired one describe a deletion, for nodes that ignore the trailer. In a
+/// network that signs, they would reject it.
+fn is_listed(record: &Record) -> bool {
+    !record.expired.is_some_and(|expired| expired.is_signed)
+}
+
+/// Writes records: the owners, the packets of each record, and the expired ones as a trailer.
 pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Record)]) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
@@ -145,15 +154,28 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     writer.array(owners.len(), |writer| {
         owners.iter().for_each(|owner| writer.text_bytes(owner.text(), owner.encoding()));
     });
-    for (key, Record { value, stamp, signature, .. }) in records {
+    let write = |writer: &mut MessageWriter, key: &[u8], record: &Record| {
         writer.binary(key);
-        match value {
-            Some(value) => writer.raw(value),
-            None => writer.nil(),
+        match (&record.value, record.expired) {
+            (Some(value), _) => writer.raw(value),
+            (None, Some(expired)) => writer.binary(&expired.digest),
+            (None, None) => writer.nil(),
         }
-        let owner = numbers.get(&stamp.owner).copied().unwrap_or(0);
-        write_stamp(writer, owner, stamp);
-        write_signature(writer, signature.as_deref());
+        let owner = numbers.get(&record.stamp.owner).copied().unwrap_or(0);
+        write_stamp(writer, owner, &record.stamp);
+        write_signature(writer, record.signature.as_deref());
+    };
+    for (key, record) in records.iter().filter(|(_, record)| is_listed(record)) {
+        let deletion = record.is_expired().then(|| record.to_deletion());
+        write(writer, key, deletion.as_ref().unwrap_or(record));
+    }
+    let expired: Vec<_> = records.iter().filter(|(_, record)| record.is_expired()).collect();
+    if !expired.is_empty() {
+        writer.trailer(1, |writer| {
+            writer.array(RECORD * expired.len(), |writer| {
+                expired.iter().for_each(|(key, record)| write(writer, key, record));
+            });
+        });
     }
 }
 
@@ -183,6 +205,28 @@ pub(crate) fn read_records<'a>(
     for owner in payload.nth(1)?.as_array()? {
         known.push(owners.intern(owner.text_bytes()?, owner.encoding()?)?);
     }
+    let mut records = read_listed(payload, &known, source)?;
+    let trailer = (message.kind() != MainFlag::Broadcast).then(|| message.trailer(limits));
+    if let Some(trailer) = trailer.flatten().and_then(|trailer| trailer.as_array()) {
+        let mut expired = read_listed(trailer, &known, source)?;
+        for (_, record) in &mut expired {
+            let value = record.value.take().filter(|_| record.stamp.ttl > 0)?;
+            let Element::Bin(digest) = value.element() else { return None };
+            record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: false });
+            record.signature = None;
+        }
+        let keys: BTreeSet<&[u8]> = expired.iter().map(|(key, _)| *key).collect();
+        records.retain(|(key, _)| !keys.contains(key));
+        records.append(&mut expired);
+    }
+    Some(records)
+}
+
+fn read_listed<'a>(
+    mut payload: Elements<'a>,
+    known: &[Owner],
+    source: Source,
+) -> Option<Vec<(&'a [u8], Record)>> {
     let mut records = Vec::with_capacity(payload.len() / RECORD);
     while let Some(key) = payload.next() {
         let value = payload.next()?;

@@ -25,7 +25,7 @@ pub(crate) fn term_of_format_1(after: u64, time: u64, leasing: bool) -> u64 {
 /// Signs the records that a node brings into a network that signs. Peers accept only the signature of a record's
 /// owner, so this node becomes the owner. The leases of other nodes end.
 pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
-    let keys = store.table.keys_where(|record| record.signature.is_none() && !record.is_merged);
+    let keys = store.table.keys_where(Record::is_unsigned);
     if keys.is_empty() {
         return;
     }
@@ -35,7 +35,11 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
     );
     let (me, leasing) = (store.me(cx), store.config.leasing);
     for key in keys {
-        let Some(mut record) = store.table.get(&key).cloned() else { continue };
+        let Some(mut record) = store.table.get(&key) else { continue };
+        if record.is_expired() {
+            // Its digest covers the former owner.
+            record = record.to_deletion();
+        }
         record.stamp = take_over(&record.stamp, record.value.as_ref(), &me, leasing);
         let message = store_message(&key, &record, &limits(cx));
         record.signature = message.and_then(|it| cx.mesh().signature_for(&it)).map(Box::new);
@@ -48,7 +52,7 @@ pub(crate) fn sign_all(cx: &mut Cx<'_>, store: &mut Store) {
 pub(crate) fn unsign_all(store: &mut Store) {
     store.table.drop_signatures();
     for key in std::mem::take(&mut store.merged).into_keys() {
-        let Some(record) = store.table.get(&key).cloned() else { continue };
+        let Some(record) = store.table.get(&key) else { continue };
         store.journal.note(&key);
         store.table.insert(key, Record { is_merged: false, ..record });
     }

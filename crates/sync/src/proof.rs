@@ -19,8 +19,10 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
         Some(SubFlag::Delta) => is_broadcast,
         Some(SubFlag::Other(RECORDS)) => {
             let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
-            records
-                .is_some_and(|all| all.iter().all(|(key, it)| is_signed(key, it, context, limits)))
+            let is_proven = |(key, it): &(&[u8], Record)| {
+                it.is_expired() || is_signed(key, it, context, limits)
+            };
+            records.is_some_and(|all| all.iter().all(is_proven))
         }
         _ => false,
     }

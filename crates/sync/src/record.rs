@@ -5,14 +5,16 @@ use std::cmp::Ordering;
 use rs2p_base::Signature;
 use rs2p_wire::{RawValue, Sha256};
 
-use crate::merkle::Hash;
 use crate::shares::Source;
 use crate::stamp::{RELEASED, Stamp};
 
-/// The last write of a key: a value, or a deletion.
+/// The first 128 bits of a SHA-256.
+pub(crate) type Hash = [u8; 16];
+
+/// The last write of a key: a value, a deletion, or a value that has expired.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
-    /// In its canonical form, which all nodes agree on; `None` for a deletion.
+    /// In its canonical form, which all nodes agree on; `None` for a deletion, and once it has expired.
     pub(crate) value: Option<RawValue>,
     pub(crate) stamp: Stamp,
     /// By the owner, in networks that sign.
@@ -22,28 +24,53 @@ pub(crate) struct Record {
     /// When the user of this node chose the value, in seconds; 0 if it came from elsewhere. A new lease does not
     /// change it.
     pub(crate) chosen: u64,
-    /// Whether the value has expired. It is kept like a deletion, because only it proves that it was written.
-    pub(crate) is_expired: bool,
+    /// What remains of the value, if it has expired.
+    pub(crate) expired: Option<Expired>,
     /// Whether it results from simultaneous deltas, and waits for the signature of its owner.
     pub(crate) is_merged: bool,
 }
 
+/// What remains of an expired value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Expired {
+    /// The digest that the record had with its value. Replicas are thus equal whether or not it has expired there.
+    pub(crate) digest: Hash,
+    /// Whether it belongs to a network that signs. The signature is gone, as only the value could verify it.
+    pub(crate) is_signed: bool,
+}
+
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self {
-            value,
-            stamp,
-            signature: None,
-            source,
-            chosen: 0,
-            is_expired: false,
-            is_merged: false,
-        }
+        Self { value, stamp, signature: None, source, chosen: 0, expired: None, is_merged: false }
     }
 
     /// The value, unless it is deleted or has expired.
     pub(crate) fn live(&self) -> Option<&RawValue> {
-        self.value.as_ref().filter(|_| !self.is_expired)
+        self.value.as_ref()
+    }
+
+    pub(crate) fn is_expired(&self) -> bool {
+        self.expired.is_some()
+    }
+
+    /// Drops the value, if there is one, because it has expired.
+    pub(crate) fn expire(&mut self, key: &[u8]) {
+        if self.value.is_some() {
+            let is_signed = std::mem::take(&mut self.is_merged) | self.signature.take().is_some();
+            self.expired = Some(Expired { digest: self.digest(key), is_signed });
+            self.value = None;
+        }
+    }
+
+    /// A deletion that ranks just below this expired record, and so beats all that it has replaced.
+    pub(crate) fn to_deletion(&self) -> Self {
+        let lease = if self.is_released() { 1 } else { self.stamp.lease };
+        Self::new(None, Stamp { lease, ttl: 0, ..self.stamp.clone() }, self.source)
+    }
+
+    /// Whether it stems from a network without signatures.
+    pub(crate) fn is_unsigned(&self) -> bool {
+        self.signature.is_none() && !self.is_merged && !self.expired.is_some_and(|it| it.is_signed)
     }
 
     /// Whether every node may write the key in this second.
@@ -59,7 +86,12 @@ impl Record {
     /// Greater means that it wins. Equal records are the same on all nodes.
     pub(crate) fn cmp(&self, other: &Self) -> Ordering {
         let [own, theirs] = [self, other].map(|it| it.value.as_ref().map(RawValue::as_bytes));
-        self.stamp.cmp(&other.stamp).then_with(|| own.cmp(&theirs))
+        self.stamp.cmp(&other.stamp).then_with(|| match (self.expired, other.expired) {
+            (None, None) => own.cmp(&theirs),
+            (Some(own), Some(theirs)) => own.digest.cmp(&theirs.digest),
+            // The other value is about to expire as well.
+            _ => Ordering::Equal,
+        })
     }
 
     /// The start with which a node signs this value in place of the owner of a `merged` stamp. The lower start
@@ -83,6 +115,9 @@ impl Record {
 
     /// The digest by which nodes compare records. It covers everything but the bytes of the signature.
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
+        if let Some(expired) = self.expired {
+            return expired.digest;
+        }
         let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
         let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
         let lengths = [key.len() as u64, owner.text().len() as u64];
@@ -110,4 +145,54 @@ pub(crate) fn content(value: &RawValue) -> u64 {
 
 fn first(digest: &[u8]) -> Hash {
     digest.first_chunk().copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::BTreeSet;
+
+    use rs2p_base::NodeId;
+    use rs2p_wire::{IdEncoding, Limits};
+
+    use super::*;
+    use crate::owner::Owner;
+
+    pub(crate) fn record(value: Option<u8>, time: u64) -> Record {
+        let owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Bin);
+        let stamp = Stamp { term: 0, start: time, owner, time, seq: 0, lease: 1, ttl: 0 };
+        let text = value.map(|length| "x".repeat(length.into()).into());
+        let value = text.map(|text| RawValue::new(&text, &Limits::default()).unwrap());
+        Record::new(value, stamp, Source::OWN)
+    }
+
+    #[test]
+    fn every_part_of_a_record_counts_for_its_digest_but_the_encoding_of_its_owner() {
+        let first = record(Some(1), 5);
+        let with = |change: fn(&mut Record)| {
+            let mut changed = first.clone();
+            change(&mut changed);
+            changed.digest(b"k")
+        };
+        let digests = [
+            first.digest(b"k"),
+            first.digest(b"l"),
+            with(|it| it.stamp.term = 1),
+            with(|it| it.stamp.start = 1),
+            with(|it| it.stamp.time = 1),
+            with(|it| it.stamp.seq = 1),
+            with(|it| it.stamp.lease = 2),
+            with(|it| it.stamp.ttl = 2),
+            with(|it| it.value = None),
+            with(|it| it.value = record(Some(2), 5).value),
+            with(|it| {
+                it.stamp.owner =
+                    Owner::new(NodeId::from_bytes([2; NodeId::BYTES]), IdEncoding::Bin);
+            }),
+        ];
+        assert_eq!(BTreeSet::from(digests).len(), digests.len());
+        let other_encoding = with(|it| {
+            it.stamp.owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Str);
+        });
+        assert_eq!(other_encoding, digests[0]);
+    }
 }

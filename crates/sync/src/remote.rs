@@ -83,6 +83,7 @@ impl Remote<'_> {
         };
         self.relay(cx, received, (key, &written), WriteKind::Delta, &owner);
         let held = self.store.table.get(key);
+        let held = held.as_ref();
         let trailer = Trailer::read(received.message(), &limits, &owner);
         if let (Some(trailer), Some(held)) = (&trailer, held)
             && self.store.config.leasing

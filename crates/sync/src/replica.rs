@@ -176,6 +176,7 @@ impl Protocol for Replica {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
         let compares = comparisons.includes(received.neighbour());
+        store.journal.is_fetching = compares && !is_broadcast;
         let mut remote = Remote { store, legacy, comparisons };
         match received.sub_flag() {
             Some(SubFlag::Store) => remote.on_store(cx, received),
@@ -189,6 +190,7 @@ impl Protocol for Replica {
             }
             _ => self.store.counts.malformed += 1,
         }
+        self.store.journal.is_fetching = false;
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {

@@ -137,25 +137,30 @@ impl Store {
     ) -> Verdict {
         // An unverified signature would count as valid once the network signs.
         record.signature.take_if(|_| !self.signs);
+        if let Some(expired) = &mut record.expired {
+            expired.is_signed = self.signs;
+        }
         let stamp = &record.stamp;
+        let is_deletion = record.value.is_none() && !record.is_expired();
         let is_lease = match stamp.lease {
             0 => !self.config.leasing,
-            RELEASED => self.config.leasing && record.value.is_some(),
+            RELEASED => self.config.leasing && !is_deletion,
             _ => self.config.leasing,
         };
-        if stamp.start > stamp.time || !is_lease || (stamp.ttl > 0 && record.value.is_none()) {
+        if stamp.start > stamp.time || !is_lease || (stamp.ttl > 0 && is_deletion) {
             self.counts.malformed += 1;
             return Verdict::Refused;
         }
         let clock = clock(cx);
         let latest = self.latest(clock);
-        if stamp.time > latest || stamp.term > highest_term(latest, self.config.leasing) {
+        let date = stamp.expiry().filter(|_| record.is_expired()).unwrap_or(stamp.time);
+        if date > latest || stamp.term > highest_term(latest, self.config.leasing) {
             return self.refuse_ahead(cx, record.source);
         }
         // What others wrote in the future, every record can replace. Its own writes, this node makes again.
         let is_own = |held: &Record| self.id.is_some() && held.stamp.owner.node_id() == self.id;
         let held = self.table.get(key);
-        let held = held.filter(|held| !self.is_ahead(held, clock) || is_own(held));
+        let held = held.as_ref().filter(|held| !self.is_ahead(held, clock) || is_own(held));
         if held.is_some_and(|held| self.is_ahead(&record, clock) || held.has_merged_more(&record)) {
             return Verdict::Lost;
         }
@@ -168,6 +173,7 @@ impl Store {
         let local = cx.mesh().local();
         if self.signs
             && !is_proven
+            && !record.is_expired()
             && !is_signed(key, &record, local.protocol_text(), &local.config().limits)
         {
             self.counts.unsigned += 1;
@@ -185,13 +191,14 @@ impl Store {
 
     /// Holds a write of another node, if it is within the limits.
     pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
-        let is_forgotten = |oldest: &(u64, _)| record.stamp.time < oldest.0;
+        let is_forgotten = |oldest: (u64, _)| record.stamp.time < oldest.0;
         let is_full = self.table.deleted().len() >= self.config.max_tombstones;
 
         if record.value.is_none()
+            && !record.is_expired()
             && self.table.live(key).is_none()
             && is_full
-            && self.table.deleted().oldest().is_some_and(is_forgotten)
+            && self.table.oldest_deleted().is_some_and(is_forgotten)
         {
             return Verdict::Known;
         }
@@ -226,6 +233,7 @@ impl Store {
             return Some(&limits::VALUE);
         }
         let held = self.table.get(key);
+        let held = held.as_ref();
         let size = record.size(key);
         let growth = |held: Option<&Record>| {
             (
@@ -301,8 +309,11 @@ impl Store {
     /// Holds a record, and tells the application what that changes.
     pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) {
         let expiry = record.stamp.expiry();
-        record.is_expired = record.value.is_some() && expiry.is_some_and(|it| it <= clock(cx));
+        if expiry.is_some_and(|it| it <= clock(cx)) {
+            record.expire(key);
+        }
         let held = self.table.get(key);
+        let held = held.as_ref();
         let had_value = held.is_some_and(|held| held.live().is_some());
         let is_same_value = held.is_some_and(|held| had_value && held.value == record.value);
         let is_same_write = held.is_some_and(|held| {
@@ -329,12 +340,14 @@ impl Store {
         }
         let is_own = self.id == record.stamp.owner.node_id();
         self.dates.note(record.stamp.time, is_own);
-        self.journal.note(&key);
         if record.is_merged {
             self.merged.insert(key.clone(), 0);
         }
         let (is_dead, expires) = (record.live().is_none(), expiry.is_some());
-        self.table.insert(key, record);
+        self.table.insert(key.clone(), record);
+        if !self.journal.try_note(&key) {
+            self.table.defer(&key);
+        }
         if is_dead {
             self.forget_deletions();
         } else if expires {
@@ -346,16 +359,15 @@ impl Store {
     pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) {
         let clock = clock(cx);
         while let Some((expiry, key)) = self.table.next_expiry() {
-            if *expiry > clock {
+            if expiry > clock {
                 let wait = Duration::from_secs(expiry - clock);
                 cx.set_timer(Timer::Expire, wait);
                 return;
             }
-            let key = key.clone();
             self.table.expire(&key);
             self.journal.note(&key);
             if let Some(record) = self.table.get(&key) {
-                let meta = self.meta(record);
+                let meta = self.meta(&record);
                 cx.emit(SyncEvent::Delete { key: to_bytes(&key), meta });
             }
             self.forget_deletions();
@@ -368,8 +380,10 @@ impl Store {
         let (count, bytes) = (self.config.max_tombstones, self.config.max_tombstone_bytes);
         let is_full = |graves: &Graves| graves.len() > count || graves.bytes() > bytes;
         let next = |table: &Table| {
-            let full = [table.deleted(), table.expired()].into_iter().find(|it| is_full(it))?;
-            full.oldest().map(|(_, key)| key.clone())
+            let deleted = is_full(table.deleted()).then(|| table.oldest_deleted());
+            let oldest =
+                deleted.or_else(|| is_full(table.expired()).then(|| table.oldest_expired()));
+            Some(oldest??.1)
         };
         while let Some(key) = next(&self.table) {
             if let Some(record) = self.table.remove(&key) {
@@ -382,7 +396,7 @@ impl Store {
     /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.
     pub(crate) fn stamp(&self, key: &[u8], write: &Write<'_>, clock: u64) -> Stamp {
         let held = self.table.get(key);
-        if let Some(known) = held.filter(|held| !self.is_ahead(held, clock)) {
+        if let Some(known) = held.as_ref().filter(|held| !self.is_ahead(held, clock)) {
             return write.over(&known.stamp, known.is_free(write.time));
         }
         let mut stamp = write.first();

@@ -1,39 +1,42 @@
-//! All records of a replica: found by key in constant time, and compared with those of other nodes by hashes.
+//! All records of a replica: found by key in constant time, listed in order, and compared with those of other nodes
+//! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
-use std::collections::BTreeSet;
+use std::cmp::Ordering;
+use std::hash::BuildHasher as _;
 
-use foldhash::SharedSeed;
 use foldhash::fast::SeedableRandomState;
-use indexmap::IndexMap;
+use hashbrown::HashTable;
 use rs2p_wire::RawValue;
 
 use crate::key::{Key, position};
-use crate::merkle::{Item, Part, Tree};
+use crate::merkle::Tree;
+use crate::order::Order;
 use crate::record::Record;
-use crate::shares::Shares;
-
-/// Records lie side by side, and stay where they are when the index grows.
-type Records = IndexMap<Key, Record, SeedableRandomState>;
+use crate::shares::{Shares, Source};
+use crate::slots::{Id, Slots, hasher};
 
 /// What is known of all keys.
 #[derive(Debug)]
 pub(crate) struct Table {
-    records: Records,
     pub(crate) tree: Tree,
-    /// Deleted keys, by the second of the deletion.
-    deleted: Graves,
-    /// Keys whose value has expired, by the second of the last write.
-    expired: Graves,
-    /// Keys with a value that will expire, by that second.
-    expiring: BTreeSet<(u64, Key)>,
+    index: HashTable<Id>,
+    hasher: SeedableRandomState,
+    /// Records with a value, by key.
+    live: Order,
     live_bytes: usize,
+    deleted: Graves,
+    expired: Graves,
+    /// Records with a value that will expire, by that second.
+    expiring: Order,
+    /// Records that the [journal](crate::journal) has deferred, by key.
+    deferred: Order,
     pub(crate) shares: Shares,
 }
 
-/// Records that have no value any more, from the oldest on.
+/// Records that have no value any more, by the second of their last write.
 #[derive(Debug, Default)]
 pub(crate) struct Graves {
-    records: BTreeSet<(u64, Key)>,
+    records: Order,
     bytes: usize,
 }
 
@@ -45,58 +48,49 @@ impl Graves {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
-
-    /// The second of its last write, and its key.
-    pub(crate) fn oldest(&self) -> Option<&(u64, Key)> {
-        self.records.first()
-    }
-
-    fn insert(&mut self, key: &Key, record: &Record) {
-        if self.records.insert((record.stamp.time, key.clone())) {
-            self.bytes += record.size(key);
-        }
-    }
-
-    fn remove(&mut self, key: &Key, record: &Record) {
-        if self.records.remove(&(record.stamp.time, key.clone())) {
-            self.bytes -= record.size(key);
-        }
-    }
 }
 
 impl Table {
     /// The `seed` keeps peers from choosing keys that collide.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            records: Records::with_hasher(hasher(seed)),
             tree: Tree::default(),
+            index: HashTable::new(),
+            hasher: hasher(seed),
+            live: Order::default(),
+            live_bytes: 0,
             deleted: Graves::default(),
             expired: Graves::default(),
-            expiring: BTreeSet::new(),
-            live_bytes: 0,
+            expiring: Order::default(),
+            deferred: Order::default(),
             shares: Shares::default(),
         }
     }
 
     /// As for [`new`](Self::new).
     pub(crate) fn set_seed(&mut self, seed: u64) {
-        let mut records = Records::with_hasher(hasher(seed));
-        records.extend(self.records.drain(..));
-        self.records = records;
+        self.hasher = hasher(seed);
+        self.tree.slots.set_seed(seed);
+        self.index.clear();
+        let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
+        for id in self.tree.ids() {
+            self.index.insert_unique(hash(&id), id, hash);
+        }
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
-        self.records.get(key)
+    /// Unpacks the record of a key. Its value is shared, not copied.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Record> {
+        Some(self.tree.slots.record(self.find(key)?))
     }
 
     /// The value of a key, unless it is deleted or has expired.
     pub(crate) fn live(&self, key: &[u8]) -> Option<&RawValue> {
-        self.records.get(key)?.live()
+        self.tree.slots.value(self.find(key)?)
     }
 
     /// How many keys have a value.
     pub(crate) fn len(&self) -> usize {
-        self.records.len() - self.dead()
+        self.live.len()
     }
 
     /// How many deleted keys and expired values there are.
@@ -112,125 +106,220 @@ impl Table {
         &self.expired
     }
 
+    /// The oldest deletion: its second, and its key.
+    pub(crate) fn oldest_deleted(&self) -> Option<(u64, Key)> {
+        self.oldest(&self.deleted)
+    }
+
+    /// The oldest write whose value has expired: its second, and its key.
+    pub(crate) fn oldest_expired(&self) -> Option<(u64, Key)> {
+        self.oldest(&self.expired)
+    }
+
+    /// The value that expires next: in which second, and its key.
+    pub(crate) fn next_expiry(&self) -> Option<(u64, Key)> {
+        let (id, slots) = (self.expiring.first()?, &self.tree.slots);
+        Some((slots.expiry(id), slots.key(id).clone()))
+    }
+
     /// Bytes of all keys that have a value, and of the values.
     pub(crate) fn live_bytes(&self) -> usize {
         self.live_bytes
     }
 
-    /// All keys that have a value, in order.
-    pub(crate) fn keys(&self) -> Vec<&Key> {
-        let live = self.records.iter().filter(|(_, record)| record.live().is_some());
-        let mut keys: Vec<&Key> = live.map(|(key, _)| key).collect();
-        keys.sort_unstable();
-        keys
+    /// The keys that begin with a prefix and follow `after`, in order, with their values.
+    pub(crate) fn range<'a>(
+        &'a self,
+        prefix: &'a [u8],
+        after: Option<&'a [u8]>,
+    ) -> impl Iterator<Item = (&'a Key, &'a RawValue)> {
+        let slots = &self.tree.slots;
+        let ids = self.live.starting_at(by_key(slots, prefix.max(after.unwrap_or_default())));
+        ids.filter_map(|id| Some((slots.key(id), slots.value(id)?)))
+            .skip_while(move |(key, _)| after == Some(&key[..]))
+            .take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     /// The keys of all records that meet a condition, in order.
     pub(crate) fn keys_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
-        let records = self.records.iter().filter(|(_, record)| meets(record));
-        let mut keys: Vec<Key> = records.map(|(key, _)| key.clone()).collect();
+        let slots = &self.tree.slots;
+        let ids = self.tree.ids().filter(|id| meets(&slots.record(*id)));
+        let mut keys: Vec<Key> = ids.map(|id| slots.key(id).clone()).collect();
         keys.sort_unstable();
         keys
     }
 
     /// The first key, by position, whose record meets a condition.
     pub(crate) fn first_where(&self, meets: impl Fn(&Record) -> bool) -> Option<Key> {
-        let mut last = None;
-        while let Some(item) = self.tree.next(Part::ALL, last.as_ref()) {
-            if self.records.get(&item.key).is_some_and(&meets) {
-                return Some(item.key.clone());
-            }
-            last = Some((item.position, item.key.clone()));
-        }
-        None
+        let slots = &self.tree.slots;
+        self.tree.ids().find(|id| meets(&slots.record(*id))).map(|id| slots.key(id).clone())
     }
 
     pub(crate) fn insert(&mut self, key: Key, record: Record) {
-        if let Some(held) = self.records.get(&key).cloned() {
-            self.unlist(&key, &held);
-        }
-        self.list(&key, &record);
-        self.tree.insert(Item {
-            position: position(&key),
-            key: key.clone(),
-            hash: record.digest(&key),
-        });
-        self.records.insert(key, record);
+        let (position, new) = (position(&key), Listing::of(&key, &record));
+        let (id, was_live) = if let Some(id) = self.find(&key) {
+            let held = Listing::of(&key, &self.tree.slots.record(id));
+            self.unlist(id, &held, new.is_live());
+            self.tree.slots.replace(id, record);
+            (id, held.is_live())
+        } else {
+            let id = self.tree.slots.add(key, record);
+            let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
+            self.index.insert_unique(hash(&id), id, hash);
+            (id, false)
+        };
+        self.tree.insert(position, id);
+        self.list(id, &new, was_live);
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Record> {
-        let (key, record) = self.records.swap_remove_entry(key)?;
-        self.unlist(&key, &record);
-        self.tree.remove(position(&key), &key);
+        let is_key = |id: &Id| self.tree.slots.key(*id)[..] == *key;
+        let (id, _) = self.index.find_entry(self.hasher.hash_one(key), is_key).ok()?.remove();
+        let record = self.tree.slots.record(id);
+        self.unlist(id, &Listing::of(key, &record), false);
+        self.undefer(key);
+        self.tree.remove(position(key), id);
+        self.tree.slots.remove(id);
         Some(record)
-    }
-
-    /// Adds a record to all lists and sums but the tree.
-    fn list(&mut self, key: &Key, record: &Record) {
-        let size = record.size(key);
-        self.shares.add(record.source, size);
-        if record.value.is_none() {
-            self.deleted.insert(key, record);
-        } else if record.is_expired {
-            self.expired.insert(key, record);
-        } else {
-            self.live_bytes += size;
-            if let Some(expiry) = record.stamp.expiry() {
-                self.expiring.insert((expiry, key.clone()));
-            }
-        }
-    }
-
-    fn unlist(&mut self, key: &Key, record: &Record) {
-        let size = record.size(key);
-        self.shares.take(record.source, size);
-        if record.value.is_none() {
-            self.deleted.remove(key, record);
-        } else if record.is_expired {
-            self.expired.remove(key, record);
-        } else {
-            self.live_bytes -= size;
-            if let Some(expiry) = record.stamp.expiry() {
-                self.expiring.remove(&(expiry, key.clone()));
-            }
-        }
-    }
-
-    /// The value that expires next: in which second, and its key.
-    pub(crate) fn next_expiry(&self) -> Option<&(u64, Key)> {
-        self.expiring.first()
     }
 
     /// See [`Record::chosen`].
     pub(crate) fn set_chosen(&mut self, key: &[u8], chosen: u64) {
-        if let Some(record) = self.records.get_mut(key) {
-            record.chosen = chosen;
+        if let Some(id) = self.find(key) {
+            self.tree.slots.replace(id, Record { chosen, ..self.tree.slots.record(id) });
         }
     }
 
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
-        self.records.values_mut().for_each(|record| record.signature = None);
+        self.tree.slots.drop_signatures();
     }
 
-    /// The value of a key has expired.
+    /// Drops the value of a key, because it has expired.
     pub(crate) fn expire(&mut self, key: &[u8]) {
-        let Some((key, mut record)) = self.records.swap_remove_entry(key) else { return };
-        self.unlist(&key, &record);
-        record.is_expired = record.value.is_some();
-        self.list(&key, &record);
-        self.records.insert(key, record);
+        if let Some(mut record) = self.get(key) {
+            record.expire(key);
+            self.insert(key.into(), record);
+        }
+    }
+
+    /// Marks the record of a key as one that is still to be saved.
+    pub(crate) fn defer(&mut self, key: &[u8]) {
+        if let Some(id) = self.find(key) {
+            self.deferred.insert(id, by_key(&self.tree.slots, key));
+        }
+    }
+
+    pub(crate) fn undefer(&mut self, key: &[u8]) {
+        self.deferred.remove(by_key(&self.tree.slots, key));
+    }
+
+    /// Unmarks the first [deferred](Self::defer) record, and returns it.
+    pub(crate) fn pop_deferred(&mut self) -> Option<(Key, Record)> {
+        let id = self.deferred.pop_first()?;
+        Some((self.tree.slots.key(id).clone(), self.tree.slots.record(id)))
     }
 
     /// The key as the table has it: a copy that takes no memory.
     pub(crate) fn own_key(&self, key: &[u8]) -> Key {
-        let own = self.records.get_key_value(key).map(|(key, _)| key.clone());
-        own.unwrap_or_else(|| key.into())
+        self.find(key).map_or_else(|| key.into(), |id| self.tree.slots.key(id).clone())
+    }
+
+    fn find(&self, key: &[u8]) -> Option<Id> {
+        let is_key = |id: &Id| self.tree.slots.key(*id)[..] == *key;
+        self.index.find(self.hasher.hash_one(key), is_key).copied()
+    }
+
+    fn oldest(&self, graves: &Graves) -> Option<(u64, Key)> {
+        let (id, slots) = (graves.records.first()?, &self.tree.slots);
+        Some((slots.time(id), slots.key(id).clone()))
+    }
+
+    /// Adds a record to the orders and sums. `was_live`: its key has kept its place among those with a value.
+    fn list(&mut self, id: Id, listing: &Listing, was_live: bool) {
+        let slots = &self.tree.slots;
+        self.shares.add(listing.source, listing.size);
+        let graves = match listing.state {
+            State::Deleted => &mut self.deleted,
+            State::Expired => &mut self.expired,
+            State::Live { expires } => {
+                self.live_bytes += listing.size;
+                if !was_live {
+                    self.live.insert(id, by_key(slots, slots.key(id)));
+                }
+                if expires {
+                    self.expiring.insert(id, by_expiry(slots, id));
+                }
+                return;
+            }
+        };
+        graves.bytes += listing.size;
+        graves.records.insert(id, by_time(slots, id));
+    }
+
+    /// The reverse of [`list`](Self::list), while the slot still holds the record.
+    fn unlist(&mut self, id: Id, listing: &Listing, stays_live: bool) {
+        let slots = &self.tree.slots;
+        self.shares.take(listing.source, listing.size);
+        let graves = match listing.state {
+            State::Deleted => &mut self.deleted,
+            State::Expired => &mut self.expired,
+            State::Live { expires } => {
+                self.live_bytes -= listing.size;
+                if !stays_live {
+                    self.live.remove(by_key(slots, slots.key(id)));
+                }
+                if expires {
+                    self.expiring.remove(by_expiry(slots, id));
+                }
+                return;
+            }
+        };
+        graves.bytes -= listing.size;
+        graves.records.remove(by_time(slots, id));
     }
 }
 
-fn hasher(seed: u64) -> SeedableRandomState {
-    SeedableRandomState::with_seed(seed, SharedSeed::global_fixed())
+/// What decides the orders and sums that include a record.
+struct Listing {
+    state: State,
+    size: usize,
+    source: Source,
+}
+
+enum State {
+    Live { expires: bool },
+    Deleted,
+    Expired,
+}
+
+impl Listing {
+    fn of(key: &[u8], record: &Record) -> Self {
+        let state = match record.value {
+            Some(_) => State::Live { expires: record.stamp.ttl > 0 },
+            None if record.is_expired() => State::Expired,
+            None => State::Deleted,
+        };
+        Self { state, size: record.size(key), source: record.source }
+    }
+
+    fn is_live(&self) -> bool {
+        matches!(self.state, State::Live { .. })
+    }
+}
+
+fn by_key<'a>(slots: &'a Slots, key: &'a [u8]) -> impl Fn(Id) -> Ordering {
+    move |id| slots.key(id)[..].cmp(key)
+}
+
+fn by_time(slots: &Slots, target: Id) -> impl Fn(Id) -> Ordering {
+    let target = (slots.time(target), slots.key(target));
+    move |id| (slots.time(id), slots.key(id)).cmp(&target)
+}
+
+fn by_expiry(slots: &Slots, target: Id) -> impl Fn(Id) -> Ordering {
+    let target = (slots.expiry(target), slots.key(target));
+    move |id| (slots.expiry(id), slots.key(id)).cmp(&target)
 }
 
 #[cfg(test)]

@@ -127,6 +127,7 @@ impl Writer<'_> {
         }
         let (me, clock) = (self.store.me(cx), clock(cx));
         let held = self.store.table.get(key);
+        let held = held.as_ref();
         // A record from the future was written while clocks were wrong. It has no lease.
         let known = held.filter(|held| !self.store.is_ahead(held, clock));
         let time = self.time_of_write(known, &me, clock);
@@ -250,7 +251,7 @@ impl Writer<'_> {
         }
         let held = self.store.table.get(key).filter(|held| held.live().is_some());
         let size = key.len() + length;
-        let growth = size.saturating_sub(held.map_or(0, |held| held.size(key)));
+        let growth = size.saturating_sub(held.as_ref().map_or(0, |held| held.size(key)));
         self.store.check_own_room(usize::from(held.is_none()), growth)
     }
 
@@ -266,7 +267,7 @@ impl Writer<'_> {
             }
             let (me, clock) = (self.store.me(cx), clock(cx));
             let held = self.store.table.get(&key);
-            let held = held.filter(|held| !self.store.is_ahead(held, clock));
+            let held = held.as_ref().filter(|held| !self.store.is_ahead(held, clock));
             let time = self.time_of_write(held, &me, clock);
             let write = Write { owner: &me, time, lease, ttl };
             let mut stamp = self.store.stamp(&key, &write, clock);

@@ -64,8 +64,10 @@ const SYNC: Layers = &[
     &["store"],
     &["proof"],
     &["messages", "table", "journal"],
+    &["merkle", "order"],
+    &["slots"],
     &["record"],
-    &["context", "config", "delta", "error", "event", "merkle", "options", "shares", "status"],
+    &["context", "config", "delta", "error", "event", "options", "shares", "status"],
     &["stamp"],
     &["key", "limits", "owner"],
 ];

@@ -8,6 +8,7 @@ use crate::protocols::{AnyEvent, Protocols};
 pub(crate) trait Part: Send + Sync {
     fn name(&self) -> &'static str;
     fn format(&self) -> u8;
+    fn loads_in_parts(&self) -> bool;
     fn kinds(&self, placement: &Placement) -> Vec<String>;
     fn signals_change(&self, event: &AnyEvent) -> bool;
     fn changes(&self, all: &Protocols) -> u64;
@@ -25,6 +26,10 @@ impl<P: Protocol> Part for Durability<P> {
 
     fn format(&self) -> u8 {
         self.format
+    }
+
+    fn loads_in_parts(&self) -> bool {
+        self.loads_in_parts
     }
 
     fn kinds(&self, placement: &Placement) -> Vec<String> {

@@ -56,6 +56,11 @@ pub trait Durable: Protocol {
     /// formats once, and the node rewrites them. A node refuses to start with records of a later format.
     const FORMAT: u8 = 1;
 
+    /// Whether [`load`](Self::load) may be called several times, each with some of the records, so that they are
+    /// never in memory twice. The last call has the [memory](Stored::memory).
+    #[doc(hidden)]
+    const LOADS_IN_PARTS: bool = false;
+
     /// Restores the state. A node with a file calls it once before it starts, without records if the file has none.
     ///
     /// # Errors
@@ -102,6 +107,7 @@ pub trait Durable: Protocol {
 )]
 pub struct Durability<P: Protocol> {
     pub(crate) format: u8,
+    pub(crate) loads_in_parts: bool,
     pub(crate) load: fn(&mut P, Stored) -> Result<(), LoadError>,
     pub(crate) collect: fn(&mut P, &mut Changeset),
     pub(crate) signals_change: fn(&P::Event) -> bool,
@@ -119,6 +125,7 @@ impl<P: Durable> Durability<P> {
     pub const fn new() -> Self {
         Self {
             format: P::FORMAT,
+            loads_in_parts: P::LOADS_IN_PARTS,
             load: P::load,
             collect: P::collect,
             signals_change: P::signals_change,
@@ -156,6 +163,9 @@ pub struct Stored {
 #[derive(Clone, Debug, Default)]
 pub struct Changeset {
     pub(crate) wants_all: bool,
+    /// Whether records may be held back: see `Persistent::take_batch` of `rs2p-store`.
+    #[doc(hidden)]
+    pub is_batch: bool,
     /// Keys and their records; `None` removes a key.
     #[doc(hidden)]
     pub records: Vec<(Bytes, Option<Vec<u8>>)>,

@@ -61,7 +61,7 @@ impl Legacy {
         let is_js = self.peers.get(&peer) == Some(&PeerKind::Js2p);
         while has_bulk_room(cx, over.link) {
             let next = store.table.tree.next(Part::ALL, over.told.as_ref());
-            let Some(item) = next.cloned() else { return true };
+            let Some(item) = next else { return true };
             tell_key(cx, store, over.link, &item.key, is_js);
             over.told = Some((item.position, item.key));
         }

@@ -37,11 +37,11 @@ impl Hazards {
     pub(crate) fn of(
         key: &[u8],
         told: WriteKind<'_>,
-        held: Option<&Record>,
+        held: Option<Record>,
         owner: &Owner,
         time: u64,
     ) -> Self {
-        let live = held.and_then(|held| Some((held, held.live()?)));
+        let live = held.as_ref().and_then(|held| Some((held, held.live()?)));
         let is_mixed_tie = live.is_some_and(|(held, _)| {
             held.stamp.time == time && held.stamp.owner.encoding() != owner.encoding()
         });

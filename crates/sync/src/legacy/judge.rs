@@ -30,6 +30,7 @@ pub(crate) fn judge_legacy(
 ) -> Verdict {
     let (time, clock) = (received.time(), clock(cx));
     let held = store.table.get(key);
+    let held = held.as_ref();
     // An old message that has been overtaken, perhaps by a deletion. Clocks tick at different moments, and legacy
     // peers can date a write a second early.
     let is_overtaken = held.is_some_and(|held| match held.live() {
@@ -53,7 +54,7 @@ pub(crate) fn judge_legacy_delta(
     received: &Received,
 ) -> Verdict {
     let (time, clock) = (received.time(), clock(cx));
-    if !legacy_permits(store, store.table.get(key), true, owner, time, clock) {
+    if !legacy_permits(store, store.table.get(key).as_ref(), true, owner, time, clock) {
         return Verdict::Lost;
     }
     take_legacy(cx, store, key, Some(merged), (owner, time), received)
@@ -147,7 +148,7 @@ impl Legacy {
         // An empty value gives way to whatever is handed over, so also to the older one that this node may have
         // told before it heard of this one.
         let before = self.before_change(store, key);
-        let replaced = store.table.get(key).and_then(Theirs::same);
+        let replaced = store.table.get(key).as_ref().and_then(Theirs::same);
         let replaced = replaced.filter(|it| it.owner == owner && is_empty(&value));
         let verdict = take_legacy(cx, store, key, Some(value), (&owner, time), received);
         store.count(verdict);

@@ -59,7 +59,7 @@ impl Legacy {
     /// What legacy peers know of a key that is about to change. `None` if there are no such peers.
     pub(crate) fn before_change(&self, store: &Store, key: &[u8]) -> Option<Before> {
         let has_peers = self.has_peers();
-        has_peers.then(|| Before(store.table.get(key).and_then(Theirs::same)))
+        has_peers.then(|| Before(store.table.get(key).as_ref().and_then(Theirs::same)))
     }
 
     /// A write has come by another way than a broadcast, so legacy peers have not heard of it. They hold what this

@@ -37,7 +37,7 @@ impl Replica {
         let (me, clock) = (self.store.me(cx), clock(cx));
         let held = self.store.table.get(key).filter(|held| !held.is_free(clock));
         let held = held.filter(|held| held.stamp.owner == me || !is_revoked(cx, &held.stamp.owner));
-        if self.locks.contains(key) || held.is_some_and(|held| held.stamp.owner != me) {
+        if self.locks.contains(key) || held.as_ref().is_some_and(|held| held.stamp.owner != me) {
             return Ok(None);
         }
         if held.is_some() {

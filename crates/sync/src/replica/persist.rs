@@ -7,10 +7,12 @@ use rs2p_wire::{
 };
 use thiserror::Error;
 
+use crate::journal::BATCH;
 use crate::key::to_bytes;
+use crate::merkle::Part;
 use crate::migration::term_of_format_1;
 use crate::owner::Owner;
-use crate::record::Record;
+use crate::record::{Expired, Record};
 use crate::replica::Replica;
 use crate::shares::Source;
 use crate::stamp::Stamp;
@@ -58,6 +60,14 @@ const OWN_FILE: Limits =
 const FORMAT: u64 = 2;
 /// The format of a record that [waits for a signature](Record::is_merged). Its fields are the same.
 const MERGED: u64 = 3;
+/// [`FORMAT`] with a twelfth field: [`Record::chosen`].
+const CHOSEN: u64 = 4;
+/// The format of an expired record: as [`CHOSEN`], with its digest in place of the value, and
+/// [`Expired::is_signed`] as the eleventh field.
+const EXPIRED: u64 = 5;
+
+/// A batch takes no further deferred record once it has so many bytes of them.
+const BATCH_BYTES: usize = 4 << 20;
 
 impl Replica {
     /// From now on, changes are kept until [`take_changes`](Self::take_changes) returns them.
@@ -83,12 +93,29 @@ impl Replica {
     /// What has changed since it was last asked for.
     #[must_use]
     pub fn take_changes(&mut self) -> Changes {
-        let keys = self.store.journal.take().into_iter();
-        let records = keys.map(|key| {
-            let record = self.store.table.get(&key).map(write_record);
-            (to_bytes(&key), record)
-        });
-        let records = records.collect();
+        let mut changes = self.take_batch();
+        while let Some((key, record)) = self.store.table.pop_deferred() {
+            changes.records.push((to_bytes(&key), Some(write_record(&record))));
+        }
+        changes
+    }
+
+    /// As [`take_changes`](Self::take_changes), with only some of the [deferred](crate::journal) records.
+    pub(crate) fn take_batch(&mut self) -> Changes {
+        let table = &mut self.store.table;
+        let mut records = Vec::new();
+        for key in self.store.journal.take() {
+            table.undefer(&key);
+            records.push((to_bytes(&key), table.get(&key).as_ref().map(write_record)));
+        }
+        let (end, mut bytes) = (records.len() + BATCH, 0);
+        while records.len() < end
+            && bytes < BATCH_BYTES
+            && let Some((key, record)) = table.pop_deferred()
+        {
+            bytes += record.size(&key);
+            records.push((to_bytes(&key), Some(write_record(&record))));
+        }
         let memory =
             write_values(&[FORMAT.into(), self.store.synced.into(), self.store.forgotten.into()]);
         Changes { records, memory, count: self.store.journal.noted() }
@@ -98,7 +125,7 @@ impl Replica {
     /// same return the same bytes. `None` if nothing is known, not even a deletion.
     #[must_use]
     pub fn record(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
-        self.store.table.get(key.as_ref()).map(write_record)
+        Some(write_record(&Record { chosen: 0, ..self.store.table.get(key.as_ref())? }))
     }
 
     /// Restores what [`take_changes`](Self::take_changes) has returned before the node was restarted, in this
@@ -115,11 +142,16 @@ impl Replica {
         let mut read = Vec::new();
         for (key, bytes) in records {
             match self.read_record(&bytes) {
-                Ok(record) => read.push((key, record)),
+                Ok((record, has_expired)) => read.push((key, record, has_expired)),
                 Err(reason) => return Err(RestoreError { key, reason }),
             }
         }
-        for (key, record) in read {
+        for (key, mut record, has_expired) in read {
+            if has_expired {
+                // So that the value leaves the file.
+                record.expire(&key);
+                self.store.journal.note(&key[..].into());
+            }
             // Whose it is shows when the node has an id.
             self.store.dates.note(record.stamp.time, true);
             if record.is_merged {
@@ -129,6 +161,8 @@ impl Replica {
         }
         let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
         if let Some([format, synced, forgotten]) = memory.as_deref() {
+            // Otherwise, the first comparison would compute all hashes under the node's lock.
+            self.store.table.tree.hash(Part::ALL);
             self.store.synced = synced.as_u64().unwrap_or(0);
             self.store.forgotten = match (format.as_u64(), forgotten.as_u64().unwrap_or(0)) {
                 // It is the time of the deletion there.
@@ -142,20 +176,24 @@ impl Replica {
         Ok(())
     }
 
-    fn read_record(&mut self, bytes: &[u8]) -> Result<Record, RecordError> {
+    /// A record, and whether it still has a value that has expired.
+    fn read_record(&mut self, bytes: &[u8]) -> Result<(Record, bool), RecordError> {
         // Its fields are no array, and the first one is the format.
         if bytes.first() == Some(&1) {
             let fields = RawValue::from_bytes(&[&[0x98], bytes].concat(), &OWN_FILE)?;
-            return self.parse_format_1(&fields).ok_or(RecordError::Unknown);
+            return Ok((self.parse_format_1(&fields).ok_or(RecordError::Unknown)?, false));
         }
         let bytes = RawValue::from_bytes(bytes, &OWN_FILE)?;
         self.parse_record(&bytes).ok_or(RecordError::Unknown)
     }
 
     /// `None`: it is of another format.
-    fn parse_record(&mut self, record: &RawValue) -> Option<Record> {
-        let mut fields = record.element().as_array().filter(|fields| fields.len() == 11)?;
-        let format = fields.next()?.as_u64().filter(|format| [FORMAT, MERGED].contains(format))?;
+    fn parse_record(&mut self, record: &RawValue) -> Option<(Record, bool)> {
+        let mut fields = record.element().as_array()?;
+        let format = fields.next()?.as_u64()?;
+        if !matches!((format, fields.len()), (FORMAT | MERGED, 10) | (CHOSEN | EXPIRED, 11)) {
+            return None;
+        }
         let (value, owner) = self.parse_write(&fields.next()?, &fields.next()?)?;
         let mut number = || fields.next()?.as_u64();
         let (term, start, time) = (number()?, number()?, number()?);
@@ -168,9 +206,15 @@ impl Replica {
             Element::Bin(bytes) => Some(Box::new(Signature::from_bytes(bytes.as_array()?))),
             _ => None,
         };
-        let Element::Bool(is_expired) = fields.next()? else { return None };
-        record.is_expired = is_expired && record.value.is_some();
-        Some(record)
+        let Element::Bool(flag) = fields.next()? else { return None };
+        record.chosen = fields.next().map_or(Some(0), |chosen| chosen.as_u64())?;
+        if format != EXPIRED {
+            return Some((record, flag));
+        }
+        let digest = record.value.take()?;
+        let Element::Bin(digest) = digest.element() else { return None };
+        record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: flag });
+        Some((record, false))
     }
 
     fn parse_format_1(&mut self, record: &RawValue) -> Option<Record> {
@@ -195,7 +239,7 @@ impl Replica {
     }
 }
 
-/// An array of eleven values.
+/// An array of eleven or twelve values.
 fn write_record(record: &Record) -> Vec<u8> {
     let Stamp { term, start, owner, time, seq, lease, ttl } = &record.stamp;
     let owner = match (owner.encoding(), std::str::from_utf8(owner.text())) {
@@ -203,9 +247,18 @@ fn write_record(record: &Record) -> Vec<u8> {
         _ => Value::from(owner.text()),
     };
     let signature = record.signature.as_ref().map(|signature| signature.to_bytes().to_vec());
-    let mut bytes = vec![0x9b];
-    bytes.extend(write_values(&[if record.is_merged { MERGED } else { FORMAT }.into()]));
-    bytes.extend(record.value.as_ref().map_or(&[0xc0][..], RawValue::as_bytes));
+    let format = match record.chosen {
+        _ if record.is_expired() => EXPIRED,
+        _ if record.is_merged => MERGED,
+        0 => FORMAT,
+        _ => CHOSEN,
+    };
+    let has_chosen = matches!(format, CHOSEN | EXPIRED);
+    let mut bytes = vec![0x9b + u8::from(has_chosen), format as u8];
+    match record.expired {
+        Some(expired) => bytes.extend(write_values(&[expired.digest[..].into()])),
+        None => bytes.extend(record.value.as_ref().map_or(&[0xc0][..], RawValue::as_bytes)),
+    }
     bytes.extend(write_values(&[
         owner,
         (*term).into(),
@@ -215,7 +268,10 @@ fn write_record(record: &Record) -> Vec<u8> {
         (*lease).into(),
         (*ttl).into(),
         signature.map_or(Value::Nil, Value::Binary),
-        record.is_expired.into(),
+        record.expired.is_some_and(|it| it.is_signed).into(),
     ]));
+    if has_chosen {
+        bytes.extend(write_values(&[record.chosen.into()]));
+    }
     bytes
 }

@@ -24,7 +24,7 @@ impl Replica {
     #[must_use]
     pub fn entry(&self, key: impl AsRef<[u8]>) -> Option<Entry> {
         let record = self.store.table.get(key.as_ref())?;
-        Some(Entry { value: record.live()?.to_value(), meta: self.store.meta(record) })
+        Some(Entry { value: record.live()?.to_value(), meta: self.store.meta(&record) })
     }
 
     /// Whether there is such a key.
@@ -48,20 +48,27 @@ impl Replica {
     /// All keys, in the order of their bytes.
     #[must_use]
     pub fn keys(&self) -> Vec<Bytes> {
-        self.store.table.keys().into_iter().map(|key| to_bytes(key)).collect()
+        self.keys_from(&[], None, usize::MAX)
+    }
+
+    /// Up to `limit` keys that begin with `prefix`, in the order of their bytes. With `after`, only those that
+    /// follow this key: pass the last key of one call to the next. The cost depends on the number of results, not
+    /// on the size of the dictionary.
+    #[must_use]
+    pub fn keys_from(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
+        self.store.table.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
     }
 
     /// All values, in the order of their keys.
     #[must_use]
     pub fn values(&self) -> Vec<Value> {
-        self.items().into_iter().map(|(_, value)| value).collect()
+        self.store.table.range(&[], None).map(|(_, value)| value.to_value()).collect()
     }
 
     /// All keys and values, in the order of the keys.
     #[must_use]
     pub fn items(&self) -> Vec<(Bytes, Value)> {
-        let keys = self.store.table.keys().into_iter();
-        keys.filter_map(|key| Some((to_bytes(key), self.store.table.live(key)?.to_value())))
-            .collect()
+        let items = self.store.table.range(&[], None);
+        items.map(|(key, value)| (to_bytes(key), value.to_value())).collect()
     }
 }

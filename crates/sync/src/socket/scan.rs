@@ -29,11 +29,21 @@ impl SyncSocket {
     /// are added or deleted meanwhile.
     #[must_use]
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
-        let keys = self.keys().map(|mut keys| {
-            keys.retain(|key| key.starts_with(prefix.as_ref()));
-            keys.into_iter()
-        });
+        let keys = self.keys_from(prefix.as_ref(), None, usize::MAX).map(Vec::into_iter);
         Items { replica: self.sync.clone(), keys }
+    }
+
+    /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Stopped> {
+        self.sync.read(|replica| replica.keys_from(prefix, after, limit))
     }
 }
 

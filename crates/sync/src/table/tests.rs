@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rs2p_base::NodeId;
-use rs2p_wire::{IdEncoding, Limits};
 
 use super::*;
 use crate::merkle::Part;
-use crate::owner::Owner;
-use crate::shares::{Share, Source};
-use crate::stamp::Stamp;
+use crate::record::tests::record;
+use crate::shares::Share;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -21,9 +18,9 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let value = proptest::option::weighted(0.7, 0..9_u8);
+    let value = proptest::option::weighted(0.7, prop_oneof![0..9_u8, Just(200)]);
     prop_oneof![
-        6 => (0..40_u8, value, 0..5_u64, 0..3_u32, 0..3_u8).prop_map(
+        6 => (0..40_u8, value, prop_oneof![0..5_u64, any::<u64>()], 0..3_u32, 0..3_u8).prop_map(
             |(key, value, time, ttl, source)| Step::Insert { key, value, time, ttl, source }
         ),
         2 => (0..40_u8).prop_map(|key| Step::Remove { key }),
@@ -33,14 +30,6 @@ fn step() -> impl Strategy<Value = Step> {
 
 fn source(number: u8) -> Source {
     if number == 0 { Source::OWN } else { Source::host(&number.to_string()) }
-}
-
-fn record(value: Option<u8>, time: u64) -> Record {
-    let owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Bin);
-    let stamp = Stamp { term: 0, start: time, owner, time, seq: 0, lease: 1, ttl: 0 };
-    let text = value.map(|length| "x".repeat(length.into()).into());
-    let value = text.map(|text| RawValue::new(&text, &Limits::default()).unwrap());
-    Record::new(value, stamp, Source::OWN)
 }
 
 proptest! {
@@ -54,7 +43,7 @@ proptest! {
                 Step::Insert { key, value, time, ttl, source: number } => {
                     let key = Key::from(format!("key {key}").as_bytes());
                     let mut record = record(value, time);
-                    record.stamp.ttl = ttl;
+                    (record.stamp.ttl, record.stamp.term, record.stamp.seq) = (ttl, !time, time as u32);
                     record.source = source(number);
                     table.insert(key.clone(), record.clone());
                     model.insert(key, record);
@@ -66,27 +55,43 @@ proptest! {
                 Step::Expire => {
                     let live = model.iter().filter(|(_, record)| record.live().is_some());
                     let next = live.filter_map(|(key, it)| Some((it.stamp.expiry()?, key.clone()))).min();
-                    prop_assert_eq!(table.next_expiry(), next.as_ref());
+                    prop_assert_eq!(table.next_expiry(), next.clone());
                     if let Some((_, key)) = next {
                         table.expire(&key);
                         table.expire(&key);
-                        model.get_mut(&key).unwrap().is_expired = true;
+                        let record = model.get_mut(&key).unwrap();
+                        let digest = record.digest(&key);
+                        record.expire(&key);
+                        prop_assert_eq!(record.digest(&key), digest);
                     }
                 }
             }
+        }
+        table.set_seed(8);
+        for (key, record) in &model {
+            prop_assert_eq!(format!("{:?}", table.get(key)), format!("{:?}", Some(record)));
+            let item = table.tree.next(Part::at(position(key)), None).unwrap();
+            prop_assert_eq!(item.hash, record.digest(key));
         }
         let size = |(key, record): (&Key, &Record)| record.size(key);
         let (live, dead): (Vec<_>, Vec<_>) = model.iter().partition(|(_, it)| it.live().is_some());
         prop_assert_eq!((table.len(), table.dead()), (live.len(), dead.len()));
         prop_assert_eq!(table.live_bytes(), live.iter().copied().map(size).sum::<usize>());
-        let (deleted, expired): (Vec<_>, Vec<_>) = dead.iter().partition(|(_, it)| it.value.is_none());
+        let (deleted, expired): (Vec<_>, Vec<_>) = dead.iter().partition(|(_, it)| !it.is_expired());
         for (graves, records) in [(table.deleted(), deleted), (table.expired(), expired)] {
             prop_assert_eq!(graves.len(), records.len());
             prop_assert_eq!(graves.bytes(), records.iter().copied().map(size).sum::<usize>());
             let oldest = records.iter().map(|(key, it)| (it.stamp.time, (*key).clone())).min();
-            prop_assert_eq!(graves.oldest(), oldest.as_ref());
+            prop_assert_eq!(table.oldest(graves), oldest);
         }
-        prop_assert_eq!(table.keys(), live.iter().map(|(key, _)| *key).collect::<Vec<_>>());
+        for prefix in ["", "key 1", "key 39", "key 4x", "z"].map(str::as_bytes) {
+            for after in [None, Some(""), Some("key 1"), Some("key 15"), Some("key 2")] {
+                let after = after.map(str::as_bytes);
+                let keys = live.iter().map(|(key, _)| *key);
+                let keys = keys.filter(|key| key.starts_with(prefix) && Some(&key[..]) > after);
+                prop_assert!(table.range(prefix, after).map(|(key, _)| key).eq(keys));
+            }
+        }
         for number in 1..3 {
             let of_source: Vec<_> = model.iter().filter(|(_, it)| it.source == source(number)).collect();
             let bytes = of_source.iter().copied().map(size).sum();
@@ -98,31 +103,24 @@ proptest! {
 }
 
 #[test]
-fn every_part_of_a_record_counts_for_its_digest_but_the_encoding_of_its_owner() {
-    let first = record(Some(1), 5);
-    let with = |change: fn(&mut Record)| {
-        let mut changed = first.clone();
-        change(&mut changed);
-        changed.digest(b"k")
-    };
-    let digests = [
-        first.digest(b"k"),
-        first.digest(b"l"),
-        with(|it| it.stamp.term = 1),
-        with(|it| it.stamp.start = 1),
-        with(|it| it.stamp.time = 1),
-        with(|it| it.stamp.seq = 1),
-        with(|it| it.stamp.lease = 2),
-        with(|it| it.stamp.ttl = 2),
-        with(|it| it.value = None),
-        with(|it| it.value = record(Some(2), 5).value),
-        with(|it| {
-            it.stamp.owner = Owner::new(NodeId::from_bytes([2; NodeId::BYTES]), IdEncoding::Bin);
-        }),
-    ];
-    assert_eq!(BTreeSet::from(digests).len(), digests.len());
-    let other_encoding = with(|it| {
-        it.stamp.owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Str);
-    });
-    assert_eq!(other_encoding, digests[0]);
+fn a_small_record_or_a_deletion_takes_about_a_hundred_bytes() {
+    // The tree and the index are as full as with 256 times as many, which is a million.
+    const COUNT: u64 = 3_906;
+    for value in [Some(22), None] {
+        let (mut table, first) = (Table::new(7), record(value, 0));
+        let used = allocation_counter::measure(|| {
+            for number in 0..COUNT {
+                let mut record = first.clone();
+                // Each is written in a second of its own.
+                let time = 1_800_000_000 + number;
+                (record.stamp.start, record.stamp.time, record.stamp.term) =
+                    (time, time, time << 20);
+                table.insert(format!("{number:022}").as_bytes().into(), record);
+            }
+            table.tree.hash(Part::ALL);
+        });
+        // Unit tests have short runs in their orders, which cost 10 bytes more.
+        let each = used.bytes_max / COUNT;
+        assert!(each <= 125, "{each} bytes");
+    }
 }

@@ -174,8 +174,7 @@ fn expired_values_do_not_take_the_room_of_deletions() {
     bench.del("deleted");
     let options = WriteOptions::new().expire_after(Duration::from_secs(1));
     for number in 0..20 {
-        let text = "x".repeat(300);
-        bench.call(|sync, cx| sync.set_with(cx, format!("{number}"), &*text, &options)).unwrap();
+        bench.call(|sync, cx| sync.set_with(cx, format!("{number:300}"), 1, &options)).unwrap();
         bench.seconds(2);
     }
     assert!(bench.sync().record("deleted").is_some());

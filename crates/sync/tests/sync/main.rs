@@ -10,6 +10,7 @@ mod deletions;
 mod deltas;
 mod dictionary;
 mod duplicate_id;
+mod expiry;
 mod fuzzed;
 mod hazards;
 mod hostile;

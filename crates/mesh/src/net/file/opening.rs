@@ -58,6 +58,11 @@ impl Opened {
         for earlier in kinds.iter().flatten().chain([&shared_kind]).chain(without_records) {
             purpose = purpose.migrates(earlier);
         }
+        if let ([part], [kinds]) = (&parts[..], &kinds[..])
+            && part.loads_in_parts()
+        {
+            purpose = purpose.streams(kinds.clone());
+        }
         let file = dropped::open(&path, purpose).await?;
         let is_shared = *kind == shared_kind || file.kind() == shared_kind;
         let parts = parts.into_iter().zip(kinds).collect();
@@ -74,7 +79,15 @@ impl Opened {
             if self.file.kind() == self.shared_kind { self.split()? } else { self.take_whole() };
         let durable = protocols.iter_mut().filter(|protocol| protocol.part().is_some());
         for ((protocol, (part, _)), stored) in durable.zip(&self.parts).zip(stored) {
-            let loaded = protocol.load(Stored { has_lost_id, ..stored });
+            let mut loaded = Ok(());
+            // Only the file of a single protocol is streamed.
+            self.file.stream(|records| {
+                if loaded.is_ok() {
+                    let format = stored.format;
+                    loaded = protocol.load(Stored { format, records, memory: None, has_lost_id });
+                }
+            })?;
+            let loaded = loaded.and_then(|()| protocol.load(Stored { has_lost_id, ..stored }));
             loaded.map_err(|source| StartError::Restore { protocol: part.name(), source })?;
         }
         Ok(())

@@ -116,19 +116,13 @@ impl Running {
     fn parts(&self) -> impl Iterator<Item = &Tracked> {
         self.parts.parts.iter()
     }
-}
 
-impl Persistent for Running {
-    fn change_count(&self) -> Result<u64, Stopped> {
-        self.node.read(|node| self.parts().map(|it| it.part.changes(node)).sum())
-    }
-
-    fn take_unsaved(&self, wants_all: bool) -> Result<Unsaved, Stopped> {
+    fn collect(&self, wants_all: bool, is_batch: bool) -> Result<Unsaved, Stopped> {
         let (mut all, mut total) = (Vec::new(), 0);
         self.node.call(|node, now| {
             node.with(now, |protocols, cx| {
                 for Tracked { part, collected, .. } in self.parts() {
-                    let mut changes = Changeset { wants_all, ..Changeset::default() };
+                    let mut changes = Changeset { wants_all, is_batch, ..Changeset::default() };
                     part.collect(protocols, cx, &mut changes);
                     let count = part.changes(protocols);
                     collected.store(count, SeqCst);
@@ -138,6 +132,20 @@ impl Persistent for Running {
             });
         })?;
         Ok(self.parts.combine(all, wants_all, total))
+    }
+}
+
+impl Persistent for Running {
+    fn change_count(&self) -> Result<u64, Stopped> {
+        self.node.read(|node| self.parts().map(|it| it.part.changes(node)).sum())
+    }
+
+    fn take_unsaved(&self, wants_all: bool) -> Result<Unsaved, Stopped> {
+        self.collect(wants_all, false)
+    }
+
+    fn take_batch(&self) -> Result<Unsaved, Stopped> {
+        self.collect(false, true)
     }
 
     fn watch(&self, alarm: Alarm) -> Result<Box<dyn Send + Sync>, Stopped> {

@@ -1,0 +1,262 @@
+//! Records in their packed form: 72 bytes each, including a key and a value of up to 23 bytes.
+//!
+//! Records have few owners and leases, and their numbers differ mostly in the low bits. A slot holds those bits, and
+//! refers to a *template* for all the rest, which many records share.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
+
+use foldhash::SharedSeed;
+use foldhash::fast::SeedableRandomState;
+use hashbrown::HashTable;
+use rs2p_base::Signature;
+use rs2p_wire::RawValue;
+
+use crate::key::Key;
+use crate::record::{Expired, Hash, Record};
+use crate::shares::Source;
+use crate::stamp::Stamp;
+
+/// The number of a slot. It stays the same until its key is removed.
+pub(crate) type Id = u32;
+
+/// All records, by their ids.
+#[derive(Debug, Default)]
+pub(crate) struct Slots {
+    /// In chunks, so that growing never needs the memory twice.
+    chunks: Vec<Vec<Slot>>,
+    vacant: Vec<Id>,
+    templates: Templates,
+    /// Of large and of expired records. Others are computed when they are needed.
+    digests: BTreeMap<Id, Hash>,
+    signatures: BTreeMap<Id, Box<Signature>>,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    key: Key,
+    value: Option<RawValue>,
+    template: u32,
+    low: Low,
+}
+
+/// The low bits of a record's numbers.
+#[derive(Clone, Copy, Debug, Default)]
+struct Low {
+    term: u32,
+    start: u16,
+    time: u16,
+    seq: u16,
+    chosen: u16,
+}
+
+/// A record without its value, signature and [`Low`] bits.
+#[derive(Clone, Debug, PartialEq)]
+struct Template {
+    stamp: Stamp,
+    source: Source,
+    chosen: u64,
+    is_merged: bool,
+    /// [`Expired::is_signed`], if the value has expired.
+    expired: Option<bool>,
+}
+
+impl Slots {
+    /// The `seed` keeps peers from choosing stamps that collide.
+    pub(crate) fn set_seed(&mut self, seed: u64) {
+        self.templates.set_seed(seed);
+    }
+
+    pub(crate) fn key(&self, id: Id) -> &Key {
+        &self.slot(id).key
+    }
+
+    pub(crate) fn value(&self, id: Id) -> Option<&RawValue> {
+        self.slot(id).value.as_ref()
+    }
+
+    /// [`Stamp::time`], without unpacking the record.
+    pub(crate) fn time(&self, id: Id) -> u64 {
+        let slot = self.slot(id);
+        self.templates.get(slot.template).stamp.time | u64::from(slot.low.time)
+    }
+
+    /// [`Stamp::expiry`] of a value that expires, without unpacking the record.
+    pub(crate) fn expiry(&self, id: Id) -> u64 {
+        let ttl = self.templates.get(self.slot(id).template).stamp.ttl;
+        self.time(id).saturating_add(ttl.into())
+    }
+
+    pub(crate) fn record(&self, id: Id) -> Record {
+        let Slot { value, template, low, .. } = self.slot(id);
+        let Template { mut stamp, source, chosen, is_merged, expired } =
+            self.templates.get(*template).clone();
+        stamp.term |= u64::from(low.term);
+        stamp.start |= u64::from(low.start);
+        stamp.time |= u64::from(low.time);
+        stamp.seq |= u32::from(low.seq);
+        let digest = || self.digests.get(&id).copied().unwrap_or_default();
+        Record {
+            value: value.clone(),
+            stamp,
+            signature: self.signatures.get(&id).cloned(),
+            source,
+            chosen: chosen | u64::from(low.chosen),
+            expired: expired.map(|is_signed| Expired { digest: digest(), is_signed }),
+            is_merged,
+        }
+    }
+
+    /// As [`Record::digest`].
+    pub(crate) fn digest(&self, id: Id) -> Hash {
+        self.digests.get(&id).copied().unwrap_or_else(|| self.record(id).digest(self.key(id)))
+    }
+
+    pub(crate) fn add(&mut self, key: Key, record: Record) -> Id {
+        let id = self.vacant.pop().unwrap_or_else(|| self.grow());
+        self.fill(id, key, record);
+        id
+    }
+
+    pub(crate) fn replace(&mut self, id: Id, record: Record) {
+        let key = self.clear(id);
+        self.fill(id, key, record);
+    }
+
+    pub(crate) fn remove(&mut self, id: Id) {
+        self.clear(id);
+        self.vacant.push(id);
+    }
+
+    /// Forgets the signatures of a network that has stopped signing.
+    pub(crate) fn drop_signatures(&mut self) {
+        self.signatures.clear();
+        for id in Vec::from_iter(self.digests.keys().copied()) {
+            let mut record = self.record(id);
+            if let Some(expired) = record.expired.as_mut().filter(|it| it.is_signed) {
+                expired.is_signed = false;
+                self.replace(id, record);
+            }
+        }
+    }
+
+    fn slot(&self, id: Id) -> &Slot {
+        &self.chunks[id as usize / CHUNK][id as usize % CHUNK]
+    }
+
+    fn slot_mut(&mut self, id: Id) -> &mut Slot {
+        &mut self.chunks[id as usize / CHUNK][id as usize % CHUNK]
+    }
+
+    fn grow(&mut self) -> Id {
+        if self.chunks.last().is_none_or(|chunk| chunk.len() == CHUNK) {
+            // A small dictionary does not pay for a whole chunk.
+            self.chunks.push(Vec::with_capacity(if self.chunks.is_empty() { 0 } else { CHUNK }));
+        }
+        let last = self.chunks.len() - 1;
+        self.chunks[last].push(Slot::default());
+        (last * CHUNK + self.chunks[last].len() - 1) as Id
+    }
+
+    fn fill(&mut self, id: Id, key: Key, record: Record) {
+        if record.is_expired() || record.size(&key) > SMALL {
+            self.digests.insert(id, record.digest(&key));
+        }
+        let Record { value, mut stamp, signature, source, chosen, expired, is_merged } = record;
+        self.signatures.extend(signature.map(|signature| (id, signature)));
+        let low = Low {
+            term: stamp.term as u32,
+            start: stamp.start as u16,
+            time: stamp.time as u16,
+            seq: stamp.seq as u16,
+            chosen: chosen as u16,
+        };
+        stamp.term ^= u64::from(low.term);
+        stamp.start ^= u64::from(low.start);
+        stamp.time ^= u64::from(low.time);
+        stamp.seq ^= u32::from(low.seq);
+        let (chosen, expired) = (chosen ^ u64::from(low.chosen), expired.map(|it| it.is_signed));
+        let template = self.templates.share(Template { stamp, source, chosen, is_merged, expired });
+        *self.slot_mut(id) = Slot { key, value, template, low };
+    }
+
+    /// Empties a slot, and returns its key.
+    fn clear(&mut self, id: Id) -> Key {
+        let Slot { key, template, .. } = std::mem::take(self.slot_mut(id));
+        self.templates.release(template);
+        self.digests.remove(&id);
+        self.signatures.remove(&id);
+        key
+    }
+}
+
+/// Each template once, for as long as a slot refers to it.
+#[derive(Debug, Default)]
+struct Templates {
+    /// With the number of their slots. Those without any are vacant.
+    all: Vec<(Template, u32)>,
+    vacant: Vec<u32>,
+    index: HashTable<u32>,
+    seed: u64,
+}
+
+impl Templates {
+    fn get(&self, number: u32) -> &Template {
+        &self.all[number as usize].0
+    }
+
+    fn share(&mut self, new: Template) -> u32 {
+        let Self { all, vacant, index, seed } = self;
+        let hash = new.hash(*seed);
+        let is_same = |number: &u32| {
+            let (known, _) = &all[*number as usize];
+            *known == new && known.stamp.owner.encoding() == new.stamp.owner.encoding()
+        };
+        if let Some(&number) = index.find(hash, is_same) {
+            all[number as usize].1 += 1;
+            return number;
+        }
+        let number = vacant.pop().unwrap_or(all.len() as u32);
+        match all.get_mut(number as usize) {
+            Some(place) => *place = (new, 1),
+            None => all.push((new, 1)),
+        }
+        index.insert_unique(hash, number, |it| all[*it as usize].0.hash(*seed));
+        number
+    }
+
+    fn release(&mut self, number: u32) {
+        let (template, slots) = &mut self.all[number as usize];
+        *slots -= 1;
+        if *slots == 0
+            && let Ok(entry) = self.index.find_entry(template.hash(self.seed), |it| *it == number)
+        {
+            entry.remove();
+            self.vacant.push(number);
+        }
+    }
+
+    fn set_seed(&mut self, seed: u64) {
+        self.seed = seed;
+        let hash = |number: &u32| self.all[*number as usize].0.hash(seed);
+        for number in std::mem::take(&mut self.index) {
+            self.index.insert_unique(hash(&number), number, hash);
+        }
+    }
+}
+
+impl Template {
+    fn hash(&self, seed: u64) -> u64 {
+        let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
+        hasher(seed).hash_one((term, start, owner.text(), time, seq, lease, ttl))
+    }
+}
+
+pub(crate) fn hasher(seed: u64) -> SeedableRandomState {
+    SeedableRandomState::with_seed(seed, SharedSeed::global_fixed())
+}
+
+/// Slots in a chunk.
+const CHUNK: usize = 1_024;
+/// Up to so many bytes of key and value, a digest is cheap to compute and costly to keep.
+const SMALL: usize = 128;

@@ -1,0 +1,130 @@
+//! Values that have expired: only their digest remains.
+
+use rs2p_mesh::MeshConfig;
+use rs2p_simnet::NodeIndex;
+use rs2p_sync::{SyncConfig, WriteOptions};
+use rs2p_testkit::START;
+use rs2p_wire::{MainFlag, Message, SubFlag, Value};
+
+use crate::bench::{Bench, Kind, RECORDS, id};
+use crate::network::{SECOND, add, call, networks};
+use crate::nonsense::ask;
+
+const SECRET: &str = "a secret that expires";
+
+fn has_secret(bytes: &[u8]) -> bool {
+    bytes.windows(SECRET.len()).any(|window| window == SECRET.as_bytes())
+}
+
+fn briefly() -> WriteOptions {
+    WriteOptions::new().expire_after(10 * SECOND)
+}
+
+/// A node whose clock is so many seconds after the start.
+fn node(number: u8, seconds: u32) -> Bench {
+    let now = START + seconds * SECOND;
+    let mut bench = Bench::at(now, id(100 + number), SyncConfig::default(), MeshConfig::default());
+    bench.call(|sync, _| sync.keep_changes());
+    bench
+}
+
+/// A node that has replaced `old` by the secret, which has expired; and a peer that has only `old`.
+fn author_and_outdated(seconds_of_peer: u32) -> (Bench, Bench) {
+    let (mut author, mut outdated) = (node(1, 0), node(2, seconds_of_peer));
+    author.set("k", "old");
+    outdated.restore(&author.save());
+    author.call(|sync, cx| sync.set_with(cx, "k", SECRET, &briefly())).unwrap();
+    author.seconds(11);
+    (author, outdated)
+}
+
+/// The answer to a peer that asks for all records.
+fn all_records(node: &mut Bench) -> Message {
+    let peer = node.join(Kind::Rs2p);
+    node.whisper(peer, &ask(1, &[(0, 0, Some(&[]))]));
+    node.received(peer, SubFlag::Other(RECORDS)).remove(0)
+}
+
+#[test]
+fn a_node_that_joins_later_receives_the_write_without_its_value() {
+    let config = SyncConfig::default();
+    for mut sim in networks(2, &config) {
+        let set =
+            call(&mut sim, NodeIndex(0), |sync, cx| sync.set_with(cx, "k", SECRET, &briefly()));
+        set.unwrap().unwrap();
+        sim.run_for(12 * SECOND);
+        let new = add(&mut sim, &config);
+        sim.run_for(10 * SECOND);
+        let record = |node| sim.machine(node).unwrap().record("k").unwrap();
+        assert!(sim.nodes().all(|node| record(node) == record(new)));
+        assert!(!has_secret(&record(new)));
+        let status = sim.machine(new).unwrap().status();
+        assert_eq!((status.keys, status.tombstones, status.counts.unsigned), (0, 1, 0));
+        assert!(status.same_as_peer.is_some());
+    }
+}
+
+#[test]
+fn an_expired_write_beats_the_value_that_it_replaced_also_if_clocks_differ() {
+    for seconds in [5, 11, 20] {
+        let (mut author, mut outdated) = author_and_outdated(seconds);
+        let (answer, peer) = (all_records(&mut author), outdated.join(Kind::Rs2p));
+        assert!(!has_secret(answer.body()));
+        outdated.send(peer, answer);
+        assert_eq!(outdated.value("k"), None);
+        assert_eq!(outdated.sync().record("k"), author.sync().record("k"));
+    }
+}
+
+#[test]
+fn a_node_that_ignores_the_trailer_receives_a_deletion() {
+    let (mut author, mut outdated) = author_and_outdated(11);
+    let answer = all_records(&mut author);
+    assert_eq!(answer.kind(), MainFlag::Whisper);
+    let packets = answer.elements(&Default::default()).unwrap().map(|it| it.to_value());
+    let peer = outdated.join(Kind::Rs2p);
+    outdated.whisper(peer, &packets.collect::<Vec<Value>>());
+    assert_eq!((outdated.value("k"), outdated.status().tombstones), (None, 1));
+    // The deletion does not replace the write for which it stands.
+    let (before, peer) = (author.sync().record("k"), author.join(Kind::Rs2p));
+    author.send(peer, all_records(&mut outdated));
+    assert_eq!(author.sync().record("k"), before);
+}
+
+#[test]
+fn a_peer_with_a_wrong_clock_does_not_end_a_value_early() {
+    let (mut author, mut early) = (node(1, 0), node(2, 1_000));
+    let options = WriteOptions::new().expire_after(600 * SECOND);
+    author.call(|sync, cx| sync.set_with(cx, "k", 1, &options)).unwrap();
+    early.restore(&author.save());
+    let answer = all_records(&mut early);
+    for mut node in [author, node(3, 0)] {
+        let (before, peer) = (node.sync().record("k"), node.join(Kind::Rs2p));
+        node.send(peer, answer.clone());
+        assert_eq!((node.sync().record("k"), node.status().counts.ahead), (before, 1));
+    }
+}
+
+#[test]
+fn an_expired_value_leaves_the_disk_and_its_digest_survives_a_restart() {
+    let (mut author, _) = author_and_outdated(0);
+    let saved = author.save();
+    // Format 5, with a digest of 16 bytes.
+    assert!(saved.records[0].1.as_ref().unwrap().starts_with(&[0x9c, 5, 0xc4, 16]));
+    let mut again = node(1, 11);
+    again.restore(&saved);
+    assert_eq!(again.sync().record("k"), author.sync().record("k"));
+}
+
+#[test]
+fn an_expired_value_in_a_record_of_format_2_is_dropped_at_the_start() {
+    let mut record = vec![0x9b, 2];
+    let time = START.as_secs() - 100;
+    record.extend(rs2p_wire::write_values(&[SECRET.into(), "ada".into()]));
+    record.extend(rs2p_wire::write_values(&[1, time, time, 0, 3_600, 10].map(Value::from)));
+    record.extend([0xc0, 0xc3]);
+    let mut bench = node(1, 0);
+    bench.call(|sync, _| sync.restore(None, [("k".into(), record.clone())])).unwrap();
+    assert_eq!((bench.value("k"), bench.status().tombstones), (None, 1));
+    assert!(!has_secret(bench.save().records[0].1.as_ref().unwrap()));
+}
