@@ -11,9 +11,10 @@ pub(super) fn grouped(program: Command) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     let visible: Vec<_> = program.get_subcommands().filter(|it| !it.is_hide_set()).collect();
     let width = visible.iter().map(|it| it.get_name().len()).max().unwrap_or(0);
-    let is_listed = |name| GROUPS.iter().any(|(_, names)| names.split(' ').any(|it| it == name));
+    let is_listed =
+        |name: &str| GROUPS.iter().any(|(_, names)| names.split(' ').any(|it| it == name));
     let others: Vec<_> =
-        visible.iter().map(|it| it.get_name()).filter(|it| !is_listed(*it)).collect();
+        visible.iter().map(|it| it.get_name()).filter(|it| !is_listed(it)).collect();
     let groups = GROUPS.iter().map(|(title, names)| (*title, names.split(' ').collect()));
     for (title, names) in groups.chain([("Other commands", others)]).filter(|it| !it.1.is_empty()) {
         // Writing to a string cannot fail.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::search;
 use crate::failure::Failure;
 use crate::home::Places;
-use crate::session::{ErrorKind, HEARTBEAT, MAX_LINE, Output, RECORDS};
+use crate::session::{ErrorKind, HEARTBEAT, MAX_LINE, Output, RECORDS, STOP_FAILED};
 
 /// Commands go out, output comes in.
 pub(crate) struct Connection {
@@ -173,8 +173,16 @@ impl Connection {
 
     /// Waits until the node has ended, and its process has released its files.
     pub(super) async fn wait_for_end(mut self) -> Result<(), Failure> {
+        let mut result = Ok(());
         loop {
             match self.next().await {
+                Ok(Some(output)) if output.get("event").is_some_and(|it| it == STOP_FAILED) => {
+                    let reason =
+                        output.get("reason").and_then(|it| it.as_str()).unwrap_or_default();
+                    let text =
+                        format!("the node `{}` has ended with an error: {reason}", self.node);
+                    result = Err(Failure::Failed(text));
+                }
                 Ok(Some(_)) => {}
                 Err(failure) if failure.kind() == ErrorKind::Unresponsive => return Err(failure),
                 Ok(None) | Err(_) => break,
@@ -190,7 +198,7 @@ impl Connection {
             }
             tokio::time::sleep(search::POLL).await;
         }
-        Ok(())
+        result
     }
 
     pub(crate) fn ended(&self) -> Failure {

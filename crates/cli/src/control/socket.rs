@@ -48,7 +48,9 @@ impl SocketFile {
     fn bind(&mut self) -> Result<Option<Listener>, String> {
         let mut reason = None;
         for path in &self.paths {
-            if self.bound.as_ref().is_some_and(|(bound, id)| bound == path && *id == id_of(path)) {
+            let id = id_of(path);
+            let exists = id.is_some() || !cfg!(unix);
+            if exists && self.bound.as_ref().is_some_and(|it| (&it.0, it.1) == (path, id)) {
                 return Ok(None);
             }
             match listen(path) {

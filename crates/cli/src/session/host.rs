@@ -1,7 +1,7 @@
 //! What all who command a node share: the node, its events, and how it stands with its network.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::{NetFault, NetProblem};
@@ -22,6 +22,8 @@ pub(crate) struct Host {
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
     pub(super) refusal: watch::Sender<Option<String>>,
     stop: watch::Sender<bool>,
+    /// The connection that has asked the node to end.
+    stopper: OnceLock<Printer>,
     /// Keys that a process on this machine holds or waits for.
     locks: Mutex<BTreeMap<Vec<u8>, Arc<AsyncMutex<()>>>>,
 }
@@ -46,6 +48,7 @@ impl Host {
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
+            stopper: OnceLock::new(),
             locks: Mutex::default(),
         }
     }
@@ -158,8 +161,17 @@ impl Host {
     }
 
     /// Asks the node to end.
-    pub(super) fn stop(&self) {
+    pub(super) fn stop(&self, client: Printer) {
+        self.stopper.get_or_init(|| client);
         self.stop.send_replace(true);
+    }
+
+    /// Reports to the client that has stopped the node that something was lost by that.
+    pub(super) async fn report_failed_stop(&self, reason: &str) {
+        if let Some(client) = self.stopper.get() {
+            client.print(Output::event(STOP_FAILED).field("reason", reason)).await;
+            client.flush().await;
+        }
     }
 
     /// Completes when the node has been asked to end.
@@ -187,6 +199,9 @@ fn network_event(fault: &NetFault) -> Output {
     };
     Output::event("network").field("fault", fault.code()).field("host", host)
 }
+
+/// The event after `stop` if the node ends with a failure.
+pub(crate) const STOP_FAILED: &str = "stop_failed";
 
 /// Events that may wait for a slow subscriber before it misses some.
 const EVENTS: usize = 4_096;

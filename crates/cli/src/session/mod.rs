@@ -42,7 +42,7 @@ pub(crate) use client::{CANCEL, CANDIDATES, LOCK, RECORDS, WAIT, WATCH};
 pub(crate) use editor::{Editor, Terminal};
 pub(crate) use error_kind::ErrorKind;
 pub(crate) use heartbeat::HEARTBEAT;
-pub(crate) use host::Host;
+pub(crate) use host::{Host, STOP_FAILED};
 pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as read_input};
 pub(crate) use layer::{Ahead, Call, CommandError, CommandSpec, Completes, Layer, event};
 pub(crate) use output::{Output, Span, Style, name, printable, row};
@@ -154,7 +154,7 @@ pub(crate) async fn serve_process(
     if end == End::Stop && host.stopping().now_or_never().is_none() {
         // The node ends after this answer, whether the client reads it or not.
         let _ = timeout(LAST_WORDS, printer.flush()).await;
-        host.stop();
+        host.stop(printer);
         // The connection, with its heartbeats, lasts as long as the process.
         return std::future::pending().await;
     }
@@ -242,6 +242,10 @@ impl Session<'_> {
     ) -> Result<(), Failure> {
         let orderly = async {
             let closed = self.host.layer.close().await;
+            if let Some(reason) = closed.as_ref().err().and_then(Failure::text) {
+                // The node's own exit status reports it, too.
+                let _ = timeout(LAST_WORDS, self.host.report_failed_stop(reason)).await;
+            }
             // The events end with the node; only a reader that does not read can hold them up.
             let _ = timeout(LAST_WORDS, events).await;
             closed.and(self.printer.finish(limit).await)

@@ -67,7 +67,8 @@ fn unjoin_hands_over_and_the_node_goes_on_using_the_network() {
 fn the_last_member_reports_the_records_that_it_cannot_hand_over() {
     let mut node = Node::start_chord(&[]);
     node.ask("set colour green");
-    assert_eq!(node.ask("unjoin"), json!({ "reply": "unjoin", "lost": 5 }));
+    let unjoined = node.ask("unjoin");
+    assert_eq!((&unjoined["lost"], &unjoined["kind"]), (&json!(5), &json!("incomplete")));
 }
 
 #[test]

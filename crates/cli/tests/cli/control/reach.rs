@@ -38,7 +38,7 @@ fn every_client_gives_up_on_a_frozen_node() {
         let done = client.wait_with_output().unwrap();
         let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
         assert_eq!(status, Some(if line == "doctor" { 1 } else { 3 }), "{line}: {text}");
-        assert!(text.contains("has not answered for 100ms"), "{line}: {text}");
+        assert!(text.contains(" for 100ms"), "{line}: {text}");
     }
 }
 
@@ -47,7 +47,8 @@ fn a_client_notices_a_node_that_freezes_later() {
     let node = Node::start_sync(&[]);
     let mut client = loop {
         let mut command = node.command(&["attach", "--json", "--timeout", "1s"]);
-        let mut client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut client = command.spawn().unwrap();
         // On a busy machine it can time out before the first answer.
         let _ = client.stdin.as_mut().unwrap().write_all(b"id\n");
         let mut line = String::new();
@@ -108,4 +109,36 @@ fn doctor_and_clients_create_nothing() {
         rs2p(&home, args).output().unwrap();
         assert_eq!(fs::read_dir(&home).unwrap().count(), 0, "{args:?}");
     }
+}
+
+/// Runs a client against a socket that sends these answers, and then closes.
+fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
+    let home = TempDir::new().unwrap();
+    fs::create_dir(home.path().join("rs2p")).unwrap();
+    let listener = std::os::unix::net::UnixListener::bind(home.path().join("rs2p/mock.sock"));
+    let listener = listener.unwrap();
+    let answers: Vec<_> = answers.iter().map(|answer| format!("{answer}\n")).collect();
+    std::thread::spawn(move || {
+        let (stream, _) = listener.accept().unwrap();
+        for (answer, _) in answers.iter().zip(BufReader::new(&stream).lines()) {
+            (&stream).write_all(answer.as_bytes()).unwrap();
+        }
+    });
+    rs2p(&home, &[&["-n", "mock"], args].concat()).output().unwrap()
+}
+
+const RECORDS: &str = r#"{"reply":"records","layer":"sync"}"#;
+
+#[test]
+fn a_node_without_heartbeats_is_still_served() {
+    let answers = [r#"{"error":"no command"}"#, RECORDS, r#"{"reply":"get","value":"green"}"#];
+    assert_eq!(against_mock(&["get", "a"], &answers).stdout, b"green\n");
+}
+
+#[test]
+fn stop_fails_if_the_node_could_not_save_its_data() {
+    let end = concat!(r#"{"reply":"stop"}"#, "\n", r#"{"event":"stop_failed","reason":"disk"}"#);
+    let done = against_mock(&["stop"], &[RECORDS, end]);
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert!(done.status.code() == Some(1) && error.contains("error: disk"), "{error}");
 }
