@@ -45,6 +45,13 @@ pub(crate) trait Dictionary: Sync {
     /// All keys, in order.
     async fn keys(&self) -> Done<Vec<Bytes>>;
 
+    /// The keys that begin with a prefix, in order.
+    async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>> {
+        let mut keys = self.keys().await?;
+        keys.retain(|key| key.starts_with(prefix));
+        Ok(keys)
+    }
+
     /// The number of keys.
     async fn count(&self) -> Done<usize> {
         Ok(self.keys().await?.len())
@@ -162,9 +169,7 @@ async fn popitem(dictionary: &dyn Dictionary) -> Answer {
 }
 
 async fn list(dictionary: &dyn Dictionary, prefix: &str) -> Answer {
-    let (prefix, mut keys) = (parse_key(prefix)?, dictionary.keys().await?);
-    keys.retain(|key| key.starts_with(&prefix));
-    Ok(key_list("ls", &keys))
+    Ok(key_list("ls", &dictionary.keys_with(&parse_key(prefix)?).await?))
 }
 
 async fn count(dictionary: &dyn Dictionary) -> Answer {

@@ -297,6 +297,10 @@ impl Dictionary for SyncNode {
         Ok(self.socket.keys()?)
     }
 
+    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, CommandError> {
+        Ok(self.socket.keys_from(prefix, None, usize::MAX)?)
+    }
+
     async fn count(&self) -> Result<usize, CommandError> {
         Ok(self.socket.len()?)
     }

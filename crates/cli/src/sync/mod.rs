@@ -144,7 +144,14 @@ impl Layer for SyncNode {
         if of != Completes::Keys {
             return self.mesh.candidates(of);
         }
-        dictionary::offered(self.socket.keys().unwrap_or_default(), begun)
+        /// Keys that are copied under the node's lock.
+        const PAGE: usize = 256;
+        // Half a byte of a hexadecimal key does not narrow the search.
+        let whole_bytes = || crate::key::parse(begun.get(..begun.len().checked_sub(1)?)?).ok();
+        let prefix = crate::key::parse(begun).ok().or_else(whole_bytes).unwrap_or_default();
+        let page = |after: Option<&[u8]>| self.socket.keys_from(&prefix, after, PAGE).ok();
+        let pages = std::iter::successors(page(None), |keys| page(Some(keys.last()?)));
+        dictionary::offered(pages.flatten(), begun)
     }
 
     async fn stopped(&self) {
