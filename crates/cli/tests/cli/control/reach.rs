@@ -111,7 +111,7 @@ fn doctor_and_clients_create_nothing() {
     }
 }
 
-/// Runs a client against a socket that sends these answers, and then closes.
+/// Runs a client against a socket that sends these answers, and then closes. Its input is `id`.
 fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
     let home = TempDir::new().unwrap();
     fs::create_dir(home.path().join("rs2p")).unwrap();
@@ -124,7 +124,9 @@ fn against_mock(args: &[&str], answers: &[&str]) -> std::process::Output {
             (&stream).write_all(answer.as_bytes()).unwrap();
         }
     });
-    rs2p(&home, &[&["-n", "mock"], args].concat()).output().unwrap()
+    fs::write(home.path().join("script"), "id\n").unwrap();
+    let script = fs::File::open(home.path().join("script")).unwrap();
+    rs2p(&home, &[&["-n", "mock"], args].concat()).stdin(script).output().unwrap()
 }
 
 const RECORDS: &str = r#"{"reply":"records","layer":"sync"}"#;
@@ -141,4 +143,13 @@ fn stop_fails_if_the_node_could_not_save_its_data() {
     let done = against_mock(&["stop"], &[RECORDS, end]);
     let error = String::from_utf8(done.stderr).unwrap();
     assert!(done.status.code() == Some(1) && error.contains("error: disk"), "{error}");
+}
+
+#[test]
+fn a_script_that_has_missed_events_fails() {
+    let gap = concat!(r#"{"event":"missed","count":2}"#, "\n", r#"{"reply":"id","id":"a"}"#);
+    // The last answer is never asked for, and keeps the connection open.
+    let done = against_mock(&["attach"], &[RECORDS, r#"{"reply":"watch"}"#, gap, ""]);
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert!(done.status.code() == Some(1) && error.contains("events were dropped"), "{error}");
 }
