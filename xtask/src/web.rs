@@ -14,7 +14,7 @@ use crate::workspace::Workspace;
     cargo xtask web\n  \
     cargo xtask web --test    # also run a page in Chromium")]
 pub(crate) struct Args {
-    /// Run the tests in Chromium, which has to be installed.
+    /// Run the tests in Node.js and Chromium, which have to be installed.
     #[arg(long)]
     test: bool,
 }
@@ -44,6 +44,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     let line = format!("{bindgen} --target web --out-dir target/web {module}");
     steps.push(Step::new("web: module", &line));
     if args.test {
+        steps.push(Step::new("web: values", "node crates/web/tests/values.mjs"));
         let line = "cargo test -p rs2p-web --test browser -- --ignored";
         steps.push(Step::new("web: test", line));
     }

@@ -26,7 +26,7 @@ extern "C" {
 /// A dictionary that this page shares with all nodes of a network.
 ///
 /// It connects by itself, and again whenever the connection is lost. Keys are texts. Values are what JSON can
-/// express, and `Uint8Array`.
+/// express, `Uint8Array`, `Date`, and integers of 64 bits as `BigInt`.
 #[wasm_bindgen]
 pub struct Dictionary {
     shared: Rc<Shared>,
@@ -111,7 +111,7 @@ impl Dictionary {
 
     /// Sets a key. Other nodes get the value at once, or when there is a connection again.
     ///
-    /// Throws an error if another node has a lease of the key.
+    /// Throws an error if another node has a lease of the key, or if the value would not come back as it is.
     pub fn set(&self, key: &str, value: &JsValue) -> Result<(), JsError> {
         let value = from_js(value)?;
         self.write(|sync, cx| sync.set(cx, key, value))
@@ -322,9 +322,10 @@ fn now() -> Time {
 
 /// Host and port of a URL.
 fn endpoint(url: &str) -> Option<Endpoint> {
-    let (rest, port) = match url.split_once("://")? {
-        ("ws", rest) => (rest, 80),
-        ("wss", rest) => (rest, 443),
+    let (scheme, rest) = url.split_once("://")?;
+    let port = match &*scheme.to_ascii_lowercase() {
+        "ws" => 80,
+        "wss" => 443,
         _ => return None,
     };
     let host = rest.split(['/', '?', '#']).next()?;

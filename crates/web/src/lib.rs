@@ -20,6 +20,8 @@ mod channel;
 mod client;
 #[cfg(target_family = "wasm")]
 mod dictionary;
+#[cfg(any(target_family = "wasm", test))]
+mod timestamp;
 #[cfg(target_family = "wasm")]
 mod values;
 
