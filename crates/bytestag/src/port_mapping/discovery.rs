@@ -139,7 +139,7 @@ impl Location {
     /// Where `reference` leads, which is a whole address, a path, or one beside this.
     fn join(&self, reference: &str) -> Option<Self> {
         let host = *self.address.ip();
-        if reference.starts_with("http://") {
+        if reference.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("http://")) {
             return Self::at(reference, host);
         }
         let directory = match reference.strip_prefix('/') {

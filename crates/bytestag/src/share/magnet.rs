@@ -78,9 +78,13 @@ impl Magnet {
 
     fn topic_of(topic: &str) -> Result<Topic, MagnetError> {
         let key = |text: &str| text.parse().map_err(|source| MagnetError::BadKey { source });
-        if let Some(text) = topic.strip_prefix(BYTESTAG) {
+        let after = |prefix: &str| {
+            let (head, rest) = topic.split_at_checked(prefix.len())?;
+            head.eq_ignore_ascii_case(prefix).then_some(rest)
+        };
+        if let Some(text) = after(BYTESTAG) {
             key(text).map(Topic::Bytestag)
-        } else if let Some(text) = topic.strip_prefix(BITTORRENT) {
+        } else if let Some(text) = after(BITTORRENT) {
             key(text).map(Topic::BitTorrent)
         } else {
             let end = topic.floor_char_boundary(64);
@@ -310,6 +314,7 @@ mod tests {
         let torrent = format!("xt=urn:btih:{}", Key::<20>::new([8; 20]).to_base32());
         for link in [
             format!("magnet:?{torrent}&{own}"),
+            format!("MAGNET:?XT=URN:BSTAGIH:{key}"),
             format!("magnet:?xt=urn:ed2k:354B15E68FB8F36D7CD88FF94116CDC1&{own}&{torrent}"),
             format!("magnet:?xt=urn:bstagih:ABCD&{own}"),
             format!("magnet:?dn=a&amp;XT=urn:bstagih:{key}&amp;xl=3#top"),
