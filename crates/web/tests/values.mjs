@@ -15,7 +15,7 @@ const extension = (extType, ...bytes) => Object.assign(new Uint8Array(bytes), { 
 const kept = [
   0, -0, 0.1, 94.52706955539223, NaN, -Infinity, 2 ** 53, 2 ** 53 + 2, 2 ** 63, 1e300,
   2n ** 53n + 1n, 2n ** 64n - 1n, -(2n ** 63n), "", "grün 😀\ufffd", "\ufeffmark", true, [null, []],
-  new Date(0), new Date(-1), new Date(1797537579123), new Date(8.64e15),
+  new Date(0), new Date(-1), new Date(1797537579123), new Date("9999-12-31"),
   new Uint8Array([0, 255]), extension(5, 1, 2), extension(-1, 0, 0, 0, 4, 0, 0, 0, 1),
   JSON.parse('{"__proto__":{"admin":true},"constructor":1}'), { bin: "00", when: [new Date(1)] },
 ];
@@ -30,6 +30,7 @@ const refused = [
   [new Map([["a", 1]]), /Map.*fromEntries/], [new Set([1]), /Set/], [new ArrayBuffer(1), /Uint8Array/],
   [new Float32Array(1), /Float32Array/], [new DataView(new ArrayBuffer(1)), /DataView/], [/x/, /RegExp/],
   [new (class Point {})(), /Point/], [() => 1, /function/], [Symbol(), /symbol/], [new Date(NaN), /Date/],
+  [new Date(8.64e15), /9999/],
   [1n, /Number/], [2n ** 64n, /64 bits/], [[undefined], /undefined/], [{ a: undefined }, /undefined/],
   [new Array(1), /undefined/], ["\ud800", /surrogate/], [cycle, /itself/], [extension(128), /extType/],
 ];
