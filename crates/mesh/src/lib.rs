@@ -46,6 +46,7 @@
 //! the tutorial, and `docs/protocol/mesh.md` describes the protocol.
 
 mod broadcast;
+mod change;
 mod config;
 mod context;
 mod deprecated;
@@ -72,6 +73,7 @@ mod typed;
 mod unicast;
 mod versions;
 
+pub use change::{Author, Change, WatchEvent};
 pub use config::MeshConfig;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::Birth;

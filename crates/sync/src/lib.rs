@@ -118,9 +118,14 @@ pub use status::{SyncCounts, SyncStatus};
 #[cfg(all(feature = "plain", feature = "serde"))]
 pub use typed::TypedError;
 #[cfg(feature = "plain")]
-pub use watch::{Change, Watch};
+pub use watch::Watch;
 
 // What stands in signatures of this crate, so that its users need no other one.
+#[cfg(feature = "plain")]
+pub use rs2p_mesh::{
+    Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
+    StartError, Stopped, StreamConfig, Transport, WatchEvent,
+};
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
     IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
@@ -131,11 +136,6 @@ pub use rs2p_mesh::{
 pub use rs2p_mesh::{
     ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
     from_packet, to_packet, to_positional_packet,
-};
-#[cfg(feature = "plain")]
-pub use rs2p_mesh::{
-    EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError, StartError,
-    Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};

@@ -2,40 +2,55 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
+use std::ops::Bound;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::net::{EventStream, Stopped, StreamConfig};
-use rs2p_mesh::{AnyEvent, Handle, NodeEvent};
-use rs2p_wire::Value;
+use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
+use rs2p_mesh::{AnyEvent, Author, Change, Handle, NodeEvent, WatchEvent};
+use rs2p_wire::RawValue;
 
-use crate::event::SyncEvent;
+use crate::event::{Meta, SyncEvent};
 use crate::record::content;
 use crate::replica::Replica;
+use crate::replica::export::Gap;
 use crate::socket::SyncSocket;
 
-/// The current value of a key that has changed.
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub struct Change {
-    /// The key.
-    pub key: Bytes,
-    /// Its value; `None` if it was deleted or has expired.
-    pub value: Option<Value>,
-}
-
 /// The keys that begin with a prefix, and then their changes: see [`SyncSocket::watch`].
+///
+/// It holds each of these keys with a digest, and a few megabytes of changes. The node never waits for its reader.
 #[derive(Debug)]
 pub struct Watch {
     replica: Handle<Replica>,
     prefix: Bytes,
-    /// The keys that have changed.
-    events: EventStream<Bytes>,
+    events: EventStream<SyncEvent>,
     /// What was reported: a digest of each value.
     known: BTreeMap<Bytes, u64>,
-    ready: VecDeque<Change>,
+    ready: VecDeque<Report>,
+    /// The comparison with the replica that is under way.
+    pass: Option<Pass>,
+    /// Whether events were dropped since the last pass began.
+    has_lagged: bool,
+    /// Whether to report that the replica has caught up, once it has.
+    awaits_catch_up: bool,
+}
+
+/// A comparison of the reported values with the replica, one page at a time.
+#[derive(Debug, Default)]
+struct Pass {
+    /// The last key that was compared.
+    after: Option<Bytes>,
+    is_first: bool,
+}
+
+/// An event whose value is not decoded yet.
+#[derive(Debug)]
+enum Report {
+    Value { key: Bytes, value: RawValue, meta: Meta, is_change: bool },
+    Gone(Bytes),
+    CaughtUp(Option<Gap>),
 }
 
 impl SyncSocket {
@@ -60,20 +75,34 @@ impl SyncSocket {
     pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Stopped> {
         let prefix = Bytes::copy_from_slice(prefix.as_ref());
         let watched = prefix.clone();
-        let changed = move |event: &NodeEvent<AnyEvent>| {
+        let select = move |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            match event.of::<Replica>()? {
+            let event = event.of::<Replica>()?;
+            let is_wanted = match event {
                 SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. } => {
-                    key.starts_with(&watched).then(|| key.clone())
+                    key.starts_with(&watched)
                 }
-                _ => None,
-            }
+                _ => matches!(event, SyncEvent::CaughtUp),
+            };
+            is_wanted.then(|| event.clone())
         };
-        let node = self.sync.mesh().node();
-        let events = node.subscribe(StreamConfig::default(), changed, Bytes::len)?;
-        let (known, ready) = Default::default();
-        let mut watch = Watch { replica: self.sync.clone(), prefix, events, known, ready };
-        watch.compare_all()?;
+        let weigh = |event: &SyncEvent| match event {
+            SyncEvent::Update { key, value, .. } => key.len() + value.len(),
+            SyncEvent::Delete { key, .. } => key.len(),
+            _ => 0,
+        };
+        let config = StreamConfig { bytes: QUEUED_BYTES, ..StreamConfig::default() };
+        let mut watch = Watch {
+            replica: self.sync.clone(),
+            prefix,
+            events: self.sync.mesh().node().subscribe(config, select, weigh)?,
+            known: BTreeMap::new(),
+            ready: VecDeque::new(),
+            pass: Some(Pass { after: None, is_first: true }),
+            has_lagged: false,
+            awaits_catch_up: true,
+        };
+        watch.compare_page()?;
         Ok(watch)
     }
 }
@@ -84,31 +113,108 @@ impl Watch {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    /// Finds all changes since the last report.
-    fn compare_all(&mut self) -> Result<(), Stopped> {
-        let prefix = self.prefix.clone();
-        let keys = self.replica.read(|replica| {
-            let keys = replica.keys().into_iter();
-            keys.filter(|key| key.starts_with(&prefix)).collect::<Vec<_>>()
-        })?;
-        let gone = self.known.keys().filter(|key| keys.binary_search(key).is_err());
-        let gone: Vec<Bytes> = gone.cloned().collect();
-        gone.into_iter().chain(keys).try_for_each(|key| self.compare(key))
+    /// As [`recv`](Self::recv), but distinguishes the first values from changes, names their authors, and reports
+    /// when they are complete. It never returns [`WatchEvent::Missed`]. Cancel safe.
+    pub async fn recv_event(&mut self) -> Option<WatchEvent> {
+        poll_fn(|cx| self.poll_event(cx)).await
     }
 
-    /// Reports a key if its value has changed.
-    fn compare(&mut self, key: Bytes) -> Result<(), Stopped> {
-        let value = self.replica.read(|replica| replica.get_raw(&key).cloned())?;
-        let digest = value.as_ref().map(content);
-        if self.known.get(&key).copied() == digest {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        loop {
+            if let Some(report) = self.ready.pop_front() {
+                return Poll::Ready(Some(report.into_event()));
+            }
+            if self.pass.is_some() || self.has_lagged {
+                if self.compare_page().is_err() {
+                    return Poll::Ready(None);
+                }
+                if self.ready.is_empty() {
+                    // Other tasks run between the pages of a long pass.
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+            } else if std::mem::take(&mut self.awaits_catch_up) {
+                // The stream of events ends, too, if the node has stopped.
+                let _ = self.check_catch_up();
+            } else {
+                match ready!(Pin::new(&mut self.events).poll_next(cx)) {
+                    Some(event) => self.on_event(event),
+                    None => return Poll::Ready(None),
+                }
+            }
+        }
+    }
+
+    /// If the replica has not caught up yet, its event causes the next check.
+    fn check_catch_up(&mut self) -> Result<(), Stopped> {
+        let (is_caught_up, gap) = self.replica.read(|it| (it.is_caught_up(), it.gap()))?;
+        if !is_caught_up {
             return Ok(());
         }
-        match digest {
-            Some(digest) => self.known.insert(key.clone(), digest),
-            None => self.known.remove(&key),
-        };
-        self.ready.push_back(Change { key, value: value.map(|value| value.to_value()) });
+        self.take_queued().into_iter().for_each(|event| self.on_event(event));
+        self.awaits_catch_up = self.has_lagged;
+        if !self.has_lagged {
+            self.ready.push_back(Report::CaughtUp(gap));
+        }
         Ok(())
+    }
+
+    fn take_queued(&mut self) -> Vec<Result<SyncEvent, RecvError>> {
+        // One more for the report of a gap.
+        let count = self.events.waiting() + 1;
+        let queued = std::iter::from_fn(|| self.events.try_recv());
+        queued.take(count).take_while(|it| !matches!(it, Err(RecvError::Closed))).collect()
+    }
+
+    fn on_event(&mut self, event: Result<SyncEvent, RecvError>) {
+        match event {
+            Ok(SyncEvent::Update { key, value, meta }) => self.compare(key, value, meta, true),
+            Ok(SyncEvent::Delete { key, .. }) => {
+                let is_unlisted = |pass: &Pass| pass.is_first && pass.after.as_ref() < Some(&key);
+                if self.known.remove(&key).is_some() || self.pass.as_ref().is_some_and(is_unlisted)
+                {
+                    self.ready.push_back(Report::Gone(key));
+                }
+            }
+            Ok(_) => self.awaits_catch_up = true,
+            Err(_) => self.has_lagged = true,
+        }
+    }
+
+    /// Reports what differs in the next keys. It begins a pass if none is under way.
+    fn compare_page(&mut self) -> Result<(), Stopped> {
+        if self.pass.is_none() {
+            self.has_lagged = false;
+        }
+        let Pass { after, is_first } = self.pass.get_or_insert_default();
+        let (after, is_first, replica) = (after.clone(), *is_first, self.replica.clone());
+        // Both under one lock: an event that is older than the page must not follow it.
+        let (events, (page, last)) = replica
+            .read(|replica| (self.take_queued(), page(replica, &self.prefix, after.as_deref())))?;
+        events.into_iter().for_each(|event| self.on_event(event));
+        let range = (
+            after.map_or(Bound::Unbounded, Bound::Excluded),
+            last.clone().map_or(Bound::Unbounded, Bound::Included),
+        );
+        let is_gone = |key: &Bytes, _: &mut u64| page.binary_search_by(|it| it.0.cmp(key)).is_err();
+        let gone = self.known.extract_if(range, is_gone);
+        self.ready.extend(gone.map(|(key, _)| Report::Gone(key)));
+        // After a gap, any value can be a new one.
+        let is_change = !is_first || self.has_lagged;
+        for (key, value, meta) in page {
+            self.compare(key, value, meta, is_change);
+        }
+        self.pass = last.map(|last| Pass { after: Some(last), is_first });
+        Ok(())
+    }
+
+    /// Reports a value, unless it was the last one reported for its key.
+    fn compare(&mut self, key: Bytes, value: RawValue, meta: Meta, is_change: bool) {
+        let digest = content(&value);
+        // A copy, because the key can be a part of a large message.
+        if self.known.insert(Bytes::copy_from_slice(&key), digest) != Some(digest) {
+            self.ready.push_back(Report::Value { key, value, meta, is_change });
+        }
     }
 }
 
@@ -117,18 +223,51 @@ impl Stream for Watch {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Change>> {
         loop {
-            if let Some(change) = self.ready.pop_front() {
-                return Poll::Ready(Some(change));
-            }
-            let compared = match ready!(Pin::new(&mut self.events).poll_next(cx)) {
+            match ready!(self.poll_event(cx)) {
+                Some(WatchEvent::Current(change, _) | WatchEvent::Changed(change, _)) => {
+                    return Poll::Ready(Some(change));
+                }
+                Some(_) => {}
                 None => return Poll::Ready(None),
-                Some(Ok(key)) => self.compare(key),
-                // Some changes were dropped, because nobody read them.
-                Some(Err(_)) => self.compare_all(),
-            };
-            if compared.is_err() {
-                return Poll::Ready(None);
             }
         }
     }
 }
+
+impl Report {
+    fn into_event(self) -> WatchEvent {
+        match self {
+            Self::Value { key, value, meta, is_change } => {
+                let event = if is_change { WatchEvent::Changed } else { WatchEvent::Current };
+                let author = Author::new(meta.owner.to_string(), meta.timestamp);
+                event(Change::new(key, Some(value.to_value())), Some(author))
+            }
+            Self::Gone(key) => WatchEvent::Changed(Change::new(key, None), None),
+            Self::CaughtUp(gap) => WatchEvent::CaughtUp { gap: gap.map(|gap| gap.to_string()) },
+        }
+    }
+}
+
+/// The entries that follow a key, and the last of their keys if more may follow.
+fn page(
+    replica: &Replica,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+) -> (Vec<(Bytes, RawValue, Meta)>, Option<Bytes>) {
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    for key in replica.keys_from(prefix, after, PAGE_KEYS) {
+        let Some((value, meta)) = replica.raw_entry(&key) else { continue };
+        bytes += value.len();
+        entries.push((key.clone(), value, meta));
+        if bytes >= PAGE_BYTES || entries.len() == PAGE_KEYS {
+            return (entries, Some(key));
+        }
+    }
+    (entries, None)
+}
+
+const PAGE_KEYS: usize = 1_024;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Bytes of changes that wait for the reader. Beyond that, a pass finds the last values.
+const QUEUED_BYTES: usize = 4 << 20;

@@ -31,7 +31,7 @@ const MESH: Layers = &[
     &["gate", "status"],
     &["event"],
     &["error"],
-    &["known_peers", "messages", "typed", "versions"],
+    &["change", "known_peers", "messages", "typed", "versions"],
     &["scope"],
 ];
 

@@ -27,6 +27,13 @@ impl Replica {
         Some(Entry { value: record.live()?.to_value(), meta: self.store.meta(&record) })
     }
 
+    /// As [`entry`](Self::entry), without decoding the value.
+    #[cfg(feature = "plain")]
+    pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, crate::event::Meta)> {
+        let record = self.store.table.get(key)?;
+        Some((record.live()?.clone(), self.store.meta(&record)))
+    }
+
     /// Whether there is such a key.
     #[must_use]
     pub fn contains(&self, key: impl AsRef<[u8]>) -> bool {
