@@ -82,6 +82,7 @@ impl Node {
         if let Some(sync) = self.mesh.protocol::<Replica>() {
             // A node that has stopped releases nothing.
             let _ = sync.with(|sync, cx| sync.release_all(cx));
+            let _ = sync.with(Replica::announce_stop);
         }
         self.mesh.try_close().await
     }

@@ -94,6 +94,8 @@ pub use net::file::ProtocolFile;
 #[cfg(feature = "plain")]
 pub use net::handle::Handle;
 #[cfg(feature = "plain")]
+pub use net::lock_guard::{HeldLock, LockGuard};
+#[cfg(feature = "plain")]
 pub use net::saving::SaveError;
 #[cfg(feature = "plain")]
 pub use net::socket::MeshSocket;

@@ -22,6 +22,8 @@ pub enum Timer {
     CatchUp(NodeId),
     /// A value expires.
     Expire,
+    /// Something about a lock is due.
+    Locks,
     /// Merged records wait for a signature.
     Merges,
 }

@@ -1,9 +1,10 @@
 //! What a replica reports to the application.
 
 use bytes::Bytes;
-use rs2p_base::Time;
+use rs2p_base::{RequestId, Time};
 use rs2p_wire::{RawValue, Value};
 
+use crate::lock_state::LockState;
 use crate::owner::Owner;
 
 /// What a [`Replica`](crate::Replica) reports to the application.
@@ -34,6 +35,13 @@ pub enum SyncEvent {
     /// This node holds everything that its peers held when they connected. It is reported again when
     /// another peer has connected: see `SyncSocket::caught_up`.
     CaughtUp,
+    /// A request of [`Replica::lock`](crate::Replica::lock) has a new state.
+    Lock {
+        /// The request.
+        request: RequestId,
+        /// Its state.
+        state: LockState,
+    },
 }
 
 /// Who wrote a value, and when.

@@ -72,11 +72,12 @@ pub(crate) fn release(
 pub(crate) fn release_all(writer: &mut Writer<'_>, cx: &mut Cx<'_>) {
     let (me, clock) = (writer.store.me(cx), clock(cx));
     let is_mine = |record: &Record| record.stamp.owner == me && !record.is_free(clock);
-    let mine = if writer.store.config.leasing {
+    let mut mine = if writer.store.config.leasing {
         writer.store.table.keys_where(is_mine)
     } else {
         Vec::new()
     };
+    mine.retain(|key| !writer.store.locked.contains_key(&position(key)));
     for keys in mine.chunks(MAX_LEASES) {
         if check_peers_read(cx).is_err() {
             return;

@@ -71,6 +71,8 @@ mod legacy;
 mod limits;
 #[cfg(feature = "plain")]
 mod lock;
+mod lock_state;
+mod locking;
 mod merges;
 mod merkle;
 mod messages;
@@ -104,7 +106,8 @@ pub use deprecated::Sync;
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
 #[cfg(feature = "plain")]
-pub use lock::{LockError, LockGuard};
+pub use lock::LockError;
+pub use lock_state::{LockRefusal, LockState};
 pub use options::WriteOptions;
 pub use owner::Owner;
 pub use replica::export::{Gap, Imported, Page};
@@ -123,8 +126,8 @@ pub use watch::Watch;
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
-    Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
-    StartError, Stopped, StreamConfig, Transport, WatchEvent,
+    Author, Change, EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig,
+    RecvError, StartError, Stopped, StreamConfig, Transport, WatchEvent,
 };
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,

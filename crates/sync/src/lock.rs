@@ -1,43 +1,30 @@
-//! Locks: leases that are held for as long as a guard lives.
+//! Locks on sockets: translates the state of a request into a [`LockGuard`].
 
-use std::fmt;
-use std::time::Duration;
+use std::pin::Pin;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rs2p_base::net::Stopped;
-use rs2p_mesh::{Context, MeshError};
+use rs2p_base::{RequestId, Time};
+use rs2p_mesh::{HeldLock, LockGuard, MeshError};
 use thiserror::Error;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::config::SyncConfig;
+use crate::lock_state::{LockRefusal, LockState};
 use crate::replica::Replica;
-use crate::replica::locks::Taken;
 use crate::socket::{SyncError, SyncSocket};
 
-/// How long two nodes may take to hear of each other's write.
-const SETTLING: Duration = Duration::from_millis(500);
-/// How often to look whether a lease has ended.
-const AGAIN: Duration = Duration::from_millis(500);
-
-/// The exclusive lease of a key: see [`SyncSocket::lock`]. Dropping it ends the lease.
-pub struct LockGuard {
-    socket: SyncSocket,
-    key: Bytes,
-    token: u64,
-    /// Whether the key was created for the lock.
-    is_created: bool,
-    is_held: watch::Receiver<bool>,
-    renewals: AbortHandle,
-}
+/// How long `LockGuard::release` waits for peers that do not answer.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl SyncSocket {
-    /// Waits until this node can have the lease of a key, and holds it until the guard is dropped. The lease is
-    /// renewed in the background. If the node crashes, it ends after `lease`.
+    /// Waits until this node has the lock of a key, and holds it until the guard is dropped. The lock is granted when
+    /// the other nodes have agreed. Waiters are served in the order of their calls, on this node and across nodes.
     ///
-    /// A key that does not exist is created for the lock, and deleted afterwards. All users of a lock have to use
-    /// this method; also on one node, only one of them has the guard.
+    /// The holder has the lease of the key, and renews it in the background. If its node crashes or stops, the lock
+    /// ends after `lease`, which counts in whole seconds from one second to one day. A key that does not exist is created for
+    /// the lock, and deleted afterwards.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -46,142 +33,174 @@ impl SyncSocket {
     /// let guard = node.lock("backup", Duration::from_secs(30)).await?;
     /// tokio::select! {
     ///     () = back_up(guard.token()) => {}
-    ///     () = guard.lost() => println!("another node has the lock now"),
+    ///     () = guard.lost() => println!("the lock is lost"),
     /// }
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// If the network is cut in two, each side can have a holder. After the partition, one of them loses the lock.
-    /// Where that would do harm, pass the [token](LockGuard::token) along. Cancel safe: a lease that was taken
-    /// ends.
+    /// In a partitioned network, each side can have a holder. After the partition, one of them loses the lock. Their
+    /// [tokens](LockGuard::token) differ, but only their clocks order them. Cancel safe: the call leaves the queue.
     ///
     /// # Errors
-    /// The network has no leases; the node [cannot join](Self::ready); the key cannot be written; the node has stopped.
+    /// The network has no leases; the node [cannot join](Self::ready); the key cannot be written; too many calls wait;
+    /// the lease is too short for the links; the node has stopped.
     pub async fn lock(
         &self,
         key: impl AsRef<[u8]>,
         lease: Duration,
     ) -> Result<LockGuard, LockError> {
-        if !self.sync.read(Replica::has_leases)? {
-            return Err(LockError::NoLeases);
+        loop {
+            if let Some(guard) = self.acquire(key.as_ref(), lease, None).await? {
+                return Ok(guard);
+            }
         }
-        let key = Bytes::copy_from_slice(key.as_ref());
-        let lease = lease.clamp(Duration::from_secs(1), SyncConfig::LONGEST_LEASE);
+    }
+
+    /// As [`lock`](Self::lock), but returns `None` if another has the lock, or the lease of the key. It still waits
+    /// for the answers of the other nodes.
+    ///
+    /// # Errors
+    /// As [`lock`](Self::lock).
+    pub async fn try_lock(
+        &self,
+        key: impl AsRef<[u8]>,
+        lease: Duration,
+    ) -> Result<Option<LockGuard>, LockError> {
+        self.lock_within(key, lease, Duration::ZERO).await
+    }
+
+    /// As [`lock`](Self::lock), but returns `None` once others have had the lock for `wait`. The time in which nodes
+    /// agree does not count, so a free lock is granted over any link.
+    ///
+    /// # Errors
+    /// As [`lock`](Self::lock).
+    pub async fn lock_within(
+        &self,
+        key: impl AsRef<[u8]>,
+        lease: Duration,
+        wait: Duration,
+    ) -> Result<Option<LockGuard>, LockError> {
+        self.acquire(key.as_ref(), lease, Some(wait)).await
+    }
+
+    async fn acquire(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<LockGuard>, LockError> {
+        self.sync.read(Replica::check_leases)??;
         // A joining node has not received the leases of other nodes yet.
         self.ready().await.map_err(|error| match error {
             MeshError::Stopped(stopped) => LockError::Stopped(stopped),
             error => LockError::NotJoined(error),
         })?;
         loop {
-            let (taken, change) = self.make(|sync, cx| sync.take_lock(cx, &key, lease)).await?;
-            if let Some(Taken { token, is_created }) = taken {
-                // From now on, the lock ends with the guard, also if this future is dropped.
-                let guard = self.guard(&key, token, is_created, lease);
+            let id = self.sync.with(|sync, cx| sync.lock(cx, key, lease, wait))??;
+            let request = Request { socket: self.clone(), id };
+            let token = match self.next_lock_state(id, &LockState::Waiting).await? {
+                LockState::Held { token, .. } => token,
+                LockState::Busy => return Ok(None),
+                LockState::Refused(refusal) => return Err(refusal.into()),
+                _ => continue,
+            };
+            // Otherwise it was lost while this task did not run, and nobody has used it.
+            if let Some((state, deadline, change)) = self.confirmation(id) {
                 self.saved(change).wait().await?;
-                if self.sync.with(|_, cx| cx.mesh().peer_count())? == 0 {
-                    return Ok(guard);
+                let (sender, deadline) = watch::channel(deadline);
+                tokio::spawn(self.clone().follow_lock(id, state, sender));
+                let guard = LockGuard::new(Bytes::copy_from_slice(key), token, deadline, request);
+                if guard.is_held() {
+                    return Ok(Some(guard));
                 }
-                // Of two nodes that take it at the same time, one keeps it.
-                sleep(SETTLING).await;
-                if self.sync.with(|sync, cx| sync.has_lock(cx, &key, token))? {
-                    return Ok(guard);
-                }
-            }
-            let is_gone = |sync: &Replica| (!sync.contains(&key)).then_some(());
-            // Only a deletion is an event. A lease ends by itself.
-            if let Ok(stopped) = timeout(AGAIN, self.wait_for(is_gone)).await {
-                stopped?;
             }
         }
     }
 
-    fn guard(&self, key: &Bytes, token: u64, is_created: bool, lease: Duration) -> LockGuard {
-        let (held, is_held) = watch::channel(true);
-        let (node, renewed) = (self.clone(), key.clone());
-        let renewals = tokio::spawn(async move {
-            loop {
-                sleep(lease / 3).await;
-                let renewal = node.write(|sync, cx| {
-                    let has_lock = sync.has_lock(cx, &renewed, token);
-                    if has_lock {
-                        sync.renew(cx, &renewed, lease)?;
-                    }
-                    Ok(has_lock)
-                });
-                let has_lock = match timeout(lease / 3, renewal).await {
-                    Ok(Ok(has_lock)) => has_lock,
-                    // The disk may work again at the next renewal.
-                    #[cfg(feature = "net")]
-                    Ok(Err(SyncError::NotSaved(_))) => true,
-                    Ok(Err(_)) => false,
-                    // Peers do not read. The lease may still run.
-                    Err(_) => node
-                        .sync
-                        .with(|sync, cx| sync.has_lock(cx, &renewed, token))
-                        .unwrap_or(false),
-                };
-                if !has_lock {
-                    held.send_replace(false);
-                    return;
-                }
+    /// Passes new deadlines to a guard, until the lock has ended.
+    async fn follow_lock(self, id: RequestId, mut known: LockState, guard: watch::Sender<Instant>) {
+        while self.next_lock_state(id, &known).await.is_ok()
+            && let Some((state, deadline, change)) = self.confirmation(id)
+        {
+            // A deadline counts once a restarted node would respect it. A failed disk does not end the lock.
+            let _ = self.saved(change).wait().await;
+            if monotonic_now() >= *guard.borrow() {
+                return;
             }
+            guard.send_replace(deadline);
+            known = state;
+        }
+    }
+
+    async fn next_lock_state(
+        &self,
+        id: RequestId,
+        known: &LockState,
+    ) -> Result<LockState, Stopped> {
+        self.wait_for(|sync| Some(sync.lock_state(id)).filter(|state| state != known)).await
+    }
+
+    /// The state of a lock that is held, its deadline, and the number of changes that include its lease.
+    fn confirmation(&self, id: RequestId) -> Option<(LockState, Instant, u64)> {
+        // Read before the node's clock, so that a pause in between makes the deadline earlier.
+        let before = monotonic_now();
+        let confirmed = self.sync.with(|sync, cx| {
+            let state = sync.lock_state(id);
+            let left = time_left(&state, cx.now())?;
+            Some((state, before + left, sync.change_count()))
         });
-        let (socket, key) = (self.clone(), key.clone());
-        LockGuard { socket, key, token, is_created, is_held, renewals: renewals.abort_handle() }
+        confirmed.ok().flatten()
     }
 }
 
-impl LockGuard {
-    /// The key.
-    #[must_use]
-    pub fn key(&self) -> &Bytes {
-        &self.key
+/// A request in the state machine. Dropping it leaves the queue, or releases the lock.
+struct Request {
+    socket: SyncSocket,
+    id: RequestId,
+}
+
+impl HeldLock for Request {
+    fn is_held(&self) -> bool {
+        let left = self.socket.sync.with(|sync, cx| time_left(&sync.lock_state(self.id), cx.now()));
+        matches!(left, Ok(Some(_)))
     }
 
-    /// A fencing token: each holder gets a higher one than those before it. A service that remembers the highest
-    /// token it has seen can reject a holder that does not know yet that it has lost the lock.
-    ///
-    /// In a network that is cut in two, two holders can get the same token.
-    #[must_use]
-    pub fn token(&self) -> u64 {
-        self.token
+    fn release(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        let (socket, id) = (self.socket.clone(), self.id);
+        drop(self);
+        Box::pin(async move {
+            // If the release does not reach the peers or the disk, the lease runs out.
+            let _ =
+                timeout(RELEASE_TIMEOUT, socket.next_lock_state(id, &LockState::Releasing)).await;
+            if let Ok(change) = socket.sync.read(Replica::change_count) {
+                let _ = socket.saved(change).wait().await;
+            }
+        })
     }
 
-    /// Whether this node still has the lock, as far as it knows.
-    #[must_use]
-    pub fn is_held(&self) -> bool {
-        let has_lock = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
-            sync.has_lock(cx, &self.key, self.token)
-        };
-        *self.is_held.borrow() && self.socket.sync.with(has_lock).unwrap_or(false)
-    }
-
-    /// Waits until the lock is lost, because this node could not renew the lease in time, another node has
-    /// overridden it, or this node has stopped. Cancel safe.
-    pub async fn lost(&self) {
-        let mut is_held = self.is_held.clone();
-        let watches_key = self.socket.wait_for(|sync| (!sync.owns(&self.key)).then_some(()));
-        tokio::select! {
-            _ = is_held.wait_for(|is_held| !is_held) => {}
-            _ = watches_key => {}
-        }
+    fn abandon(self: Box<Self>) {
+        let _ = self.socket.sync.with(|sync, cx| sync.abandon_lock(cx, self.id));
     }
 }
 
-impl Drop for LockGuard {
+impl Drop for Request {
     fn drop(&mut self) {
-        self.renewals.abort();
-        let taken = Taken { token: self.token, is_created: self.is_created };
-        // A node that has stopped has ended its leases, or keeps them until it returns.
-        let _ = self.socket.sync.with(|sync, cx| sync.end_lock(cx, &self.key, &taken));
+        // A node that has stopped keeps the lock until its lease ends.
+        let _ = self.socket.sync.with(|sync, cx| sync.unlock(cx, self.id));
     }
 }
 
-impl fmt::Debug for LockGuard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LockGuard").field("key", &self.key).field("token", &self.token).finish()
+fn time_left(state: &LockState, now: Time) -> Option<Duration> {
+    match state {
+        LockState::Held { until, .. } if *until > now => Some(until.since(now)),
+        _ => None,
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
+fn monotonic_now() -> Instant {
+    Instant::now()
 }
 
 /// Why a lock was not taken.
@@ -189,7 +208,7 @@ impl fmt::Debug for LockGuard {
 #[non_exhaustive]
 pub enum LockError {
     /// The network has no leases.
-    #[error("this network has no leases, so nothing can be locked: start its nodes with leasing")]
+    #[error("{}", LockRefusal::NoLeases)]
     NoLeases,
     /// The node cannot join its network, so it does not know the leases of other nodes.
     #[error(transparent)]
@@ -200,4 +219,21 @@ pub enum LockError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// Too many calls of this node wait for locks, or hold them.
+    #[error("{}", LockRefusal::TooManyWaiters)]
+    TooManyWaiters,
+    /// The lease ends before peers can confirm it.
+    #[error("{}", LockRefusal::LeaseTooShort)]
+    LeaseTooShort,
+}
+
+impl From<LockRefusal> for LockError {
+    fn from(refusal: LockRefusal) -> Self {
+        match refusal {
+            LockRefusal::NoLeases => Self::NoLeases,
+            LockRefusal::TooManyWaiters => Self::TooManyWaiters,
+            LockRefusal::LeaseTooShort => Self::LeaseTooShort,
+            LockRefusal::Write(error) => Self::Write(error.into()),
+        }
+    }
 }

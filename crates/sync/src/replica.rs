@@ -2,8 +2,7 @@
 //! modules that handle them.
 
 pub(crate) mod export;
-#[cfg(feature = "plain")]
-pub(crate) mod locks;
+mod locks;
 pub(crate) mod persist;
 mod read;
 mod write;
@@ -22,6 +21,7 @@ use crate::config::SyncConfig;
 use crate::context::Timer;
 use crate::event::SyncEvent;
 use crate::legacy::Legacy;
+use crate::locking::{self, LOCKS, Locks};
 use crate::merges;
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
@@ -42,9 +42,7 @@ pub struct Replica {
     comparisons: Comparisons,
     legacy: Legacy,
     clock_repair: ClockRepair,
-    /// Keys whose lease a guard of this node holds.
-    #[cfg(feature = "plain")]
-    locks: std::collections::BTreeSet<bytes::Bytes>,
+    locks: Locks,
 }
 
 /// A node that runs a replicated dictionary and nothing else.
@@ -69,8 +67,7 @@ impl Replica {
             comparisons: Comparisons::new(Xoshiro256PlusPlus::seed_from_u64(0)),
             legacy: Legacy::default(),
             clock_repair: ClockRepair::default(),
-            #[cfg(feature = "plain")]
-            locks: std::collections::BTreeSet::new(),
+            locks: Locks::default(),
         }
     }
 
@@ -128,7 +125,7 @@ impl Protocol for Replica {
         let (config, mesh) = (&self.store.config, &mut init.config);
         self.store.signs = mesh.signer.is_some();
         self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
-        mesh.capabilities.push(Self::CAPABILITY);
+        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY]);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
@@ -167,7 +164,7 @@ impl Protocol for Replica {
             Some(
                 SubFlag::Store
                     | SubFlag::Delta
-                    | SubFlag::Other(LEASES | STATE | ASK | HASHES | RECORDS)
+                    | SubFlag::Other(LEASES | STATE | ASK | HASHES | LOCKS | RECORDS)
             )
         )
     }
@@ -188,6 +185,9 @@ impl Protocol for Replica {
             Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
                 self.comparisons.on_comparison(cx, &mut self.store, received, flag);
             }
+            Some(SubFlag::Other(LOCKS)) => {
+                self.store.counts.malformed += u64::from(!self.locks.on_message(cx, received));
+            }
             _ => self.store.counts.malformed += 1,
         }
         self.store.journal.is_fetching = false;
@@ -201,6 +201,7 @@ impl Protocol for Replica {
             Source::host(&host.unwrap_or_default())
         };
         self.store.sources.insert(peer.id, source);
+        self.locks.on_connected(cx, peer);
         let compares = compares(cx, peer.link);
         self.comparisons.catch_up.on_connected(cx, peer, !compares);
         if compares {
@@ -213,6 +214,7 @@ impl Protocol for Replica {
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
         self.store.sources.remove(&peer);
         self.legacy.on_disconnected(peer);
+        self.locks.on_disconnected(cx, peer);
         self.comparisons.end_exchange(cx, peer);
         self.comparisons.catch_up.stop_waiting(cx, peer);
     }
@@ -223,6 +225,8 @@ impl Protocol for Replica {
             Timer::Spread => self.comparisons.spread(cx, &mut self.store),
             Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
+            // `flush` follows.
+            Timer::Locks => {}
             Timer::Expire => self.store.expire(cx),
             Timer::Merges => {
                 let Self { store, legacy, comparisons, .. } = self;
@@ -249,5 +253,6 @@ impl Protocol for Replica {
         }
         self.comparisons.answer_more(cx, &mut self.store);
         self.comparisons.catch_up.report(cx, &mut self.store);
+        self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });
     }
 }

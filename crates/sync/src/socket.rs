@@ -402,7 +402,7 @@ impl SyncSocket {
             SyncEvent::Update { key, .. }
             | SyncEvent::Delete { key, .. }
             | SyncEvent::Released { key } => key.len(),
-            SyncEvent::CaughtUp => 0,
+            SyncEvent::CaughtUp | SyncEvent::Lock { .. } => 0,
         };
         self.sync.subscribe(config, weigh)
     }
@@ -456,6 +456,7 @@ impl SyncSocket {
     pub async fn close(&self) -> Result<(), SyncError> {
         // A node that has stopped releases nothing.
         let _ = self.sync.with(|sync, cx| sync.release_all(cx));
+        let _ = self.sync.with(Replica::announce_stop);
         self.sync.close().await.map_err(|error| match error {
             #[cfg(feature = "net")]
             SaveError::Store(error) => SyncError::Unsaved(error),

@@ -47,6 +47,8 @@ pub(crate) struct Store {
     pub(crate) synced: u64,
     /// The highest term of a deletion that was forgotten.
     pub(crate) forgotten: u64,
+    /// The locks that are in use on this node, by the positions of their keys: the second in which each lease ends.
+    pub(crate) locked: BTreeMap<u64, u64>,
     pub(crate) journal: Journal,
     pub(crate) counts: SyncCounts,
     /// The counts when the replica was last equal to those of all peers.
@@ -121,6 +123,7 @@ impl Store {
             merged: BTreeMap::new(),
             synced: 0,
             forgotten: 0,
+            locked: BTreeMap::new(),
             journal: Journal::default(),
             counts: SyncCounts::default(),
             counts_when_same: SyncCounts::default(),

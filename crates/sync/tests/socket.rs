@@ -340,17 +340,15 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> Sy
     two.connect(one.address().unwrap()).await.unwrap();
     two.caught_up().await.unwrap();
     one.mesh().joined(1).await.unwrap();
-    let lease = Duration::from_secs(1);
-    let first = one.lock("job", lease).await.unwrap();
-    assert!(first.is_held());
-    let waits = timeout(Duration::from_secs(3), two.lock("job", lease));
-    assert!(waits.await.is_err(), "the lease is renewed");
-    let same_node = timeout(Duration::from_secs(1), one.lock("job", lease));
-    assert!(same_node.await.is_err(), "one holder on each node, too");
+    let lease = Duration::from_secs(300);
+    let first = one.try_lock("job", lease).await.unwrap().unwrap();
+    assert!(two.try_lock("job", lease).await.unwrap().is_none());
+    let same_node = one.lock_within("job", lease, Duration::from_millis(10)).await;
+    assert!(same_node.unwrap().is_none(), "one holder on each node, too");
     assert!(first.is_held());
     let token = first.token();
-    drop(first);
-    let second = timeout(DEADLINE, two.lock("job", lease)).await.unwrap().unwrap();
+    let (second, ()) = tokio::join!(timeout(DEADLINE, two.lock("job", lease)), first.release());
+    let second = second.unwrap().unwrap();
     assert!(second.token() > token);
     // Somebody overrides the lease.
     until(&one, |one| one.contains("job").unwrap()).await;
@@ -362,6 +360,30 @@ async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> Sy
 
     let free = builder().leasing(false).start().await.unwrap();
     assert!(matches!(free.lock("job", lease).await, Err(LockError::NoLeases)));
+}
+
+#[tokio::test]
+async fn a_lock_is_renewed_and_outlives_its_guard_if_it_is_abandoned_or_its_node_stops() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("file");
+    let node = in_file(&path).start().await.unwrap();
+    let short = node.lock("short", Duration::from_secs(12)).await.unwrap();
+    let first = short.deadline().unwrap();
+    assert!(short.deadline_changed(first).await.unwrap() > first);
+
+    let lease = Duration::from_secs(300);
+    node.lock("abandoned", lease).await.unwrap().abandon();
+    node.set("kept", "value").await.unwrap();
+    let kept = node.lock("kept", lease).await.unwrap();
+    node.lock("released", lease).await.unwrap().release().await;
+    node.close().await.unwrap();
+    timeout(DEADLINE, kept.lost()).await.unwrap();
+    assert_eq!((kept.is_held(), kept.deadline()), (false, None));
+
+    let node = in_file(&path).start().await.unwrap();
+    for (key, is_free) in [("abandoned", false), ("kept", false), ("released", true)] {
+        assert_eq!(node.try_lock(key, lease).await.unwrap().is_some(), is_free, "{key}");
+    }
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ pub(crate) mod handle;
 pub(crate) mod inbox;
 #[cfg(feature = "lan")]
 pub(crate) mod lan;
+pub(crate) mod lock_guard;
 #[cfg(feature = "store")]
 mod part;
 mod pending;

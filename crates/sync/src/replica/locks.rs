@@ -1,73 +1,60 @@
-//! The leases that guards of this node hold.
+//! The operations by which users take and release locks.
 
 use std::time::Duration;
 
-use bytes::Bytes;
+use rs2p_base::RequestId;
 use rs2p_mesh::Context;
 
-use crate::context::{clock, is_revoked};
-use crate::error::WriteError;
-use crate::options::WriteOptions;
+use crate::lock_state::{LockRefusal, LockState};
 use crate::replica::Replica;
-
-/// A lease that was just taken.
-pub(crate) struct Taken {
-    pub(crate) token: u64,
-    pub(crate) is_created: bool,
-}
+use crate::write::Writer;
 
 impl Replica {
-    pub(crate) fn has_leases(&self) -> bool {
-        self.store.config.leasing
-    }
-
-    /// Whether the value of a key is this node's, and not released.
-    pub(crate) fn owns(&self, key: &[u8]) -> bool {
-        let held = self.store.table.get(key).filter(|it| it.live().is_some() && !it.is_released());
-        held.is_some_and(|held| held.stamp.owner.node_id() == self.store.id)
-    }
-
-    /// Takes the lease of a key, if no other node and no other guard of this node has it.
-    pub(crate) fn take_lock(
+    /// Requests the lock of a key: see `SyncSocket::lock`. [`SyncEvent::Lock`](crate::SyncEvent::Lock) reports each
+    /// change of the request. It becomes [`Busy`](LockState::Busy) once others have had the lock for `wait`.
+    ///
+    /// End every request with [`unlock`](Self::unlock) or [`abandon_lock`](Self::abandon_lock), whatever its state. A
+    /// driver with a disk saves the node's changes before it acts on [`Held`](LockState::Held).
+    ///
+    /// # Errors
+    /// The network has no leases, or too many requests are open.
+    pub fn lock(
         &mut self,
         cx: &mut Context<'_, Self>,
-        key: &Bytes,
+        key: impl AsRef<[u8]>,
         lease: Duration,
-    ) -> Result<Option<Taken>, WriteError> {
-        let (me, clock) = (self.store.me(cx), clock(cx));
-        let held = self.store.table.get(key).filter(|held| !held.is_free(clock));
-        let held = held.filter(|held| held.stamp.owner == me || !is_revoked(cx, &held.stamp.owner));
-        if self.locks.contains(key) || held.as_ref().is_some_and(|held| held.stamp.owner != me) {
-            return Ok(None);
-        }
-        if held.is_some() {
-            // So that the token grows.
-            self.release(cx, key)?;
-        }
-        let is_created = self.store.table.live(key).is_none();
-        if is_created {
-            let options = WriteOptions::new().lease(lease).expire_after(lease);
-            self.set_with(cx, key, true, &options)?;
-        } else {
-            self.renew(cx, key, lease)?;
-        }
-        self.locks.insert(key.clone());
-        let token = self.store.table.get(key).map_or(0, |held| held.stamp.term);
-        Ok(Some(Taken { token, is_created }))
+        wait: Option<Duration>,
+    ) -> Result<RequestId, LockRefusal> {
+        self.check_leases()?;
+        self.locks.request(cx, key.as_ref(), lease, wait)
     }
 
-    /// Whether this node still has the lease under which a token was issued.
-    pub(crate) fn has_lock(&mut self, cx: &mut Context<'_, Self>, key: &[u8], token: u64) -> bool {
-        let (me, clock) = (self.store.me(cx), clock(cx));
-        let held = self.store.table.get(key).filter(|held| !held.is_free(clock));
-        held.is_some_and(|held| held.stamp.owner == me && held.stamp.term >= token)
+    /// The state of a request for a lock.
+    #[must_use]
+    pub fn lock_state(&self, request: RequestId) -> LockState {
+        self.locks.state(request)
     }
 
-    pub(crate) fn end_lock(&mut self, cx: &mut Context<'_, Self>, key: &Bytes, lock: &Taken) {
-        self.locks.remove(key);
-        if self.has_lock(cx, key, lock.token) {
-            // If the send queues of peers are full, the lease ends by itself.
-            let _ = if lock.is_created { self.del(cx, key) } else { self.release(cx, key) };
+    /// Ends a request: releases its lock, or leaves the queue.
+    pub fn unlock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        let mut writer = Writer { store: &mut self.store, legacy: &mut self.legacy };
+        self.locks.unlock(cx, &mut writer, request);
+    }
+
+    /// Ends a request, but lets the lease of its lock run out. No node gets the lock before.
+    pub fn abandon_lock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        if !self.locks.abandon(cx, request) {
+            self.unlock(cx, request);
         }
+    }
+
+    /// Announces that this node is about to stop, so that other nodes wait neither for its answers nor for its waiters.
+    /// Locks that it holds stay until their leases end. If the node keeps running, its waiters queue again.
+    pub fn announce_stop(&mut self, cx: &mut Context<'_, Self>) {
+        self.locks.announce_stop(cx);
+    }
+
+    pub(crate) fn check_leases(&self) -> Result<(), LockRefusal> {
+        if self.store.config.leasing { Ok(()) } else { Err(LockRefusal::NoLeases) }
     }
 }

@@ -1,5 +1,7 @@
 //! What outlives a node: its records.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use rs2p_base::Signature;
 use rs2p_wire::{
@@ -116,8 +118,12 @@ impl Replica {
             bytes += record.size(&key);
             records.push((to_bytes(&key), Some(write_record(&record))));
         }
-        let memory =
-            write_values(&[FORMAT.into(), self.store.synced.into(), self.store.forgotten.into()]);
+        let memory = write_values(&[
+            FORMAT.into(),
+            self.store.synced.into(),
+            self.store.forgotten.into(),
+            write_locked(&self.store.locked),
+        ]);
         Changes { records, memory, count: self.store.journal.noted() }
     }
 
@@ -159,6 +165,7 @@ impl Replica {
             }
             self.store.table.insert(key[..].into(), record);
         }
+        self.store.locked = read_locked(memory, 3);
         let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
         if let Some([format, synced, forgotten]) = memory.as_deref() {
             // Otherwise, the first comparison would compute all hashes under the node's lock.
@@ -237,6 +244,20 @@ impl Replica {
         let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(value));
         Some((value, self.store.owners.intern(owner.text_bytes()?, owner.encoding()?)?))
     }
+}
+
+/// The locks in use: 16 bytes for each, the position of its key and the end of its lease.
+fn write_locked(locked: &BTreeMap<u64, u64>) -> Value {
+    let numbers = locked.iter().flat_map(|(lock, end)| [*lock, *end]);
+    Value::Binary(numbers.flat_map(u64::to_be_bytes).collect())
+}
+
+/// The locks in use, from the value with this index. Earlier releases have not written it.
+fn read_locked(memory: Option<&[u8]>, index: u32) -> BTreeMap<u64, u64> {
+    let value = memory.and_then(|bytes| read_values(bytes, index + 1, &OWN_FILE).ok()?.pop());
+    let Some(Value::Binary(bytes)) = value else { return BTreeMap::new() };
+    let pairs = bytes.as_chunks().0.iter().map(|pair| u128::from_be_bytes(*pair));
+    pairs.map(|pair| ((pair >> 64) as u64, pair as u64)).collect()
 }
 
 /// An array of eleven or twelve values.

@@ -16,6 +16,7 @@ mod hazards;
 mod hostile;
 mod leases;
 mod legacy_peers;
+mod locks;
 mod memory;
 mod network;
 mod nonsense;

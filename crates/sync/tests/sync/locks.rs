@@ -1,0 +1,337 @@
+//! Locks: one holder at a time, in turn, over any links.
+
+use std::time::Duration;
+
+use rs2p_base::RequestId;
+use rs2p_simnet::{Crash, Latency, Network, NodeIndex, NodeInit, Sim};
+use rs2p_sync::{LockRefusal, LockState, Replica, SyncConfig, SyncNode, WriteError};
+use rs2p_wire::SubFlag;
+
+use crate::bench::{Bench, Kind};
+use crate::network::{SECOND, call, mesh_init};
+
+const LEASE: Duration = Duration::from_secs(30);
+const FAST: Duration = Duration::from_millis(1);
+const SLOW: Duration = Duration::from_millis(800);
+const PAIR: &[(u32, u32)] = &[(1, 0)];
+const TRIANGLE: &[(u32, u32)] = &[(1, 0), (2, 0), (2, 1)];
+const LINE: &[(u32, u32)] = &[(1, 0), (2, 1), (3, 2), (4, 3)];
+
+type Request = (NodeIndex, RequestId);
+
+/// Nodes with exactly the given links.
+struct Net(Sim<SyncNode>);
+
+impl Net {
+    fn new(links: &[(u32, u32)], latency: Duration) -> Self {
+        let (latency, jitter) = (Latency::uniform(latency, latency), Duration::ZERO);
+        let mut net =
+            Self(Sim::new(7, Network { latency, jitter, encoded: true, ..Network::default() }));
+        for _ in 0..=links.iter().map(|link| link.0).max().unwrap_or(0) {
+            net.0.add(start);
+        }
+        links.iter().for_each(|link| net.connect(*link));
+        net.0.run_for(15 * SECOND);
+        net
+    }
+
+    fn connect(&mut self, (from, to): (u32, u32)) {
+        let connect = |node: &mut SyncNode, now| {
+            node.with_mesh(now, |mesh| mesh.connect(now, NodeIndex(to).address()))
+        };
+        self.0.call(NodeIndex(from), connect).unwrap();
+    }
+
+    fn request(&mut self, node: u32, lease: Duration, wait: Option<Duration>) -> Request {
+        let node = NodeIndex(node);
+        (
+            node,
+            call(&mut self.0, node, |sync, cx| sync.lock(cx, "job", lease, wait)).unwrap().unwrap(),
+        )
+    }
+
+    fn lock(&mut self, node: u32) -> Request {
+        self.request(node, LEASE, None)
+    }
+
+    fn hold(&mut self, node: u32) -> Request {
+        let request = self.lock(node);
+        self.granted(&[request], 20 * SECOND);
+        request
+    }
+
+    fn unlock(&mut self, (node, id): Request) {
+        call(&mut self.0, node, |sync, cx| sync.unlock(cx, id)).unwrap();
+    }
+
+    fn state(&self, (node, id): Request) -> LockState {
+        self.0.machine(node).unwrap().lock_state(id)
+    }
+
+    fn token(&self, request: Request) -> Option<u64> {
+        if let LockState::Held { token, .. } = self.state(request) { Some(token) } else { None }
+    }
+
+    /// Waits for the one of these requests that gets the lock.
+    #[track_caller]
+    fn granted(&mut self, requests: &[Request], within: Duration) -> Request {
+        let is_held = |sim: &Sim<SyncNode>, (node, id): &Request| {
+            matches!(sim.machine(*node).unwrap().lock_state(*id), LockState::Held { .. })
+        };
+        let is_granted = self.0.wait_for(within, |sim| requests.iter().any(|it| is_held(sim, it)));
+        assert!(is_granted, "{:?}", self.state(requests[0]));
+        *requests.iter().find(|it| is_held(&self.0, it)).unwrap()
+    }
+
+    #[track_caller]
+    fn keeps_waiting(&mut self, (node, id): Request, time: Duration) {
+        let has_ended =
+            |sim: &Sim<SyncNode>| sim.machine(node).unwrap().lock_state(id) != LockState::Waiting;
+        assert!(!self.0.wait_for(time, has_ended), "{:?}", self.state((node, id)));
+    }
+}
+
+/// A node that dials nobody by itself. After a restart, it has its id and what it has saved.
+fn start(init: NodeInit<SyncNode>) -> SyncNode {
+    let mut mesh = mesh_init(init.address, init.seed, true);
+    mesh.config.max_outgoing = 0;
+    let mut sync = Replica::new(SyncConfig::default());
+    sync.keep_changes();
+    if let Some(mut former) = init.former {
+        let saved = former.take_changes();
+        let records = saved.records.into_iter().filter_map(|(key, record)| Some((key, record?)));
+        sync.restore(Some(&saved.memory), records).unwrap();
+        mesh.id = former.id();
+    }
+    SyncNode::new(mesh, sync)
+}
+
+#[test]
+fn nodes_that_ask_at_once_hold_one_after_the_other_with_rising_tokens() {
+    for (links, latency) in [(PAIR, SLOW), (TRIANGLE, FAST), (LINE, FAST), (LINE, SLOW)] {
+        let mut net = Net::new(links, latency);
+        let mut open: Vec<_> = net.0.nodes().map(|node| net.lock(node.0)).collect();
+        let mut last = 1 << 53;
+        while !open.is_empty() {
+            let holder = net.granted(&open, 40 * latency);
+            open.retain(|it| *it != holder);
+            net.0.run_for(2 * LEASE);
+            assert!(open.iter().all(|it| net.state(*it) == LockState::Waiting));
+            let token = net.token(holder).unwrap();
+            assert!(std::mem::replace(&mut last, token) < token);
+            net.unlock(holder);
+        }
+        net.0.run_for(20 * latency);
+        assert!(net.0.all(|node| !node.contains("job")));
+    }
+}
+
+#[test]
+fn waiters_are_served_in_the_order_of_their_calls_after_three_messages_each() {
+    let mut net = Net::new(TRIANGLE, FAST);
+    let mut holder = net.hold(0);
+    let waiters = [0, 0, 1, 0, 2, 2, 1].map(|node| {
+        net.0.run_for(10 * FAST);
+        net.lock(node)
+    });
+    for waiter in waiters {
+        net.0.run_for(10 * FAST);
+        net.unlock(holder);
+        holder = net.granted(&waiters, 6 * FAST);
+        assert_eq!(holder, waiter);
+    }
+}
+
+#[test]
+fn only_the_time_in_which_another_has_the_lock_counts_as_waiting() {
+    let mut net = Net::new(PAIR, SLOW);
+    let tries = [0, 1].map(|node| net.request(node, LEASE, Some(Duration::ZERO)));
+    let holder = net.granted(&tries, 10 * SECOND);
+    net.0.run_for(SECOND);
+    assert_eq!(tries.iter().filter(|it| net.state(**it) == LockState::Busy).count(), 1);
+    for node in [0, 1] {
+        let waiter = net.request(node, LEASE, Some(3 * SECOND));
+        net.keeps_waiting(waiter, 3 * SECOND - 2 * FAST);
+        net.0.run_for(4 * FAST);
+        assert_eq!(net.state(waiter), LockState::Busy);
+    }
+    assert!(net.token(holder).is_some());
+}
+
+#[test]
+fn a_lease_that_is_shorter_than_a_round_trip_is_refused() {
+    let mut net = Net::new(PAIR, SLOW);
+    let request = net.request(0, SECOND, None);
+    net.0.run_for(10 * SECOND);
+    assert_eq!(net.state(request), LockState::Refused(LockRefusal::LeaseTooShort));
+}
+
+#[test]
+fn a_crashed_holder_or_waiter_delays_others_by_its_lease() {
+    for how in [Crash::Process, Crash::Host] {
+        for victim in [0, 1] {
+            let mut net = Net::new(TRIANGLE, FAST);
+            let holder = net.hold(0);
+            net.lock(1);
+            net.0.run_for(SECOND);
+            let last = net.lock(2);
+            net.0.crash(NodeIndex(victim), how);
+            if victim == 0 {
+                net.0.crash(NodeIndex(1), how);
+            } else {
+                net.unlock(holder);
+            }
+            net.keeps_waiting(last, LEASE * 9 / 10);
+            net.granted(&[last], LEASE / 10 + SECOND);
+        }
+    }
+}
+
+#[test]
+fn a_frozen_relay_delays_a_lock_but_does_not_end_one() {
+    let mut net = Net::new(LINE, FAST);
+    net.0.pause(NodeIndex(2));
+    let requests = [net.lock(0), net.lock(4)];
+    requests.iter().for_each(|it| net.keeps_waiting(*it, LEASE * 2 / 5));
+    net.0.resume(NodeIndex(2));
+    let holder = net.granted(&requests, 2 * SECOND);
+    net.0.pause(NodeIndex(2));
+    net.0.run_for(LEASE * 4 / 5);
+    net.0.resume(NodeIndex(2));
+    net.0.run_for(LEASE);
+    assert_eq!(requests.map(|it| net.token(it).is_some()), requests.map(|it| it == holder));
+}
+
+#[test]
+fn a_paused_node_neither_keeps_its_lock_nor_takes_that_of_another() {
+    let mut net = Net::new(PAIR, FAST);
+    let (holder, waiter) = (net.hold(0), net.lock(1));
+    net.0.run_for(SECOND);
+    let LockState::Held { until, .. } = net.state(holder) else { panic!("it is not held") };
+    net.0.pause(NodeIndex(0));
+    net.granted(&[waiter], LEASE + 2 * SECOND);
+    assert!(until < net.0.clock_of(NodeIndex(0)));
+    net.0.resume(NodeIndex(0));
+    net.0.run_for(SECOND);
+    assert_eq!(net.state(holder), LockState::Lost);
+
+    let mut net = Net::new(TRIANGLE, FAST);
+    let (holder, waiter) = (net.hold(0), net.lock(1));
+    net.0.pause(NodeIndex(1));
+    net.0.run_for(LEASE + 10 * SECOND);
+    net.0.resume(NodeIndex(1));
+    net.keeps_waiting(waiter, LEASE);
+    assert!(net.token(holder).is_some());
+}
+
+#[test]
+fn nodes_wait_for_a_peer_that_is_briefly_disconnected_or_restarts_between_them() {
+    for says_goodbye in [false, true] {
+        let mut net = Net::new(LINE, FAST);
+        if says_goodbye {
+            call(&mut net.0, NodeIndex(2), |sync, cx| sync.announce_stop(cx));
+        }
+        net.0.run_for(10 * FAST);
+        net.0.crash(NodeIndex(2), Crash::Process);
+        net.0.run_for(10 * FAST);
+        let requests = [net.lock(0), net.lock(4)];
+        requests.iter().for_each(|it| net.keeps_waiting(*it, 3 * SECOND));
+        net.0.restart(NodeIndex(2), start);
+        [(2, 1), (2, 3)].into_iter().for_each(|link| net.connect(link));
+        net.0.run_for(LEASE);
+        assert_eq!(requests.iter().filter_map(|it| net.token(*it)).count(), 1);
+    }
+}
+
+#[test]
+fn nobody_waits_for_a_node_that_has_announced_its_stop() {
+    let mut net = Net::new(TRIANGLE, FAST);
+    let (holder, _) = (net.hold(0), net.lock(1));
+    call(&mut net.0, NodeIndex(1), |sync, cx| sync.announce_stop(cx));
+    net.0.run_for(10 * FAST);
+    net.0.crash(NodeIndex(1), Crash::Process);
+    net.0.run_for(10 * FAST);
+    let next = net.lock(2);
+    net.unlock(holder);
+    net.granted(&[next], 10 * FAST);
+}
+
+#[test]
+fn the_sides_of_a_partition_have_different_tokens_and_one_loses_afterwards() {
+    let mut net = Net::new(PAIR, FAST);
+    let partition = net.0.partition(&[NodeIndex(0)]);
+    let requests = [0, 1].map(|node| net.request(node, 5 * SECOND, None));
+    net.0.run_for(10 * SECOND);
+    assert_ne!(net.token(requests[0]).unwrap(), net.token(requests[1]).unwrap());
+    net.0.heal(partition);
+    net.0.run_for(5 * SECOND);
+    assert_eq!(requests.iter().filter(|it| net.state(**it) == LockState::Lost).count(), 1);
+}
+
+#[test]
+fn a_lock_in_use_stays_until_its_lease_ends_also_for_its_own_node() {
+    for (has_value, restarts) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut net, node) = (Net::new(&[], FAST), NodeIndex(0));
+        if has_value {
+            call(&mut net.0, node, |sync, cx| sync.set(cx, "job", 1)).unwrap().unwrap();
+        }
+        let first = net.hold(0);
+        let token = net.token(first);
+        if restarts {
+            call(&mut net.0, node, |sync, cx| sync.release_all(cx));
+            net.0.crash(node, Crash::Process);
+            net.0.restart(node, start);
+        } else {
+            call(&mut net.0, node, |sync, cx| sync.abandon_lock(cx, first.1));
+        }
+        let entry = net.0.machine(node).unwrap().entry("job").unwrap();
+        assert!(entry.meta.lease_end.unwrap() >= net.0.now() + LEASE);
+        let second = net.lock(0);
+        net.keeps_waiting(second, LEASE - FAST);
+        net.granted(&[second], 2 * SECOND);
+        assert!(net.token(second) > token);
+    }
+}
+
+#[test]
+fn a_lock_and_an_ordinary_lease_exclude_each_other() {
+    let mut net = Net::new(PAIR, FAST);
+    let set =
+        |net: &mut Net| call(&mut net.0, NodeIndex(0), |sync, cx| sync.set(cx, "job", 1)).unwrap();
+    set(&mut net).unwrap();
+    net.0.run_for(SECOND);
+    let waiter = net.lock(1);
+    net.keeps_waiting(waiter, 2 * LEASE);
+    let owner = net.hold(0);
+    net.unlock(owner);
+    net.granted(&[waiter], SECOND);
+    net.0.run_for(2 * LEASE);
+    assert!(matches!(set(&mut net), Err(WriteError::Leased { .. })));
+    net.unlock(waiter);
+    net.0.run_for(SECOND);
+    assert!(net.0.all(|node| node.get("job") == Some(1.into())));
+}
+
+#[test]
+fn peers_that_take_no_part_in_locks_see_only_the_lease() {
+    for kind in [Kind::Rs2p, Kind::Py2p] {
+        let (mut bench, peer) = Bench::with(kind);
+        bench.seconds(6);
+        let request = bench.call(|sync, cx| sync.lock(cx, "job", LEASE, None)).unwrap();
+        bench.seconds(1);
+        assert!(matches!(bench.sync().lock_state(request), LockState::Held { .. }));
+        let flags: Vec<_> = bench.said(peer).iter().filter_map(|it| it.sub_flag()).collect();
+        assert!(flags.contains(&SubFlag::Store) && !flags.contains(&SubFlag::Other(0x2a)));
+    }
+}
+
+#[test]
+fn the_requests_of_a_node_are_limited() {
+    let mut net = Net::new(&[], FAST);
+    let count = call(&mut net.0, NodeIndex(0), |sync, cx| {
+        let mut accepts = |key: &str| sync.lock(cx, key, LEASE, None).is_ok();
+        let for_one = (0..5_000).filter(|_| accepts("job")).count();
+        (for_one, (0..2_000).filter(|number| accepts(&number.to_string())).count())
+    });
+    assert_eq!(count, Some((4_096, 1_023)));
+}
