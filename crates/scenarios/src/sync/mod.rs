@@ -5,6 +5,7 @@ mod evidence;
 mod figures;
 mod foreign;
 mod leases;
+mod locks;
 mod persistence;
 mod phase;
 mod real;
@@ -32,6 +33,7 @@ use crate::harness::findings::Findings;
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use leases::Leases;
+use locks::Locks;
 use persistence::{Disks, SAVED};
 use phase::Phase;
 use replicas::{Held, Replicas};
@@ -64,6 +66,7 @@ pub struct SyncLayer {
     truth: Truth,
     replicas: Replicas,
     leases: Leases,
+    locks: Locks,
     phase: Phase,
     /// Bytes over links and records from comparisons, before this phase.
     before: (u64, u64),
@@ -192,6 +195,7 @@ impl Trial for SyncLayer {
         "sync/clock",
         "sync/crash",
         "sync/leases",
+        "sync/locks",
         "sync/tombstones",
         "sync/chaos",
         "sync/byzantine",
@@ -222,6 +226,7 @@ impl Trial for SyncLayer {
             truth: Truth::default(),
             replicas: Replicas::default(),
             leases: Leases::default(),
+            locks: Locks::default(),
             phase: Phase::default(),
             before: (0, 0),
             suspects: BTreeMap::new(),
@@ -297,6 +302,7 @@ impl Trial for SyncLayer {
         workload: &Workload,
         rng: &mut Xoshiro256PlusPlus,
     ) {
+        self.locks.act(world, workload.locks.as_ref(), rng);
         let Self { by_id, config, .. } = self;
         let now = world.sim.now();
         let owner_of = |node, key| {
@@ -345,11 +351,18 @@ impl Trial for SyncLayer {
                 key
             }
             SyncEvent::Delete { key, .. } => key,
+            SyncEvent::Lock { request, state } => {
+                let is_granted = self.locks.on_state(world, node, *request, state);
+                self.phase.locks += u64::from(is_granted.map_err(|it| (locks::EXCLUSIVE, it))?);
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         match Truth::key(name) {
             Some(key) => self.look_up(world, node, key),
-            None if !self.byzantine.is_empty() => Ok(()),
+            None if !self.byzantine.is_empty() || name.starts_with(locks::PREFIX.as_bytes()) => {
+                Ok(())
+            }
             None => {
                 let seen = format!("it holds {name:?}, which nobody has written");
                 Err((UNWRITTEN, Broken::at(node, seen)))

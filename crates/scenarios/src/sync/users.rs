@@ -9,6 +9,7 @@ use rs2p_simnet::{NodeIndex, Span, Spread, World};
 use rs2p_sync::{Replica, SyncNode, WriteError};
 use serde::Deserialize;
 
+use super::locks::LockWorkload;
 use super::truth::{Key, Truth, WriteId, numbered, numbered_delta};
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, number, short_text, size};
@@ -42,6 +43,9 @@ pub struct Workload {
     /// of all leases yet.
     #[serde(default)]
     settled: Option<Spread<Span>>,
+    /// With each write, a user also takes a lock. Only the simulator does that.
+    #[serde(default)]
+    pub(super) locks: Option<LockWorkload>,
 }
 
 /// What a user does.

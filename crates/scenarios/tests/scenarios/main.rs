@@ -202,6 +202,11 @@ fn sync_old_disks_holds() {
 }
 
 #[test]
+fn sync_locks_holds() {
+    assert_holds("sync/locks", 4, 1..6);
+}
+
+#[test]
 fn sync_pauses_holds() {
     assert_holds("sync/pauses", 4, 1..11);
 }
@@ -462,6 +467,7 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("future-lease", "sync/leases", 6, 1),
     ("lost-tombstone", "sync/tombstones", 5, 1),
     ("odd-ties", "sync/leases", 6, 1),
+    ("unasked-locks", "sync/locks", 4, 1),
     ("late-writes", "sync/byzantine", 4, 4),
     ("trusting-peer", "sync/byzantine", 4, 7),
     ("first-join", "chord/join", 40, 20),
