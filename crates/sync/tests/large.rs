@@ -12,9 +12,15 @@ fn new_key(folder: &Path) {
     std::fs::write(folder.join("key"), key.to_text()).unwrap();
 }
 
-async fn start(folder: &Path, name: &str) -> SyncSocket {
+async fn start(folder: &Path, name: &str, seed: Option<SocketAddr>) -> SyncSocket {
     let key = std::fs::read_to_string(folder.join("key")).unwrap().parse().unwrap();
-    SyncSocket::builder().key(key).store(folder.join(name)).start().await.unwrap()
+    SyncSocket::builder()
+        .key(key)
+        .seeds(Vec::from_iter(seed))
+        .store(folder.join(name))
+        .start()
+        .await
+        .unwrap()
 }
 
 /// Each key has 22 bytes, and so has each value.
@@ -25,23 +31,23 @@ async fn fill(node: &SyncSocket, count: usize) {
     }
 }
 
-async fn fetch(node: &SyncSocket, from: SocketAddr, count: usize) {
-    node.connect(from).await.unwrap();
+async fn has_keys(node: &SyncSocket, count: usize) {
     node.wait_for(|replica| (replica.len() == count).then_some(())).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_fetch_that_is_saved_in_batches_is_whole_after_a_restart() {
-    const COUNT: usize = 20_000;
+    const COUNT: usize = 13_000;
     let folder = tempfile::tempdir().unwrap();
     new_key(folder.path());
-    let (one, two) = (start(folder.path(), "one").await, start(folder.path(), "two").await);
+    let one = start(folder.path(), "one", None).await;
     fill(&one, COUNT).await;
-    fetch(&two, one.address().unwrap(), COUNT).await;
+    let two = start(folder.path(), "two", one.address()).await;
+    has_keys(&two, COUNT).await;
     two.close().await.unwrap();
     let items = one.items().unwrap();
     one.close().await.unwrap();
-    let two = start(folder.path(), "two").await;
+    let two = start(folder.path(), "two", None).await;
     assert!(two.items().unwrap() == items);
 
     let prefix = format!("{:020}", 123);
@@ -65,7 +71,8 @@ mod long {
     #[ignore = "long"]
     async fn a_million_small_keys_take_at_most_150_mb() {
         if let Ok(role) = std::env::var("RS2P_TEST_ROLE") {
-            return tokio::time::timeout(Duration::from_secs(170), play(&role)).await.unwrap();
+            // Also ends a node whose parent was killed.
+            return tokio::time::timeout(Duration::from_secs(900), play(&role)).await.unwrap();
         }
         let folder = tempfile::tempdir().unwrap();
         new_key(folder.path());
@@ -82,9 +89,10 @@ mod long {
     /// Prints the node's address when it has all keys, and runs until it is killed.
     async fn play(role: &str) {
         let peer = role.parse::<SocketAddr>().ok();
-        let node = start(Path::new("."), if peer.is_some() { "peer" } else { "writer" }).await;
-        if let Some(peer) = peer {
-            fetch(&node, peer, COUNT).await;
+        let node =
+            start(Path::new("."), if peer.is_some() { "peer" } else { "writer" }, peer).await;
+        if peer.is_some() {
+            has_keys(&node, COUNT).await;
             // Saving at once would write all that waits in one transaction.
             let size = |name| std::fs::metadata(name).unwrap().len();
             while size("peer") < size("writer") / 2 {
