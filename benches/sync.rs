@@ -35,6 +35,7 @@ fn main() {
         runtime().block_on(async {
             nodes::spread(3, 30, false).await;
             nodes::reads(100, 1_000).await;
+            nodes::lock_hand_over(3).await;
         });
         nodes::join(100, 100);
         return;
@@ -71,6 +72,10 @@ fn main() {
             writes as f64 / median(times.map(|took| took.as_secs_f64()))
         );
     }
+
+    println!("\nmilliseconds to hand a lock to another node, with a key and stores");
+    let times = (0..RUNS).map(|_| runtime().block_on(nodes::lock_hand_over(200)));
+    println!("{:>8.2}", 1e3 * median(times.map(|took| took.as_secs_f64())));
 
     println!("\nnanoseconds to read a key, by the handle of a running node");
     for keys in [1_000, KEYS] {
