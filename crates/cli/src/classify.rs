@@ -49,6 +49,7 @@ impl Classify for SyncError {
                 ErrorKind::TooLarge
             }
             Self::Write(Write::TooManyKeys { .. } | Write::Full { .. }) => ErrorKind::Full,
+            Self::Write(Write::NotCompared) => ErrorKind::NoPeers,
             Self::Write(Write::Send(error)) => error.kind(),
             Self::NotSaved(_) | Self::Unsaved(_) => ErrorKind::NotSaved,
             _ => ErrorKind::Failed,

@@ -101,7 +101,9 @@ impl CatchUp {
 
     /// Tells the application when there is nothing left to wait for.
     pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        self.is_complete = self.pending.is_empty() && (self.once || !cx.mesh().expects_peers());
+        self.is_complete = self.pending.is_empty()
+            && store.unreported.is_empty()
+            && (self.once || !cx.mesh().expects_peers());
         if self.is_complete && !self.is_told {
             let peers = cx.mesh().peer_count();
             if peers > 0 {

@@ -1,24 +1,34 @@
 //! Comparing replicas: each node fetches from its peers what it lacks (`docs/protocol/sync.md`).
 //!
 //! A node that hears of a replica with another root hash asks for the hashes of its parts, then for those of the
-//! parts that differ, and at last for the records. The peer answers each question by itself, and remembers
-//! nothing between them. So no message of a peer can make a node skip a comparison.
+//! parts that differ, and at last for the records. Each node walks for itself, so no message of a peer can make it
+//! skip a comparison with another one.
 
-use std::collections::VecDeque;
-use std::time::Duration;
+mod answering;
+mod answers;
+mod exchange;
+mod fetch;
+mod fetching;
+mod history;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{LinkId, NodeId, Time, VecMap};
+use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::{PeerInfo, Received};
+use rs2p_wire::Message;
 
-use crate::catch_up::{CatchUp, TIMEOUT};
-use crate::context::{Cx, Timer, clock, has_bulk_room, limits};
-use crate::key::Key;
-use crate::merkle::{FAN_OUT, Hash, Part};
-use crate::messages::{self, Comparison, MAX_KNOWN, MAX_PARTS, Question, State};
-use crate::record::Record;
+use crate::catch_up::CatchUp;
+use crate::context::{Cx, Timer, clock, limits};
+use crate::details::{Details, Progress};
+use crate::difference::Difference;
+use crate::horizon::Horizon;
+use crate::merkle::Part;
+use crate::messages::{self, Comparison, State};
 use crate::store::Store;
+use exchange::Exchange;
+use fetch::QUIET;
+pub(crate) use history::Outcome;
+use history::PAUSE;
 
 /// The comparisons with all rs2p peers.
 #[derive(Debug)]
@@ -26,95 +36,32 @@ pub(crate) struct Comparisons {
     exchanges: VecMap<NodeId, Exchange>,
     /// How many questions were asked.
     questions: u64,
+    /// A peer with a later horizon, whose first fetch shows which records to withhold. Others wait for that.
+    checker: Option<NodeId>,
+    /// No other peer is waited for earlier.
+    next_check: Time,
     pub(crate) catch_up: CatchUp,
     rng: Xoshiro256PlusPlus,
 }
 
-/// The comparison with a peer.
+/// Messages with records, to be applied in one step.
 #[derive(Debug)]
-struct Exchange {
-    link: LinkId,
-    /// The root hash of the peer, when it last sent it.
-    theirs: Option<Hash>,
-    /// Whether the peer has received everything that its own peers had.
-    is_caught_up: bool,
-    /// What the peer has asked for.
-    answers: VecDeque<Answer>,
-    /// What this node is fetching.
-    fetch: Option<Fetch>,
-    /// How long to wait after a fetch that brought nothing.
-    pause: Duration,
-    /// No fetch begins earlier.
-    not_before: Time,
-}
-
-/// What a peer is still to be sent.
-#[derive(Debug)]
-enum Answer {
-    /// The hashes below these parts.
-    Hashes(Vec<Part>),
-    /// The records of a part, without those with these hashes, which are in order, and those up to a key.
-    Records { part: Part, known: Vec<Hash>, after: Option<(u64, Key)> },
-    /// Nothing more: the question with this number is answered.
-    Done(u64),
-}
-
-/// A walk through the tree of a peer.
-#[derive(Debug)]
-struct Fetch {
-    /// The number of the last question.
-    question: u64,
-    began: Time,
-    /// When the peer last answered.
-    heard: Time,
-    /// Parts that differ.
-    parts: Vec<Part>,
-    /// How many parts the peer has described.
-    described: usize,
-    /// How many records were new.
-    taken: u64,
-}
-
-/// A part with up to so many records is fetched by naming those that this node has.
-const SMALL: usize = 64;
-/// Bytes of records in a message, unless a single one is larger.
-const MAX_RECORDS: usize = 64 << 10;
-/// Records that are looked at for one message.
-const MAX_LOOKED_AT: usize = 4_096;
-/// Questions of one peer that wait for an answer. An honest peer asks up to 256 at once.
-const MAX_ANSWERS: usize = 1_024;
-/// Parts that a peer can describe in one fetch. More is no tree of an honest peer.
-const MAX_DESCRIBED: usize = 1 << 18;
-/// Parts that wait to be asked about. What is beyond is found by the next comparison.
-const MAX_WAITING: usize = 1 << 16;
-/// While one peer sends records, a node does not fetch from others until that peer has paused for this long.
-const QUIET: Duration = Duration::from_millis(200);
-/// But no peer keeps the others waiting for longer than this.
-const LONGEST_TURN: Duration = Duration::from_secs(30);
-/// The first pause after a fetch that brought nothing although replicas differ.
-const PAUSE: Duration = Duration::from_secs(1);
-
-impl Exchange {
-    fn new(link: LinkId) -> Self {
-        Self {
-            link,
-            theirs: None,
-            is_caught_up: false,
-            answers: VecDeque::new(),
-            fetch: None,
-            pause: PAUSE,
-            not_before: Time::from_secs(0),
-        }
-    }
-
-    fn is_busy(&self) -> bool {
-        self.fetch.is_some() || !self.answers.is_empty()
-    }
+pub(crate) struct Fetched {
+    pub(crate) messages: Vec<Message>,
+    /// Whether they complete a fetch.
+    pub(crate) is_last: bool,
 }
 
 impl Comparisons {
     pub(crate) fn new(rng: Xoshiro256PlusPlus) -> Self {
-        Self { exchanges: VecMap::new(), questions: 0, catch_up: CatchUp::default(), rng }
+        Self {
+            exchanges: VecMap::new(),
+            questions: 0,
+            checker: None,
+            next_check: Time::from_secs(0),
+            catch_up: CatchUp::default(),
+            rng,
+        }
     }
 
     /// Whether replicas are compared with this peer.
@@ -132,14 +79,22 @@ impl Comparisons {
         self.exchanges.values().filter(|exchange| exchange.is_busy()).count()
     }
 
+    /// The peers whose replicas keep differing from this one.
+    pub(crate) fn differences(&self, store: &Store) -> Vec<Difference> {
+        self.exchanges.iter().filter_map(|(peer, it)| it.difference(*peer, store)).collect()
+    }
+
     pub(crate) fn begin_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: &PeerInfo) {
         self.exchanges.insert(peer.id, Exchange::new(peer.link));
-        self.send_state(cx, store, peer.id, 0, false);
+        self.send_state(cx, store, peer.id, Occasion::Notice);
         self.plan_comparison(cx, store);
     }
 
-    pub(crate) fn end_exchange(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
-        self.exchanges.remove(&peer);
+    pub(crate) fn end_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        if self.exchanges.remove(&peer).is_some_and(|it| it.answers.has_withheld) {
+            store.confirm_withheld(cx, None);
+        }
+        self.checker.take_if(|it| *it == peer);
         cx.cancel_timer(Timer::Fetch(peer));
         if self.exchanges.is_empty() {
             cx.cancel_timer(Timer::Compare);
@@ -155,14 +110,21 @@ impl Comparisons {
         }
     }
 
-    /// Once a minute: compares the replica with that of a random peer.
+    /// Once a minute: compares the replica with that of a random peer, and with those that keep differing.
     pub(crate) fn compare_with_random_peer(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         let peers = self.peers();
-        if !peers.is_empty() {
-            let peer = peers[self.rng.random_range(0..peers.len())];
-            self.send_state(cx, store, peer, 0, true);
-            self.plan_comparison(cx, store);
+        if peers.is_empty() {
+            return;
         }
+        if store.withheld.has_suspects() && self.busy() == 0 {
+            store.confirm_withheld(cx, None);
+        }
+        let random = peers[self.rng.random_range(0..peers.len())];
+        let differing = self.differences(store).into_iter().map(|it| it.peer);
+        for peer in differing.filter(|peer| *peer != random).chain([random]) {
+            self.send_state(cx, store, peer, Occasion::Request);
+        }
+        self.plan_comparison(cx, store);
     }
 
     /// Tells peers of records that came from others, and that they may lack.
@@ -170,12 +132,17 @@ impl Comparisons {
         let root = store.table.tree.hash(Part::ALL);
         let others = self.exchanges.iter().filter(|(_, it)| it.theirs != Some(root));
         let others: Vec<NodeId> = others.map(|(peer, _)| *peer).collect();
-        others.into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, false));
+        others.into_iter().for_each(|peer| self.send_state(cx, store, peer, Occasion::Notice));
     }
 
     /// Compares the replica with those of all peers.
     pub(crate) fn compare_with_all(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        self.peers().into_iter().for_each(|peer| self.send_state(cx, store, peer, 0, true));
+        self.peers().into_iter().for_each(|peer| self.compare_with(cx, store, peer));
+    }
+
+    /// Compares the replica with that of a peer.
+    pub(crate) fn compare_with(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        self.send_state(cx, store, peer, Occasion::Request);
     }
 
     /// Soon, so that what comes together is told together.
@@ -185,209 +152,117 @@ impl Comparisons {
         }
     }
 
-    fn send_state(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut Store,
-        peer: NodeId,
-        answers: u64,
-        asks_back: bool,
-    ) {
-        let root = store.table.tree.hash(Part::ALL);
-        let state = State { answers, root, is_caught_up: self.catch_up.once, asks_back };
-        if let Some(exchange) = self.exchanges.get(&peer) {
-            messages::send_state(cx, exchange.link, &state);
-        }
+    fn send_state(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId, occasion: Occasion) {
+        let is_busy = self.exchanges.values().any(|it| it.fetch.is_some());
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        let progress = match occasion {
+            Occasion::Completed => Progress::Completed,
+            _ if exchange.fetch.is_some() => Progress::Fetching,
+            _ if is_busy => Progress::Busy,
+            _ => Progress::Idle,
+        };
+        let horizon = (exchange.sent_horizon != store.horizon).then(|| {
+            exchange.sent_horizon.clone_from(&store.horizon);
+            store.horizon.to_bytes()
+        });
+        let withheld = &store.withheld;
+        let details = Details {
+            progress,
+            is_torn: exchange.answers.is_torn(),
+            rejection: exchange.history.rejection(),
+            withheld: (!withheld.is_empty()).then(|| withheld.confirmed().len() as u64),
+            max_keys: store.config.max_keys as u64,
+            max_bytes: store.config.max_bytes as u64,
+            horizon,
+        };
+        let state = State {
+            answers: if let Occasion::Answer(number) = occasion { number } else { 0 },
+            root: store.table.tree.hash(Part::ALL),
+            is_caught_up: self.catch_up.once,
+            asks_back: occasion == Occasion::Request,
+            details: Some(details),
+        };
+        messages::send_state(cx, exchange.link, &state);
     }
 
+    /// Returns the records of a fetch that the message completes. [`on_applied`](Self::on_applied) has to follow.
     pub(crate) fn on_comparison(
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
         received: &Received,
         flag: u64,
-    ) {
+    ) -> Option<Fetched> {
         let peer = received.neighbour();
         match Comparison::read(received, &limits(cx), flag) {
-            Some(Comparison::State(state)) => self.on_state(cx, store, peer, &state),
+            Some(Comparison::State(state)) => return self.on_state(cx, store, peer, state),
             Some(Comparison::Ask { number, questions }) => {
                 self.on_questions(cx, store, peer, number, questions);
             }
-            Some(Comparison::Hashes(parts)) => self.on_hashes(cx, store, peer, &parts),
+            Some(Comparison::Hashes(parts)) => {
+                let fetch = self.exchanges.get_mut(&peer)?.fetch.as_mut()?;
+                fetch.heard = cx.now();
+                fetch.on_hashes(&mut store.table.tree, &parts);
+            }
             None => store.counts.malformed += 1,
         }
+        None
     }
 
-    fn on_state(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId, state: &State) {
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        exchange.theirs = Some(state.root);
-        exchange.is_caught_up = state.is_caught_up;
-        if state.answers > 0 {
-            let is_last = |fetch: &&mut Fetch| fetch.question == state.answers;
-            let Some(fetch) = exchange.fetch.as_mut().filter(is_last) else { return };
-            fetch.heard = cx.now();
-            if fetch.parts.is_empty() {
-                self.end_fetch(cx, store, peer);
-            } else {
-                self.ask(cx, store, peer);
-            }
-            return;
-        }
-        if state.asks_back {
-            self.send_state(cx, store, peer, 0, false);
-        }
-        self.fetch_if_different(cx, store, peer);
-    }
-
-    /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
-    fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
-        let Some(exchange) = self.exchanges.get(&peer) else { return };
-        if exchange.fetch.is_some() || exchange.theirs.is_none() {
-            return;
-        }
-        if exchange.theirs == Some(root) {
-            self.on_same(cx, store, peer);
-            return;
-        }
-        let is_sending = |it: &Exchange| {
-            let fetch = it.fetch.as_ref();
-            fetch
-                .is_some_and(|it| now.since(it.heard) < QUIET && now.since(it.began) < LONGEST_TURN)
-        };
-        let is_anyone_sending = self.exchanges.values().any(is_sending);
-        let wait = if is_anyone_sending { QUIET } else { exchange.not_before.since(now) };
-        if wait > Duration::ZERO {
-            cx.set_timer(Timer::Fetch(peer), wait);
-            return;
-        }
-        store.counts.different += 1;
-        tracing::debug!(%peer, "the replicas differ");
-        let fetch = Fetch {
-            question: 0,
-            began: now,
-            heard: now,
-            parts: vec![Part::ALL],
-            described: 0,
-            taken: 0,
-        };
-        if let Some(exchange) = self.exchanges.get_mut(&peer) {
-            exchange.fetch = Some(fetch);
-        }
-        self.ask(cx, store, peer);
-    }
-
-    /// Asks about the next parts that differ.
-    fn ask(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        let Some(fetch) = &mut exchange.fetch else { return };
-        let (mut questions, mut hashes) = (Vec::new(), 0);
-        while questions.len() < MAX_PARTS
-            && hashes + SMALL <= MAX_KNOWN
-            && let Some(part) = fetch.parts.pop()
-        {
-            let question = question(&store.table.tree, part);
-            hashes += question.known.as_ref().map_or(0, Vec::len);
-            questions.push(question);
-        }
-        self.questions += 1;
-        fetch.question = self.questions;
-        messages::send_questions(cx, exchange.link, self.questions, &questions);
-        cx.set_timer(Timer::Fetch(peer), TIMEOUT);
-    }
-
-    /// Fetches what a peer knows of some keys, by their positions.
-    pub(crate) fn fetch_keys(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &Store,
-        peer: NodeId,
-        positions: impl IntoIterator<Item = u64>,
-    ) {
-        let tree = &store.table.tree;
-        let questions = positions.into_iter().map(|position| question(tree, Part::at(position)));
-        let questions: Vec<Question> = questions.take(MAX_PARTS).collect();
-        if questions.is_empty() {
-            return;
-        }
-        let link = self.exchanges.get(&peer).map(|exchange| exchange.link);
-        match link.filter(|link| has_bulk_room(cx, *link)) {
-            Some(link) => {
-                self.questions += 1;
-                messages::send_questions(cx, link, self.questions, &questions);
-            }
-            // The peer is a legacy one, or has enough to read. Others may have it as well.
-            None => self.plan_spreading(cx),
-        }
-    }
-
-    fn on_hashes(
+    fn on_state(
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
         peer: NodeId,
-        parts: &[(Part, [Hash; FAN_OUT])],
-    ) {
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        let Some(fetch) = &mut exchange.fetch else { return };
-        fetch.heard = cx.now();
-        for (part, hashes) in parts {
-            fetch.described += 1;
-            if fetch.described > MAX_DESCRIBED {
-                return;
-            }
-            for (part, hash) in part.split().zip(hashes) {
-                let is_full = fetch.parts.len() >= MAX_WAITING;
-                if *hash != Hash::default() && !is_full && store.table.tree.hash(part) != *hash {
-                    fetch.parts.push(part);
+        state: State,
+    ) -> Option<Fetched> {
+        let exchange = self.exchanges.get_mut(&peer)?;
+        let is_first = exchange.theirs.replace(state.root).is_none();
+        exchange.is_caught_up = state.is_caught_up;
+        exchange.details = state.details;
+        if let Some(details) = &mut exchange.details {
+            store.on_limits_of(peer, details.max_keys, details.max_bytes);
+            if let Some(bytes) = details.horizon.take() {
+                // A horizon in the future would cover writes that are still to be made.
+                match Horizon::from_bytes(&bytes, clock(cx)) {
+                    Some(horizon) => exchange.horizon = horizon,
+                    None => store.counts.malformed += 1,
                 }
             }
-        }
-    }
-
-    /// A peer has sent records, of which so many were new.
-    pub(crate) fn on_records(&mut self, cx: &mut Cx<'_>, peer: NodeId, taken: u64) {
-        let now = cx.now();
-        if taken > 0 {
-            self.catch_up.on_progress(now, peer);
-        }
-        if let Some(fetch) = self.exchanges.get_mut(&peer).and_then(|it| it.fetch.as_mut()) {
-            fetch.heard = now;
-            fetch.taken += taken;
-        }
-        if taken > 0 {
-            self.plan_spreading(cx);
-        }
-    }
-
-    /// Everything that the peer had is here, as far as it was accepted.
-    fn end_fetch(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        let Some(fetch) = exchange.fetch.take() else { return };
-        cx.cancel_timer(Timer::Fetch(peer));
-        let is_caught_up = exchange.is_caught_up;
-        if exchange.theirs == Some(root) {
-            self.on_same(cx, store, peer);
-        } else {
-            // The peer lacks something, or refuses it, or one of the two has written meanwhile.
-            if fetch.taken == 0 {
-                exchange.not_before = now + exchange.pause;
-                exchange.pause = (2 * exchange.pause).min(store.config.compare).max(PAUSE);
+            if details.progress != Progress::Fetching {
+                exchange.was_fetched |=
+                    details.progress == Progress::Completed && exchange.answers.follows_changes();
+                exchange.has_peer_completed |= details.progress == Progress::Completed;
+                exchange.answers.on_fetch_ended();
             }
-            cx.set_timer(Timer::Fetch(peer), exchange.pause);
-            self.catch_up.on_all_received(cx, peer, is_caught_up);
         }
-        self.send_state(cx, store, peer, 0, false);
-        // It is the turn of the others.
-        let others = self.exchanges.iter().filter(|(_, it)| it.fetch.is_none());
-        let others: Vec<NodeId> = others.map(|(peer, _)| *peer).filter(|it| *it != peer).collect();
-        others.into_iter().for_each(|peer| self.fetch_if_different(cx, store, peer));
+        if is_first {
+            self.plan_check(cx, store, peer);
+        }
+        self.confirm_suspects(cx, store, peer);
+        if state.answers > 0 {
+            return self.on_answered(cx, store, peer, state.answers);
+        }
+        if state.asks_back {
+            self.send_state(cx, store, peer, Occasion::Notice);
+        }
+        self.fetch_if_different(cx, store, peer);
+        self.log_difference(store, peer);
+        None
     }
 
     fn on_same(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        (exchange.pause, exchange.not_before) = (PAUSE, Time::from_secs(0));
+        let was_differing = exchange.logged.take().is_some();
+        exchange.history = history::History::default();
+        exchange.is_same = true;
+        // The peer has all records after all.
+        let has_withheld = std::mem::take(&mut exchange.answers.has_withheld);
+        if has_withheld || store.withheld.is_settled_by(&exchange.horizon) {
+            store.clear_withheld(cx);
+        }
+        store.inherit(&exchange.horizon);
+        self.checker.take_if(|it| *it == peer);
         let is_caught_up = exchange.is_caught_up;
         store.counts.same += 1;
         let root = exchange.theirs;
@@ -396,177 +271,33 @@ impl Comparisons {
         }
         store.synced = store.synced.max(clock(cx));
         tracing::debug!(%peer, "the replicas are equal");
+        if was_differing {
+            tracing::info!(%peer, "the replicas are equal again");
+            self.send_state(cx, store, peer, Occasion::Notice);
+        }
         cx.cancel_timer(Timer::Fetch(peer));
         self.catch_up.on_all_received(cx, peer, is_caught_up);
     }
 
-    /// It is time to fetch from a peer, or it has been silent.
-    pub(crate) fn on_fetch_due(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        let now = cx.now();
+    /// Once for each cause.
+    fn log_difference(&mut self, store: &Store, peer: NodeId) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        if let Some(fetch) = &exchange.fetch {
-            let left = (fetch.heard + TIMEOUT).since(now);
-            if left > Duration::ZERO {
-                cx.set_timer(Timer::Fetch(peer), left);
-                return;
-            }
-            exchange.fetch = None;
-            exchange.not_before = now + exchange.pause;
-            exchange.pause = (2 * exchange.pause).min(store.config.compare).max(PAUSE);
-        }
-        self.fetch_if_different(cx, store, peer);
-    }
-
-    fn on_questions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut Store,
-        peer: NodeId,
-        number: u64,
-        questions: Vec<Question>,
-    ) {
-        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
-        let hashes = exchange.answers.iter().map(|answer| match answer {
-            Answer::Records { known, .. } => known.len(),
-            Answer::Hashes(_) | Answer::Done(_) => 0,
-        });
-        let is_full = hashes.sum::<usize>() > MAX_KNOWN;
-        if is_full || exchange.answers.len() + questions.len() >= MAX_ANSWERS {
-            store.counts.malformed += 1;
-            return;
-        }
-        let mut split = Vec::new();
-        for Question { part, known } in questions {
-            match known {
-                None => split.push(part),
-                Some(mut known) => {
-                    known.sort_unstable();
-                    exchange.answers.push_back(Answer::Records { part, known, after: None });
-                }
-            }
-        }
-        if !split.is_empty() {
-            exchange.answers.push_back(Answer::Hashes(split));
-        }
-        exchange.answers.push_back(Answer::Done(number));
-        self.answer_more(cx, store);
-    }
-
-    /// Sends peers more of what they asked for, as far as there is room on their links.
-    pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        let mut replaced = Vec::new();
-        let mut asking = Vec::new();
-        for (peer, exchange) in self.exchanges.iter() {
-            if cx.mesh().link_to(*peer).is_some_and(|link| link != exchange.link) {
-                replaced.push(*peer);
-            }
-            if !exchange.answers.is_empty() {
-                asking.push((*peer, exchange.link));
-            }
-        }
-        for (peer, link) in asking {
-            while has_bulk_room(cx, link) {
-                let exchange = self.exchanges.get_mut(&peer);
-                let Some(mut answers) = exchange.map(|it| std::mem::take(&mut it.answers)) else {
-                    break;
-                };
-                let is_done = answers.is_empty();
-                self.answer_some(cx, store, peer, &mut answers);
-                if let Some(exchange) = self.exchanges.get_mut(&peer) {
-                    exchange.answers = answers;
-                }
-                if is_done {
-                    break;
-                }
-            }
-        }
-        // What was under way on the other link may be lost.
-        for peer in replaced {
-            if let Some(link) = cx.mesh().link_to(peer) {
-                self.exchanges.insert(peer, Exchange::new(link));
-                self.send_state(cx, store, peer, 0, true);
-            }
-        }
-    }
-
-    /// Sends one message.
-    fn answer_some(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut Store,
-        peer: NodeId,
-        answers: &mut VecDeque<Answer>,
-    ) {
-        let Some(link) = self.exchanges.get(&peer).map(|it| it.link) else { return };
-        match answers.front() {
-            None => {}
-            Some(Answer::Done(number)) => {
-                let number = *number;
-                answers.pop_front();
-                self.send_state(cx, store, peer, number, false);
-            }
-            Some(Answer::Hashes(parts)) => {
-                let mut hashes = |part: &Part| {
-                    let mut below = [Hash::default(); FAN_OUT];
-                    for (hash, part) in below.iter_mut().zip(part.split()) {
-                        *hash = store.table.tree.hash(part);
-                    }
-                    (*part, below)
-                };
-                let hashes: Vec<_> = parts.iter().map(&mut hashes).collect();
-                answers.pop_front();
-                messages::send_hashes(cx, link, &hashes);
-            }
-            Some(Answer::Records { .. }) => {
-                let records = next_records(store, answers);
-                let records: Vec<_> = records.iter().map(|(key, it)| (&key[..], it)).collect();
-                messages::send_records(cx, link, &records);
-            }
+        if let Some(difference) = exchange.difference(peer, store)
+            && exchange.logged.replace(difference.cause) != Some(difference.cause)
+        {
+            tracing::warn!("{difference}; {}", difference.cause.remedy());
         }
     }
 }
 
-/// A message's worth of the records that come next. Several questions can share a message.
-fn next_records(store: &Store, answers: &mut VecDeque<Answer>) -> Vec<(Key, Record)> {
-    let (mut records, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
-    while let Some(Answer::Records { part, known, after }) = answers.front_mut() {
-        let items = store.table.tree.next_run(*part, after.as_ref());
-        if items.is_empty() {
-            answers.pop_front();
-            continue;
-        }
-        let mut last = None;
-        for item in items {
-            if bytes >= MAX_RECORDS || looked_at >= MAX_LOOKED_AT {
-                break;
-            }
-            looked_at += 1;
-            if known.binary_search(&item.hash).is_err()
-                && let Some(record) = store.table.get(&item.key)
-                && !record.is_merged
-            {
-                bytes += record.size(&item.key);
-                records.push((item.key.clone(), record));
-            }
-            last = Some(item);
-        }
-        let Some(last) = last else { break };
-        *after = Some((last.position, last.key));
-    }
-    records
-}
-
-/// What to ask about a part that differs.
-fn question(tree: &crate::merkle::Tree, part: Part) -> Question {
-    let is_small = tree.count(part) <= SMALL || part.depth == Part::DEEPEST;
-    let known = is_small.then(|| {
-        let mut after = None;
-        let items = std::iter::from_fn(|| {
-            let item = tree.next(part, after.as_ref())?;
-            after = Some((item.position, item.key));
-            Some(item.hash)
-        });
-        items.take(SMALL).collect()
-    });
-    Question { part, known }
+/// Why a state is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Occasion {
+    Notice,
+    /// The peer should send its state, too.
+    Request,
+    /// It completes the answer to this question.
+    Answer(u64),
+    /// This node has completed a fetch from the peer.
+    Completed,
 }

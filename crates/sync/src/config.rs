@@ -15,8 +15,8 @@ pub struct SyncConfig {
     pub lease: Duration,
     /// Writes of other nodes that are dated further in the future are rejected. Default 60 s.
     pub max_ahead: Duration,
-    /// Deletions to remember. The oldest are forgotten first; a node that was offline since then brings the
-    /// deleted keys back. Default 100,000.
+    /// Deletions to remember. The oldest are forgotten first; a node that has missed them
+    /// [withholds](crate::Replica::withheld) its old records. Use the same value on all nodes. Default 100,000.
     pub max_tombstones: usize,
     /// Bytes of the deletions to remember. Values that have expired are remembered within limits of their own, which
     /// are equal. Default 16 MiB.
@@ -33,8 +33,8 @@ pub struct SyncConfig {
     /// A node with a store also counts 128 bytes per key for its own writes, or 224 with signatures, beyond a
     /// 32nd of the limit. The limit then bounds its file within a quarter.
     ///
-    /// Once the node has caught up, the peers at one address may add up to half of this, and of
-    /// [`max_keys`](Self::max_keys): nobody can fill the dictionary alone.
+    /// Writes that come from a peer whose limits are no higher may take the dictionary to twice this, and twice
+    /// [`max_keys`](Self::max_keys): two nodes can each fill it before they learn of each other's writes.
     pub max_bytes: usize,
     /// How often the node compares its replica with a random peer. It also does so when it connects. Legacy
     /// peers cannot compare. Default 60 s.

@@ -20,6 +20,10 @@ pub enum Timer {
     Fetch(NodeId),
     /// This peer may have been silent for a while.
     CatchUp(NodeId),
+    /// Other peers have waited long enough for the fetch that shows which records to withhold.
+    Check,
+    /// Emit more events of a large fetch.
+    Report,
     /// A value expires.
     Expire,
     /// Something about a lock is due.

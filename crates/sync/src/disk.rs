@@ -30,7 +30,10 @@ impl Durable for Replica {
     fn signals_change(event: &SyncEvent) -> bool {
         matches!(
             event,
-            SyncEvent::Update { .. } | SyncEvent::Delete { .. } | SyncEvent::Released { .. }
+            SyncEvent::Update { .. }
+                | SyncEvent::Delete { .. }
+                | SyncEvent::Released { .. }
+                | SyncEvent::Withheld { .. }
         )
     }
 

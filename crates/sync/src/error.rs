@@ -77,6 +77,11 @@ pub enum WriteError {
     /// read it, or a peer has enough to read.
     #[error(transparent)]
     Send(#[from] SendError),
+    /// The [withheld](crate::Replica::withheld) records can include some that the network has not deleted.
+    #[error(
+        "this node has not found out yet which records its peers lack: connect it, and try again"
+    )]
+    NotCompared,
 }
 
 /// A key as a user reads it.

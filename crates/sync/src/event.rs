@@ -42,6 +42,11 @@ pub enum SyncEvent {
         /// Its state.
         state: LockState,
     },
+    /// A comparison or the operator has changed which records this node [withholds](crate::Replica::withheld).
+    Withheld {
+        /// How many there are.
+        keys: usize,
+    },
 }
 
 /// Who wrote a value, and when.

@@ -1,8 +1,8 @@
 //! What has changed and is not on the disk yet.
 //!
-//! Changes are saved in one transaction, which needs several times their memory. A node that catches up can receive
-//! records faster than its disk takes them. It *defers* those: the table marks them, and they are saved in batches.
-//! If a crash loses some, the next comparison brings them again.
+//! Changes are saved in one transaction, which needs several times their memory. An empty node receives a whole
+//! replica at once. It *defers* those records: the table marks them, and they are saved in batches. If a crash loses
+//! some, the node drops the others, and fetches all of them again.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub(crate) struct Journal {
     keys: BTreeSet<Key>,
     /// How many changes have been noted so far.
     noted: u64,
-    /// Whether the current changes come from a comparison.
+    /// Whether the current changes come from the first fetch of an empty node.
     pub(crate) is_fetching: bool,
 }
 

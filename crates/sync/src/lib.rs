@@ -37,8 +37,8 @@
 //!   compare their dictionaries when they connect, and once a minute. If two nodes write a free key
 //!   at the same time, the earlier write wins, and within the same second that of the smaller owner
 //!   id. The other node emits an event with the winning value.
-//! - **Deletions** are remembered: the last 100,000. A node that was offline for longer brings deleted
-//!   keys back. A node never drops a key because its peers lack it.
+//! - **Deletions** are remembered: the last 100,000. A node that has missed older ones
+//!   [withholds](Replica::withheld) its old records. A node never drops a key because its peers lack it.
 //!
 //! # Limits
 //!
@@ -60,10 +60,13 @@ mod config;
 mod context;
 mod delta;
 mod deprecated;
+mod details;
+mod difference;
 #[cfg(feature = "net")]
 mod disk;
 mod error;
 mod event;
+mod horizon;
 mod journal;
 mod key;
 mod leases;
@@ -96,6 +99,7 @@ mod table;
 mod typed;
 #[cfg(feature = "plain")]
 mod watch;
+mod withheld;
 mod write;
 
 #[cfg(feature = "plain")]
@@ -103,6 +107,7 @@ pub use builder::{SyncBuilder, SyncStartError};
 pub use config::SyncConfig;
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::Sync;
+pub use difference::{Difference, DifferenceCause};
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
 #[cfg(feature = "plain")]

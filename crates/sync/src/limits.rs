@@ -26,11 +26,10 @@ pub(crate) const BYTES: PeerLimit = PeerLimit::new(
     "delete keys, or raise --max-bytes on all nodes (in Rust: `SyncConfig::max_bytes`)",
 );
 
-pub(crate) const SHARE: PeerLimit = PeerLimit::new(
-    "sync.share",
-    "dropped a write, because its peer has filled half of the dictionary",
-    "raise --max-keys and --max-bytes on all nodes (in Rust: `SyncConfig::max_keys`, \
-     `SyncConfig::max_bytes`)",
+pub(crate) const FORGOTTEN: PeerLimit = PeerLimit::new(
+    "sync.forgotten",
+    "dropped an old record that the network may have deleted",
+    "to keep its key, write it again; upgrade the node that sends it, so that it withholds such records",
 );
 
 pub(crate) const AHEAD: PeerLimit = PeerLimit::new(

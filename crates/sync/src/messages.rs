@@ -7,6 +7,7 @@ use rs2p_mesh::Received;
 use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
 use crate::context::Cx;
+use crate::details::Details;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::{Expired, Record};
@@ -283,7 +284,7 @@ pub(crate) fn read_leases(
 }
 
 /// What a node says about its replica.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct State {
     /// The question that has been answered in full; 0 if there was none.
     pub(crate) answers: u64,
@@ -292,6 +293,8 @@ pub(crate) struct State {
     pub(crate) is_caught_up: bool,
     /// Whether the receiver should say the same about its replica.
     pub(crate) asks_back: bool,
+    /// `None` from a node of release 97e3e5a.
+    pub(crate) details: Option<Details>,
 }
 
 impl State {
@@ -303,7 +306,8 @@ impl State {
             Element::Bool(flag) => Some(flag),
             _ => None,
         };
-        Some(Self { answers, root: *root.as_array()?, is_caught_up: flag()?, asks_back: flag()? })
+        let (root, is_caught_up, asks_back) = (*root.as_array()?, flag()?, flag()?);
+        Some(Self { answers, root, is_caught_up, asks_back, details: Details::read(&mut payload) })
     }
 }
 
@@ -394,12 +398,14 @@ fn whisper(
 }
 
 pub(crate) fn send_state(cx: &mut Cx<'_>, link: LinkId, state: &State) {
-    whisper(cx, link, (5, 40), |writer| {
+    let packets = 5 + state.details.as_ref().map_or(0, |_| Details::PACKETS);
+    whisper(cx, link, (packets, 64), |writer| {
         writer.unsigned(STATE);
         writer.unsigned(state.answers);
         writer.binary(&state.root);
         writer.boolean(state.is_caught_up);
         writer.boolean(state.asks_back);
+        state.details.iter().for_each(|details| details.write(writer));
     });
 }
 

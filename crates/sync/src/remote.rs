@@ -1,18 +1,22 @@
 //! Writes of other nodes.
 
-use rs2p_base::Authentication;
+mod fetched;
+
+use rs2p_base::{Authentication, NodeId};
 use rs2p_mesh::Received;
-use rs2p_wire::{Element, MainFlag, RawValue, Value};
+use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
 use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
 use crate::delta::merge;
+use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
 use crate::merkle::Part;
 use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_records};
 use crate::owner::Owner;
 use crate::record::{Record, content};
+use crate::shares::Source;
 use crate::store::{Store, Verdict};
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
@@ -153,7 +157,7 @@ impl Remote<'_> {
 
     /// Another node has set several keys at once.
     pub(crate) fn on_update(&mut self, cx: &mut Cx<'_>, received: &Received) {
-        if self.take_records(cx, received).is_none() {
+        if self.take_records(cx, received.message(), received.neighbour(), None).is_none() {
             self.store.counts.malformed += 1;
         }
     }
@@ -167,11 +171,11 @@ impl Remote<'_> {
             return;
         };
         let (peer, source) = (received.neighbour(), self.store.source(received));
-        let mut missing = std::collections::BTreeSet::new();
+        let mut is_missing = false;
         for NewLease { position, content: digest, stamp, signature } in leases {
             let item = self.store.table.tree.next(Part::at(position), None);
             let Some(key) = item.map(|item| item.key.clone()) else {
-                missing.insert(position);
+                is_missing = true;
                 continue;
             };
             let value = self.store.table.live(&key);
@@ -185,7 +189,7 @@ impl Remote<'_> {
                     .get(&key)
                     .is_none_or(|held| held.stamp.cmp(&record.stamp).is_lt())
                 {
-                    missing.insert(position);
+                    is_missing = true;
                 }
                 continue;
             }
@@ -200,37 +204,47 @@ impl Remote<'_> {
                 break;
             }
         }
-        self.comparisons.fetch_keys(cx, self.store, peer, missing);
-    }
-
-    /// A peer has sent records in a comparison.
-    pub(crate) fn on_records(&mut self, cx: &mut Cx<'_>, received: &Received) {
-        let Some(taken) = self.take_records(cx, received) else {
-            self.store.counts.malformed += 1;
-            return;
-        };
-        self.store.counts.repaired += taken;
-        self.comparisons.on_records(cx, received.neighbour(), taken);
+        // A value that is missing can belong to an update, so it is not fetched alone.
+        if is_missing {
+            self.comparisons.compare_with(cx, self.store, peer);
+        }
     }
 
     /// Holds the records of a message that win. Returns how many; `None` if the message makes no sense.
-    fn take_records(&mut self, cx: &mut Cx<'_>, received: &Received) -> Option<u64> {
-        let (limits, source) = (limits(cx), self.store.source(received));
-        let records = read_records(received.message(), &limits, &mut self.store.owners, source)?;
+    /// Records that the `horizon` covers bring no key back.
+    fn take_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        message: &Message,
+        peer: NodeId,
+        horizon: Option<&Horizon>,
+    ) -> Option<u64> {
+        let (limits, source) =
+            (limits(cx), self.store.sources.get(&peer).copied().unwrap_or(Source::OWN));
+        let records = read_records(message, &limits, &mut self.store.owners, source)?;
         let mut taken = 0;
         for (key, record) in records {
+            if record.value.is_some()
+                && horizon.is_some_and(|horizon| horizon.covers(&record.stamp))
+                && self.store.table.get(key).is_none_or(|held| {
+                    held.value.is_none() && held.stamp.cmp(&record.stamp).is_lt()
+                })
+            {
+                self.store.refuse_forgotten(cx, source);
+                continue;
+            }
             let before = self.legacy.before_change(self.store, key);
-            let verdict = self.store.adopt(cx, key, record, received.message().is_verified());
+            let verdict = self.store.adopt(cx, key, record, message.is_verified());
             if verdict == Verdict::Taken {
                 taken += 1;
-                self.legacy.pass_on(self.store, key, before, Some(received.neighbour()));
+                self.legacy.pass_on(self.store, key, before, Some(peer));
             }
             self.store.count(verdict);
             if verdict == Verdict::Forged {
                 // Each signature costs time, so the rest is not looked at.
-                if received.kind() != MainFlag::Broadcast {
+                if message.kind() != MainFlag::Broadcast {
                     let now = cx.now();
-                    cx.mesh().penalize(now, received.neighbour(), FORGED);
+                    cx.mesh().penalize(now, peer, FORGED);
                 }
                 break;
             }
@@ -239,13 +253,7 @@ impl Remote<'_> {
     }
 
     /// Asks a peer for a record whose value is not known, unless it would lose.
-    fn fetch_if_newer(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peer: rs2p_base::NodeId,
-        key: &[u8],
-        new: &Record,
-    ) {
+    fn fetch_if_newer(&mut self, cx: &mut Cx<'_>, peer: NodeId, key: &[u8], new: &Record) {
         let held = self.store.table.get(key);
         if held.is_some_and(|held| held.stamp.cmp(&new.stamp).is_ge()) {
             self.store.counts.lost += 1;

@@ -5,6 +5,7 @@ pub(crate) mod export;
 mod locks;
 pub(crate) mod persist;
 mod read;
+mod withheld;
 mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -97,6 +98,8 @@ impl Replica {
             handing_over: self.legacy.hand_overs.len(),
             exchanging: self.comparisons.busy(),
             same_as_peer: (self.store.synced > 0).then(|| Time::from_secs(self.store.synced)),
+            withheld: self.store.withheld.confirmed().len(),
+            differences: self.comparisons.differences(&self.store),
             counts: self.store.counts,
         }
     }
@@ -151,6 +154,10 @@ impl Protocol for Replica {
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        self.store.drop_partial_fetch();
+        if !self.store.withheld.is_empty() {
+            self.store.report_withheld(cx);
+        }
         if self.store.signs {
             migration::sign_all(cx, &mut self.store);
         } else {
@@ -173,7 +180,6 @@ impl Protocol for Replica {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
         let compares = comparisons.includes(received.neighbour());
-        store.journal.is_fetching = compares && !is_broadcast;
         let mut remote = Remote { store, legacy, comparisons };
         match received.sub_flag() {
             Some(SubFlag::Store) => remote.on_store(cx, received),
@@ -183,24 +189,17 @@ impl Protocol for Replica {
             Some(SubFlag::Other(RECORDS)) if compares => remote.on_records(cx, received),
             // A comparison is between two: a broadcast would make every node answer.
             Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
-                self.comparisons.on_comparison(cx, &mut self.store, received, flag);
+                remote.on_comparison(cx, received, flag);
             }
             Some(SubFlag::Other(LOCKS)) => {
                 self.store.counts.malformed += u64::from(!self.locks.on_message(cx, received));
             }
             _ => self.store.counts.malformed += 1,
         }
-        self.store.journal.is_fetching = false;
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        let source = if cx.mesh().has_key() {
-            Source::member(peer.id)
-        } else {
-            let host = cx.mesh().link(peer.link).map(|link| link.remote().host());
-            Source::host(&host.unwrap_or_default())
-        };
-        self.store.sources.insert(peer.id, source);
+        self.store.sources.insert(peer.id, Source::peer(peer.id));
         self.locks.on_connected(cx, peer);
         let compares = compares(cx, peer.link);
         self.comparisons.catch_up.on_connected(cx, peer, !compares);
@@ -213,9 +212,10 @@ impl Protocol for Replica {
 
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
         self.store.sources.remove(&peer);
+        self.store.peer_limits.remove(&Source::peer(peer));
         self.legacy.on_disconnected(peer);
         self.locks.on_disconnected(cx, peer);
-        self.comparisons.end_exchange(cx, peer);
+        self.comparisons.end_exchange(cx, &mut self.store, peer);
         self.comparisons.catch_up.stop_waiting(cx, peer);
     }
 
@@ -227,6 +227,8 @@ impl Protocol for Replica {
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
             // `flush` follows.
             Timer::Locks => {}
+            Timer::Check => self.comparisons.end_check(),
+            Timer::Report => self.store.report_more(cx),
             Timer::Expire => self.store.expire(cx),
             Timer::Merges => {
                 let Self { store, legacy, comparisons, .. } = self;
@@ -247,7 +249,13 @@ impl Protocol for Replica {
         self.clock_repair.plan(cx, &mut self.store);
         self.writer().repeat_writes(cx);
         merges::plan(cx, &self.store);
-        if self.legacy.has_peers() && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p) {
+        if !self.store.unreported.is_empty() && cx.timer(Timer::Report).is_none() {
+            self.store.report_more(cx);
+        }
+        if self.legacy.has_peers()
+            && !self.comparisons.is_checking()
+            && cx.mesh().peers().any(|peer| peer.kind != PeerKind::Rs2p)
+        {
             self.legacy.hand_over_more(cx, &self.store);
             self.legacy.repeat_more(cx, &self.store);
         }

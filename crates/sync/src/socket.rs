@@ -4,6 +4,7 @@ mod error;
 mod ready;
 mod scan;
 mod transfer;
+mod withheld;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -402,7 +403,7 @@ impl SyncSocket {
             SyncEvent::Update { key, .. }
             | SyncEvent::Delete { key, .. }
             | SyncEvent::Released { key } => key.len(),
-            SyncEvent::CaughtUp | SyncEvent::Lock { .. } => 0,
+            SyncEvent::CaughtUp | SyncEvent::Lock { .. } | SyncEvent::Withheld { .. } => 0,
         };
         self.sync.subscribe(config, weigh)
     }

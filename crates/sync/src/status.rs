@@ -2,6 +2,8 @@
 
 use rs2p_base::Time;
 
+use crate::difference::Difference;
+
 /// How a node of a replicated dictionary is doing.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -18,6 +20,10 @@ pub struct SyncStatus {
     pub exchanging: usize,
     /// When the replica was last equal to that of a peer, by the network's time.
     pub same_as_peer: Option<Time>,
+    /// Old records that this node sends to no peer: see [`Replica::withheld`](crate::Replica::withheld).
+    pub withheld: usize,
+    /// The peers whose replicas keep differing from this one, and why.
+    pub differences: Vec<Difference>,
     /// Counters since the start.
     pub counts: SyncCounts,
 }
@@ -36,6 +42,8 @@ pub struct SyncCounts {
     pub no_room: u64,
     /// Writes of other nodes that were rejected because they are dated too far in the future.
     pub ahead: u64,
+    /// Old records that were rejected because the network may have deleted them.
+    pub forgotten: u64,
     /// Invalid messages.
     pub malformed: u64,
     /// Records that were received in a comparison and accepted.

@@ -1,19 +1,22 @@
 //! The records of a replica, and the rules for replacing them. Every change passes [`Store::put`].
 
-use std::collections::BTreeMap;
+mod forgetting;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rs2p_base::{NodeId, PeerLimit, Time, VecMap};
+use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
 use rs2p_wire::RawValue;
 
 use crate::config::SyncConfig;
 use crate::context::{Cx, Timer, clock, limits};
+use crate::difference::DifferenceCause;
 use crate::error::WriteError;
 use crate::event::{Meta, SyncEvent};
+use crate::horizon::Horizon;
 use crate::journal::Journal;
-use crate::key::{Key, to_bytes};
-use crate::limits;
+use crate::key::{Key, position, to_bytes};
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::proof::is_signed;
@@ -22,6 +25,7 @@ use crate::shares::Source;
 use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
 use crate::status::SyncCounts;
 use crate::table::{Graves, Table};
+use crate::withheld::Withheld;
 
 /// The records, with what is needed to judge a write.
 #[derive(Debug)]
@@ -33,10 +37,11 @@ pub(crate) struct Store {
     pub(crate) signs: bool,
     pub(crate) table: Table,
     pub(crate) owners: Owners,
-    /// The hosts of all peers.
+    /// All peers.
     pub(crate) sources: VecMap<NodeId, Source>,
-    /// Whether nothing has been missing at some time. From then on, peers only get their
-    /// [share](crate::shares) of the dictionary.
+    /// The peers that have announced their limits, and whether those are no higher than the own ones.
+    pub(crate) peer_limits: VecMap<Source, bool>,
+    /// Whether nothing has been missing at some time.
     pub(crate) was_complete: bool,
     pub(crate) dates: Dates,
     /// Own writes that have to be made again.
@@ -49,6 +54,18 @@ pub(crate) struct Store {
     pub(crate) forgotten: u64,
     /// The locks that are in use on this node, by the positions of their keys: the second in which each lease ends.
     pub(crate) locked: BTreeMap<u64, u64>,
+    pub(crate) horizon: Horizon,
+    pub(crate) withheld: Withheld,
+    /// While a peer fetches: the positions of the latest changes.
+    pub(crate) changed: Option<Vec<u64>>,
+    /// Whether new values are reported later.
+    pub(crate) defers_events: bool,
+    /// The positions of those values.
+    pub(crate) unreported: VecDeque<u64>,
+    /// Why a write of another node was last rejected.
+    pub(crate) rejection: Option<DifferenceCause>,
+    /// Whether the restored file has only a part of the node's first fetch.
+    pub(crate) is_partial: bool,
     pub(crate) journal: Journal,
     pub(crate) counts: SyncCounts,
     /// The counts when the replica was last equal to those of all peers.
@@ -105,6 +122,8 @@ pub(crate) const AROUND_VALUE: usize = 512;
 /// partly filled pages.
 const AROUND_RECORD: usize = 128;
 const AROUND_SIGNED_RECORD: usize = 224;
+/// Deferred events that are emitted in one step.
+const EVENTS_AT_ONCE: usize = 1_024;
 /// So many of those bytes never count towards the limit.
 const MIN_ALLOWANCE: usize = 64 << 10;
 
@@ -117,6 +136,7 @@ impl Store {
             table: Table::new(0),
             owners: Owners::default(),
             sources: VecMap::new(),
+            peer_limits: VecMap::new(),
             was_complete: false,
             dates: Dates::default(),
             repetitions: Vec::new(),
@@ -124,6 +144,13 @@ impl Store {
             synced: 0,
             forgotten: 0,
             locked: BTreeMap::new(),
+            horizon: Horizon::default(),
+            withheld: Withheld::default(),
+            changed: None,
+            defers_events: false,
+            unreported: VecDeque::new(),
+            rejection: None,
+            is_partial: false,
             journal: Journal::default(),
             counts: SyncCounts::default(),
             counts_when_same: SyncCounts::default(),
@@ -187,22 +214,14 @@ impl Store {
 
     /// Counts and reports a write that is dated too far in the future.
     pub(crate) fn refuse_ahead(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
-        self.report(cx, &limits::AHEAD, source);
+        self.report(cx, DifferenceCause::FromTheFuture, source);
         self.counts.ahead += 1;
         Verdict::Refused
     }
 
     /// Holds a write of another node, if it is within the limits.
     pub(crate) fn take(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record) -> Verdict {
-        let is_forgotten = |oldest: (u64, _)| record.stamp.time < oldest.0;
-        let is_full = self.table.deleted().len() >= self.config.max_tombstones;
-
-        if record.value.is_none()
-            && !record.is_expired()
-            && self.table.live(key).is_none()
-            && is_full
-            && self.table.oldest_deleted().is_some_and(is_forgotten)
-        {
+        if self.would_forget(key, &record) {
             return Verdict::Known;
         }
         if let Some(limit) = self.exceeded_limit(cx, key, &record) {
@@ -215,50 +234,46 @@ impl Store {
         Verdict::Taken
     }
 
-    fn report(&self, cx: &mut Cx<'_>, limit: &'static PeerLimit, source: Source) {
+    /// A peer has announced its limits.
+    pub(crate) fn on_limits_of(&mut self, peer: NodeId, keys: u64, bytes: u64) {
+        if let Some(source) = self.sources.get(&peer) {
+            let SyncConfig { max_keys, max_bytes, .. } = self.config;
+            self.peer_limits.insert(*source, keys <= max_keys as u64 && bytes <= max_bytes as u64);
+        }
+    }
+
+    fn report(&mut self, cx: &mut Cx<'_>, cause: DifferenceCause, source: Source) {
+        self.rejection = Some(cause);
+        let Some(limit) = cause.limit() else { return };
         let peer = self.sources.iter().find(|(_, it)| **it == source).map(|(peer, _)| *peer);
         let now = cx.now();
         cx.mesh().report_limit(now, limit, peer);
     }
 
-    /// The limit that a write of another node exceeds, if any. The share of its source is one.
+    /// The limit that a write of another node exceeds, if any.
     fn exceeded_limit(
         &self,
         cx: &mut Cx<'_>,
         key: &[u8],
         record: &Record,
-    ) -> Option<&'static PeerLimit> {
+    ) -> Option<DifferenceCause> {
         let config = &self.config;
         if key.len() > config.max_key {
-            return Some(&limits::KEY);
+            return Some(DifferenceCause::KeyTooLong);
         }
         if record.value.as_ref().map_or(0, RawValue::len) > self.largest_value(cx, key) {
-            return Some(&limits::VALUE);
+            return Some(DifferenceCause::ValueTooLarge);
         }
-        let held = self.table.get(key);
-        let held = held.as_ref();
-        let size = record.size(key);
-        let growth = |held: Option<&Record>| {
-            (
-                usize::from(held.is_none()),
-                size.saturating_sub(held.map_or(0, |held| held.size(key))),
-            )
-        };
-        if self.was_complete && record.source != Source::OWN {
-            let share = self.table.shares.of(record.source);
-            let (keys, bytes) = growth(held);
-            if keys > 0 && share.records + keys > (config.max_keys / 2).max(1)
-                || bytes > 0 && share.bytes + bytes > config.max_bytes / 2
-            {
-                return Some(&limits::SHARE);
-            }
-        }
-        let (keys, bytes) = growth(held.filter(|held| held.live().is_some()));
         record.value.as_ref()?;
-        Some(match self.check_room(keys, bytes).err()? {
-            WriteError::TooManyKeys { .. } => &limits::KEYS,
-            _ => &limits::BYTES,
-        })
+        // Two nodes with equal limits can each fill the dictionary before they learn of each other's writes.
+        let factor = if self.peer_limits.get(&record.source) == Some(&true) { 2 } else { 1 };
+        let held = self.table.live(key).map(|value| key.len() + value.len());
+        let growth = record.size(key).saturating_sub(held.unwrap_or(0));
+        if held.is_none() && self.table.len() >= config.max_keys.saturating_mul(factor) {
+            return Some(DifferenceCause::TooManyKeys);
+        }
+        let is_full = self.table.live_bytes() + growth > config.max_bytes.saturating_mul(factor);
+        (growth > 0 && is_full).then_some(DifferenceCause::Full)
     }
 
     /// Bytes that a value of this key may have, so that it fits into every message that contains it.
@@ -338,8 +353,16 @@ impl Store {
             }
             None => None,
         };
-        if let Some(event) = event {
-            cx.emit(event);
+        match event {
+            Some(SyncEvent::Update { .. }) if self.defers_events => {
+                self.unreported.push_back(position(&key));
+            }
+            Some(event) => cx.emit(event),
+            None => {}
+        }
+        self.on_replacing(&key, held, &record);
+        if let Some(changed) = &mut self.changed {
+            changed.push(position(&key));
         }
         let is_own = self.id == record.stamp.owner.node_id();
         self.dates.note(record.stamp.time, is_own);
@@ -358,6 +381,23 @@ impl Store {
         }
     }
 
+    /// Emits some of the events that were deferred, and plans the next ones.
+    pub(crate) fn report_more(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..EVENTS_AT_ONCE {
+            let Some(position) = self.unreported.pop_front() else {
+                self.unreported.shrink_to_fit();
+                return;
+            };
+            if let Some(key) = self.key_at(position)
+                && let Some(record) = self.table.get(&key)
+                && let Some(value) = record.live().cloned()
+            {
+                cx.emit(SyncEvent::Update { key: to_bytes(&key), value, meta: self.meta(&record) });
+            }
+        }
+        cx.set_timer(Timer::Report, Duration::from_millis(1));
+    }
+
     /// Removes values that have expired, and waits for the next one.
     pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) {
         let clock = clock(cx);
@@ -368,6 +408,7 @@ impl Store {
                 return;
             }
             self.table.expire(&key);
+            self.stop_withholding(&key);
             self.journal.note(&key);
             if let Some(record) = self.table.get(&key) {
                 let meta = self.meta(&record);
@@ -391,6 +432,11 @@ impl Store {
         while let Some(key) = next(&self.table) {
             if let Some(record) = self.table.remove(&key) {
                 self.forgotten = self.forgotten.max(record.stamp.term);
+                self.horizon.on_forgotten(record.stamp.time);
+                if record.is_expired() {
+                    // Legacy peers keep values that have expired.
+                    self.horizon.on_replaced(&record.stamp);
+                }
             }
             self.journal.note(&key);
         }

@@ -12,7 +12,6 @@ use crate::key::{Key, position};
 use crate::merkle::Tree;
 use crate::order::Order;
 use crate::record::Record;
-use crate::shares::{Shares, Source};
 use crate::slots::{Id, Slots, hasher};
 
 /// What is known of all keys.
@@ -30,7 +29,6 @@ pub(crate) struct Table {
     expiring: Order,
     /// Records that the [journal](crate::journal) has deferred, by key.
     deferred: Order,
-    pub(crate) shares: Shares,
 }
 
 /// Records that have no value any more, by the second of their last write.
@@ -63,7 +61,6 @@ impl Table {
             expired: Graves::default(),
             expiring: Order::default(),
             deferred: Order::default(),
-            shares: Shares::default(),
         }
     }
 
@@ -210,6 +207,10 @@ impl Table {
         }
     }
 
+    pub(crate) fn has_deferred(&self) -> bool {
+        self.deferred.len() > 0
+    }
+
     pub(crate) fn undefer(&mut self, key: &[u8]) {
         self.deferred.remove(by_key(&self.tree.slots, key));
     }
@@ -238,7 +239,6 @@ impl Table {
     /// Adds a record to the orders and sums. `was_live`: its key has kept its place among those with a value.
     fn list(&mut self, id: Id, listing: &Listing, was_live: bool) {
         let slots = &self.tree.slots;
-        self.shares.add(listing.source, listing.size);
         let graves = match listing.state {
             State::Deleted => &mut self.deleted,
             State::Expired => &mut self.expired,
@@ -260,7 +260,6 @@ impl Table {
     /// The reverse of [`list`](Self::list), while the slot still holds the record.
     fn unlist(&mut self, id: Id, listing: &Listing, stays_live: bool) {
         let slots = &self.tree.slots;
-        self.shares.take(listing.source, listing.size);
         let graves = match listing.state {
             State::Deleted => &mut self.deleted,
             State::Expired => &mut self.expired,
@@ -284,7 +283,6 @@ impl Table {
 struct Listing {
     state: State,
     size: usize,
-    source: Source,
 }
 
 enum State {
@@ -300,7 +298,7 @@ impl Listing {
             None if record.is_expired() => State::Expired,
             None => State::Deleted,
         };
-        Self { state, size: record.size(key), source: record.source }
+        Self { state, size: record.size(key) }
     }
 
     fn is_live(&self) -> bool {

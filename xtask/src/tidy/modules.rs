@@ -67,8 +67,9 @@ const SYNC: Layers = &[
     &["messages", "table", "journal"],
     &["merkle", "order"],
     &["slots"],
-    &["record"],
+    &["record", "details", "withheld"],
     &["context", "config", "delta", "error", "event", "lock_state", "options", "shares", "status"],
+    &["difference", "horizon"],
     &["stamp"],
     &["key", "limits", "owner"],
 ];

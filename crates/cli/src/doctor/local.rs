@@ -143,6 +143,11 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
         let advice = "data is kept in memory until it can be written";
         report.wrong(name, format!("data is not saved: {problem}"), advice);
     }
+    for (text, advice) in
+        status.get("sync").map(crate::sync::replicas::problems).unwrap_or_default()
+    {
+        report.wrong(name, text, advice);
+    }
     let refused = status.get("incompatible").and_then(Json::as_array).into_iter().flatten();
     let refused: Vec<_> = refused.filter_map(|it| it.get("what")?.as_str()).collect();
     for text in &refused {

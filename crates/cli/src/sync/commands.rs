@@ -12,12 +12,13 @@ use serde_json::{Value as Json, json};
 
 use super::SyncNode;
 use super::render::{seconds, time};
+use super::replicas;
 use crate::classify::Classify;
 use crate::dictionary::{
     self, Answer, Dictionary, Item, Replicas, duration, no_such_key, on_key, parse_key, remark,
     value_text,
 };
-use crate::session::{Ahead, Call, CommandError, CommandSpec, ErrorKind, row};
+use crate::session::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, row};
 use crate::settings::{Lease, expiry};
 use crate::{json, key, words};
 
@@ -33,6 +34,14 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))),
     on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))),
     on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))),
+    CommandSpec::new(
+        "withheld",
+        "withheld [drop|offer]",
+        "list, drop or offer old keys that may have been deleted",
+        (0, Some(1)),
+        Completes::Nothing,
+    )
+    .needs_network(),
 ];
 
 /// Options of a write.
@@ -160,12 +169,15 @@ impl SyncNode {
             "handing_over": status.handing_over,
             "exchanging": status.exchanging,
             "same_as_peer": status.same_as_peer.map(Time::as_secs),
+            "withheld": status.withheld,
+            "differences": replicas::to_json(&status.differences),
             "counts": {
                 "written": counts.written,
                 "taken": counts.taken,
                 "lost": counts.lost,
                 "no_room": counts.no_room,
                 "ahead": counts.ahead,
+                "forgotten": counts.forgotten,
                 "malformed": counts.malformed,
                 "repaired": counts.repaired,
                 "unsigned": counts.unsigned,
@@ -179,7 +191,7 @@ impl SyncNode {
             "{} ({} B), {} deletions remembered",
             status.keys, status.bytes, status.tombstones
         );
-        let refused = counts.no_room + counts.ahead;
+        let refused = counts.no_room + counts.ahead + counts.forgotten;
         let writes = format!(
             "{} by this node, {} by others; {} more lost against newer ones, {refused} refused",
             counts.written, counts.taken, counts.lost
@@ -199,13 +211,13 @@ impl SyncNode {
             None => "none: the dictionary lives in memory".to_owned(),
         };
         self.mesh.status(|output| {
-            Ok(output
+            let output = output
                 .field("sync", json)
                 .line(row("keys", keys))
                 .line(row("writes", writes))
                 .line(row("leases", leases))
-                .line(row("replica", compared))
-                .line(row("store", store)))
+                .line(row("replica", compared));
+            Ok(replicas::with_lines(output, &status).line(row("store", store)))
         })
     }
 

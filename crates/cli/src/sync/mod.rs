@@ -2,6 +2,7 @@
 
 mod commands;
 mod render;
+pub(crate) mod replicas;
 mod transfer;
 
 use std::path::PathBuf;
@@ -115,6 +116,7 @@ impl Layer for SyncNode {
             "entry" => self.entry(words),
             "renew" => self.renew(words).await,
             "release" => self.release(words).await,
+            "withheld" => self.withheld(words).await,
             "status" => self.status().await,
             _ => match crate::transfer::run(self, call).await {
                 Some(answer) => answer,

@@ -36,6 +36,8 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
                 .field("key", key::to_json(key))
                 .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())]),
         ),
+        // People read it in the log.
+        SyncEvent::Withheld { keys } => Some(Output::event("withheld").field("keys", *keys)),
         _ => None,
     }
 }

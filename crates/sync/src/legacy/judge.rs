@@ -145,6 +145,10 @@ impl Legacy {
             self.plan_repeat(store, peer, key, Theirs { owner, time, content: content(&value) });
             return;
         }
+        if store.table.live(key).is_none() && store.horizon.covers_write(&owner, time) {
+            store.refuse_forgotten(cx, store.source(received));
+            return;
+        }
         // An empty value gives way to whatever is handed over, so also to the older one that this node may have
         // told before it heard of this one.
         let before = self.before_change(store, key);

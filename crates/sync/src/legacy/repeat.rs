@@ -159,7 +159,7 @@ impl Legacy {
         theirs: &Theirs,
     ) {
         let now = cx.now();
-        let Some(held) = store.table.get(key) else { return };
+        let Some(held) = store.table.get(key).filter(|_| !store.withholds(key)) else { return };
         let version = held.stamp.clone();
         let is_same_second = version.owner == theirs.owner && version.time == theirs.time;
         // Of several writes of a second, they have heard of an earlier one. If this node knows of

@@ -99,7 +99,7 @@ impl Replica {
         while let Some((key, record)) = self.store.table.pop_deferred() {
             changes.records.push((to_bytes(&key), Some(write_record(&record))));
         }
-        changes
+        Changes { memory: self.memory(), ..changes }
     }
 
     /// As [`take_changes`](Self::take_changes), with only some of the [deferred](crate::journal) records.
@@ -118,13 +118,19 @@ impl Replica {
             bytes += record.size(&key);
             records.push((to_bytes(&key), Some(write_record(&record))));
         }
-        let memory = write_values(&[
+        Changes { records, memory: self.memory(), count: self.store.journal.noted() }
+    }
+
+    /// What the node remembers beside its records.
+    fn memory(&self) -> Vec<u8> {
+        let store = &self.store;
+        write_values(&[
             FORMAT.into(),
-            self.store.synced.into(),
-            self.store.forgotten.into(),
-            write_locked(&self.store.locked),
-        ]);
-        Changes { records, memory, count: self.store.journal.noted() }
+            store.synced.into(),
+            store.forgotten.into(),
+            write_locked(&store.locked),
+            store.horizons(),
+        ])
     }
 
     /// All that is known of a key now, in the format of [`take_changes`](Self::take_changes): nodes that know the
@@ -166,8 +172,11 @@ impl Replica {
             self.store.table.insert(key[..].into(), record);
         }
         self.store.locked = read_locked(memory, 3);
-        let memory = memory.and_then(|bytes| read_values(bytes, 3, &OWN_FILE).ok());
-        if let Some([format, synced, forgotten]) = memory.as_deref() {
+        // Earlier releases wrote fewer values.
+        let read =
+            |bytes| (3..=5).rev().find_map(|count| read_values(bytes, count, &OWN_FILE).ok());
+        let memory = memory.and_then(read);
+        if let Some([format, synced, forgotten, rest @ ..]) = memory.as_deref() {
             // Otherwise, the first comparison would compute all hashes under the node's lock.
             self.store.table.tree.hash(Part::ALL);
             self.store.synced = synced.as_u64().unwrap_or(0);
@@ -179,6 +188,7 @@ impl Replica {
                 }
                 (_, term) => term,
             };
+            self.store.restore_horizons(rest.get(1));
         }
         Ok(())
     }

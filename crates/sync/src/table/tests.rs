@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::merkle::Part;
 use crate::record::tests::record;
-use crate::shares::Share;
+use crate::shares::Source;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -29,7 +29,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn source(number: u8) -> Source {
-    if number == 0 { Source::OWN } else { Source::host(&number.to_string()) }
+    if number == 0 { Source::OWN } else { Source::peer(format!("peer{number}").parse().unwrap()) }
 }
 
 proptest! {
@@ -91,12 +91,6 @@ proptest! {
                 let keys = keys.filter(|key| key.starts_with(prefix) && Some(&key[..]) > after);
                 prop_assert!(table.range(prefix, after).map(|(key, _)| key).eq(keys));
             }
-        }
-        for number in 1..3 {
-            let of_source: Vec<_> = model.iter().filter(|(_, it)| it.source == source(number)).collect();
-            let bytes = of_source.iter().copied().map(size).sum();
-            let share = Share { records: of_source.len(), bytes };
-            prop_assert_eq!(table.shares.of(source(number)), share);
         }
         prop_assert_eq!(table.tree.count(Part::ALL), model.len());
     }

@@ -4,95 +4,13 @@ use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rs2p_base::LinkId;
 use rs2p_mesh::MeshConfig;
 use rs2p_sync::SyncConfig;
 use rs2p_testkit::START;
-use rs2p_wire::{MainFlag, Message};
 
 use crate::bench::{Bench, Kind, RECORDS, id};
 use crate::nonsense::ask;
-
-/// Two nodes with a link between them.
-struct Two {
-    nodes: [Bench; 2],
-    peers: [LinkId; 2],
-    /// Messages and bytes of comparing so far.
-    messages: usize,
-    bytes: usize,
-}
-
-impl Two {
-    fn new() -> Self {
-        let config = SyncConfig::default();
-        let mut nodes = [1, 2]
-            .map(|number| Bench::at(START, id(number), config.clone(), MeshConfig::default()));
-        let peers = [0, 1].map(|at| nodes[at].join_as(id(2 - at as u8), Kind::Rs2p));
-        Self { nodes, peers, messages: 0, bytes: 0 }
-    }
-
-    /// Each hears what the other one has said, until nobody says anything more.
-    fn talk(&mut self) {
-        loop {
-            let mut is_quiet = true;
-            for (from, to) in [(0, 1), (1, 0)] {
-                for message in self.said(from) {
-                    is_quiet = false;
-                    self.nodes[to].send(self.peers[to], message);
-                }
-            }
-            if is_quiet {
-                break;
-            }
-        }
-    }
-
-    fn said(&mut self, from: usize) -> Vec<Message> {
-        let (node, peer) = (&mut self.nodes[from], self.peers[from]);
-        let messages = node.said(peer);
-        let is_write = |message: &&Message| message.kind() == MainFlag::Broadcast;
-        let compared = messages.iter().filter(|message| !is_write(message));
-        self.messages += compared.clone().count();
-        self.bytes += compared.map(|it| it.frame().plain().len()).sum::<usize>();
-        messages
-    }
-
-    /// What one says to the other is lost.
-    fn lose(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.clear());
-    }
-
-    fn seconds(&mut self, seconds: u64) {
-        for _ in 0..seconds {
-            self.nodes.iter_mut().for_each(|node| node.seconds(1));
-            self.talk();
-        }
-    }
-
-    fn held(&self, node: usize) -> Vec<String> {
-        let sync = self.nodes[node].sync();
-        sync.keys().iter().map(|key| format!("{key:?} {:?}", sync.entry(key).unwrap())).collect()
-    }
-
-    fn agree(&self) -> bool {
-        self.held(0) == self.held(1)
-    }
-
-    /// Lets them compare until they find no difference any more: bytes that it takes.
-    fn settle(&mut self) -> usize {
-        let same = |two: &Self| two.nodes.each_ref().map(|it| it.status().counts.same);
-        let (before, bytes) = (same(self), self.bytes);
-        for _ in 0..100 {
-            self.seconds(1);
-            if same(self).iter().zip(before).all(|(same, before)| *same > before) {
-                break;
-            }
-        }
-        let counts = self.nodes.each_ref().map(|it| it.status().counts);
-        assert!(self.agree(), "{counts:?}");
-        self.bytes - bytes
-    }
-}
+use crate::two::Two;
 
 #[test]
 fn a_few_differences_in_a_large_table_cost_a_few_messages() {
@@ -145,7 +63,7 @@ fn differences_are_gone_within_a_second_after_they_connect() {
             }
             let peers =
                 [nodes[0].join_as(id(100), Kind::Rs2p), nodes[1].join_as(id(number), Kind::Rs2p)];
-            let mut two = Two { nodes, peers, messages: 0, bytes: 0 };
+            let mut two = Two::linked(nodes, peers);
             two.talk();
             two.seconds(1);
             assert!(two.agree(), "{here} {there}");

@@ -99,13 +99,13 @@ fn a_key_that_was_deleted_and_set_again_keeps_its_value_when_an_old_node_returns
 }
 
 #[test]
-fn a_node_that_was_offline_for_too_long_brings_deleted_keys_back_and_drops_none() {
+fn a_node_that_was_offline_for_too_long_brings_no_deleted_key_back_and_drops_none() {
     let mut sim = saved(100);
     delete_without(&mut sim, 7, 100);
     restart(&mut sim, 7, &[0]);
     sim.run_for(60 * SECOND);
-    assert!(agree(&sim));
-    assert!((97..=100).contains(&held(&sim, NodeIndex(0)).len()));
+    assert!((0..7).all(|node| held(&sim, NodeIndex(node)).is_empty()));
+    assert_eq!(held(&sim, NodeIndex(7)).len(), 97);
 }
 
 #[test]

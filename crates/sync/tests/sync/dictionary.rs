@@ -294,7 +294,6 @@ fn the_writes_of_others_are_refused_at_the_same_bounds_and_counted() {
         max_bytes: 150,
         ..SyncConfig::default()
     };
-    // A node that has not caught up yet takes everything from one peer.
     let mesh = MeshConfig { seeds: vec![rs2p_testkit::address(7)], ..MeshConfig::default() };
     let mut bench = Bench::at(Time::from_secs(BEGIN), id(100), config, mesh);
     let peer = bench.join(Kind::Py2p);

@@ -9,7 +9,7 @@ use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 use sha2::Digest as _;
 
-use crate::bench::{ASK, Bench, Kind, LEASES, TERM, id};
+use crate::bench::{Bench, Kind, LEASES, STATE, TERM, id};
 use crate::network::{SECOND, agree, call, held, networks};
 
 #[test]
@@ -93,7 +93,7 @@ fn only_the_value_that_is_named_is_released_and_only_by_its_author() {
         assert!(matches!(refused, Err(WriteError::Leased { .. })), "{author} {key} {value} {seq}");
     }
     assert_eq!(bench.status().counts.malformed, 0);
-    assert_eq!(bench.payloads(peer, ASK).len(), 2, "what is not known is asked for");
+    assert_eq!(bench.payloads(peer, STATE).len(), 3, "each unknown value begins a comparison");
     release(&mut bench, peer, 7, "k", 1, 2);
     bench.set("k", 2);
 }

@@ -5,3 +5,4 @@ mod leases;
 mod replicas;
 mod store;
 mod text;
+mod withheld;

@@ -1,0 +1,110 @@
+//! The side of a comparison that answers, and that finds the records to withhold.
+
+use std::time::Duration;
+
+use rs2p_base::NodeId;
+
+use super::exchange::Exchange;
+use super::{Comparisons, Occasion};
+use crate::context::{Cx, Timer, has_bulk_room};
+use crate::messages::Question;
+use crate::store::Store;
+
+impl Comparisons {
+    pub(super) fn on_questions(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        peer: NodeId,
+        number: u64,
+        questions: Vec<Question>,
+    ) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        if exchange.answers.push(number, questions, exchange.details.is_some()) {
+            self.answer_more(cx, store);
+        } else {
+            store.counts.malformed += 1;
+        }
+    }
+
+    /// Sends peers more of what they asked for, as far as there is room on their links.
+    pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        let changed = store.changed.take().unwrap_or_default();
+        let (mut replaced, mut asking) = (Vec::new(), Vec::new());
+        self.exchanges.values_mut().for_each(|it| it.answers.on_changes(&changed));
+        for (peer, exchange) in self.exchanges.iter() {
+            if exchange.answers.follows_changes() {
+                store.changed = Some(Vec::new());
+            }
+            if let Some(link) = cx.mesh().link_to(*peer).filter(|link| *link != exchange.link) {
+                replaced.push((*peer, link));
+            }
+            if !exchange.answers.is_empty() && self.checker.is_none_or(|it| it == *peer) {
+                asking.push(*peer);
+            }
+        }
+        for peer in asking {
+            while let Some(Exchange { link, answers, horizon, .. }) = self.exchanges.get_mut(&peer)
+                && !answers.is_empty()
+                && has_bulk_room(cx, *link)
+            {
+                if let Some(number) = answers.send_next(cx, store, *link, horizon) {
+                    self.send_state(cx, store, peer, Occasion::Answer(number));
+                }
+            }
+        }
+        // What was under way on the other link may be lost.
+        for (peer, link) in replaced {
+            let Some(exchange) = self.exchanges.get_mut(&peer) else { continue };
+            let old = std::mem::replace(exchange, Exchange::new(link));
+            exchange.is_interrupted = old.is_interrupted || old.fetch.is_some();
+            exchange.answers.has_withheld = old.answers.has_withheld;
+            (exchange.details, exchange.horizon) = (old.details, old.horizon);
+            self.send_state(cx, store, peer, Occasion::Request);
+        }
+    }
+
+    /// Whether the node is finding out which records to withhold. Until then, it sends none to other peers.
+    pub(crate) fn is_checking(&self) -> bool {
+        self.checker.is_some()
+    }
+
+    /// The peer has taken too long.
+    pub(crate) fn end_check(&mut self) {
+        self.checker = None;
+    }
+
+    /// A new peer may have forgotten deletions that this node has missed.
+    pub(super) fn plan_check(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
+        let is_later = |it: &Exchange| it.horizon.time() > store.horizon.time();
+        if self.exchanges.get(&peer).is_some_and(is_later)
+            && store.table.len() > 0
+            && cx.now() >= self.next_check
+        {
+            (self.checker, self.next_check) = (Some(peer), cx.now() + BETWEEN_CHECKS);
+            cx.set_timer(Timer::Check, LONGEST_CHECK);
+        }
+    }
+
+    /// When both nodes have fetched, the suspects that the peer's records have not replaced are those that it lacks.
+    pub(super) fn confirm_suspects(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        if !exchange.was_fetched {
+            return;
+        }
+        self.checker.take_if(|it| *it == peer);
+        if !exchange.has_fetched || exchange.fetch.is_some() {
+            return;
+        }
+        exchange.was_fetched = false;
+        let is_relevant =
+            exchange.answers.has_withheld || store.withheld.is_settled_by(&exchange.horizon);
+        if is_relevant && store.confirm_withheld(cx, Some(&exchange.horizon)) {
+            self.plan_spreading(cx);
+        }
+    }
+}
+
+/// Other peers wait for no longer than this, and no more often, whatever a peer claims.
+const LONGEST_CHECK: Duration = Duration::from_secs(30);
+const BETWEEN_CHECKS: Duration = Duration::from_secs(600);

@@ -1,0 +1,217 @@
+//! The side of a comparison that asks, and that stages the answers.
+
+use std::time::Duration;
+
+use rs2p_base::NodeId;
+use rs2p_wire::Message;
+
+use super::exchange::Exchange;
+use super::fetch::{Fetch, QUIET, max_staged, question};
+use super::history::{Outcome, PAUSE};
+use super::{Comparisons, Fetched, Occasion};
+use crate::catch_up::TIMEOUT;
+use crate::context::{Cx, Timer, has_bulk_room, limits};
+use crate::merkle::Part;
+use crate::messages::{self, MAX_PARTS, Question};
+use crate::store::Store;
+
+impl Comparisons {
+    /// Fetches what a peer has, if its replica differs from this one and no other peer is sending.
+    pub(super) fn fetch_if_different(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
+        let has_turn = |it: &Exchange| it.fetch.as_ref().is_some_and(|it| it.has_turn(now));
+        let is_anyone_sending = self.exchanges.values().any(has_turn);
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        if exchange.fetch.is_some() || exchange.theirs.is_none() {
+            return;
+        }
+        if exchange.theirs == Some(root) {
+            self.on_same(cx, store, peer);
+            return;
+        }
+        let wait = exchange.history.wait(now, store, exchange.standing(root));
+        let wait = if is_anyone_sending { wait.max(QUIET) } else { wait };
+        if wait > Duration::ZERO {
+            cx.set_timer(Timer::Fetch(peer), wait);
+            return;
+        }
+        store.counts.different += 1;
+        tracing::debug!(%peer, "the replicas differ");
+        let questions =
+            exchange.fetch.insert(Fetch::new(now)).next_questions(&store.table.tree, &limits(cx));
+        if exchange.sent_horizon.time() != store.horizon.time() {
+            self.send_state(cx, store, peer, Occasion::Notice);
+        }
+        self.ask(cx, peer, &questions);
+    }
+
+    /// Asks the next questions of a fetch.
+    fn ask(&mut self, cx: &mut Cx<'_>, peer: NodeId, questions: &[Question]) {
+        let Some(Exchange { link, fetch: Some(fetch), .. }) = self.exchanges.get_mut(&peer) else {
+            return;
+        };
+        self.questions += 1;
+        fetch.question = self.questions;
+        messages::send_questions(cx, *link, self.questions, questions);
+        cx.set_timer(Timer::Fetch(peer), TIMEOUT);
+    }
+
+    /// Fetches what a peer knows of some keys, by their positions.
+    pub(crate) fn fetch_keys(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &Store,
+        peer: NodeId,
+        positions: impl IntoIterator<Item = u64>,
+    ) {
+        let tree = &store.table.tree;
+        let questions = positions.into_iter().map(|position| question(tree, Part::at(position)));
+        let questions: Vec<Question> = questions.take(MAX_PARTS).collect();
+        // The peer is a legacy one, or has enough to read. Others may have it as well.
+        if !questions.is_empty() && !self.ask_aside(cx, peer, &questions) {
+            self.plan_spreading(cx);
+        }
+    }
+
+    /// Asks questions that belong to no fetch, if the link has room.
+    fn ask_aside(&mut self, cx: &mut Cx<'_>, peer: NodeId, questions: &[Question]) -> bool {
+        let link = self.exchanges.get(&peer).map(|exchange| exchange.link);
+        let Some(link) = link.filter(|link| has_bulk_room(cx, *link)) else { return false };
+        self.questions += 1;
+        messages::send_questions(cx, link, self.questions, questions);
+        true
+    }
+
+    /// A peer has answered the question with this number.
+    pub(super) fn on_answered(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        peer: NodeId,
+        number: u64,
+    ) -> Option<Fetched> {
+        let exchange = self.exchanges.get_mut(&peer)?;
+        let fetch = exchange.fetch.as_mut().filter(|fetch| number >= fetch.question)?;
+        // Peers answer in order, so the answer to an earlier question is lost.
+        let is_lost = number > fetch.question;
+        if is_lost || fetch.is_partial || exchange.details.as_ref().is_some_and(|it| it.is_torn) {
+            self.give_up(cx, store, peer);
+            return None;
+        }
+        fetch.heard = cx.now();
+        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
+        if questions.is_empty() {
+            return Some(Fetched { messages: fetch.take_staged(), is_last: true });
+        }
+        self.ask(cx, peer, &questions);
+        None
+    }
+
+    /// A peer has sent records. Returns those to apply now; [`on_applied`](Self::on_applied) has to follow.
+    pub(crate) fn on_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        peer: NodeId,
+        message: &Message,
+    ) -> Option<Fetched> {
+        let exchange = self.exchanges.get_mut(&peer)?;
+        let Some(fetch) = &mut exchange.fetch else {
+            if exchange.is_interrupted {
+                self.plan_spreading(cx);
+                return None;
+            }
+            // The answer to a question about single keys.
+            return Some(Fetched { messages: vec![message.clone()], is_last: false });
+        };
+        fetch.heard = cx.now();
+        fetch.stage(message);
+        self.catch_up.on_progress(cx.now(), peer);
+        let limit = max_staged(&store.config, store.signs);
+        if fetch.staged_bytes() > limit {
+            // The peer has more than this node has room for.
+            return Some(Fetched { messages: fetch.take_staged(), is_last: false });
+        }
+        let staged = |it: &Exchange| it.fetch.as_ref().map_or(0, Fetch::staged_bytes);
+        if self.exchanges.values().map(staged).sum::<usize>() > limit {
+            let (largest, _) = self.exchanges.iter().max_by_key(|(_, it)| staged(it))?;
+            self.give_up(cx, store, *largest);
+        }
+        None
+    }
+
+    /// The records of a [`Fetched`] were applied.
+    pub(crate) fn on_applied(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        peer: NodeId,
+        is_last: bool,
+        outcome: Outcome,
+    ) {
+        if outcome.taken > 0 {
+            self.catch_up.on_progress(cx.now(), peer);
+            self.plan_spreading(cx);
+        }
+        let Some(fetch) = self.exchanges.get_mut(&peer).and_then(|it| it.fetch.as_mut()) else {
+            return;
+        };
+        fetch.outcome.taken += outcome.taken;
+        fetch.outcome.rejection = fetch.outcome.rejection.or(outcome.rejection);
+        if is_last {
+            self.end_fetch(cx, store, peer);
+        }
+    }
+
+    /// Everything that the peer had is here, as far as it was accepted.
+    fn end_fetch(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let (now, root) = (cx.now(), store.table.tree.hash(Part::ALL));
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        let Some(fetch) = exchange.fetch.take() else { return };
+        (exchange.is_interrupted, exchange.has_fetched) = (false, true);
+        if exchange.theirs == Some(root) {
+            self.on_same(cx, store, peer);
+        } else {
+            // The peer lacks something, or rejects it, or one of the two has written meanwhile.
+            let (standing, is_idle) = (exchange.standing(root), exchange.has_peer_fetched());
+            if fetch.outcome.rejection.is_none() && standing.withheld.is_none() {
+                store.inherit(&exchange.horizon);
+            }
+            let result = (fetch.outcome, fetch.received);
+            exchange.history.on_completed(now, store, standing, result, is_idle);
+            exchange.is_same = false;
+            let wait = exchange.history.wait(now, store, standing);
+            cx.set_timer(Timer::Fetch(peer), wait.max(PAUSE));
+            self.catch_up.on_all_received(cx, peer, exchange.is_caught_up);
+        }
+        self.confirm_suspects(cx, store, peer);
+        self.send_state(cx, store, peer, Occasion::Completed);
+        self.log_difference(store, peer);
+        // It is the turn of the others.
+        let others = self.peers().into_iter().filter(|it| *it != peer);
+        others.for_each(|peer| self.fetch_if_different(cx, store, peer));
+    }
+
+    /// Drops what a fetch has brought, because it can be a part of an update. The next fetch begins after a pause.
+    fn give_up(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        (exchange.fetch, exchange.is_interrupted) = (None, true);
+        exchange.history.on_given_up(cx.now(), store);
+        self.send_state(cx, store, peer, Occasion::Notice);
+        cx.set_timer(Timer::Fetch(peer), PAUSE);
+    }
+
+    /// It is time to fetch from a peer, or it has been silent.
+    pub(crate) fn on_fetch_due(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+        let Some(fetch) = self.exchanges.get(&peer).and_then(|it| it.fetch.as_ref()) else {
+            return self.fetch_if_different(cx, store, peer);
+        };
+        let mut left = (fetch.heard + TIMEOUT).since(cx.now());
+        if left.is_zero() {
+            // The answer to an empty question shows whether the peer is slow, or a message is lost.
+            self.ask_aside(cx, peer, &[]);
+            left = TIMEOUT;
+        }
+        cx.set_timer(Timer::Fetch(peer), left);
+    }
+}

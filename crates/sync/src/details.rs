@@ -1,0 +1,76 @@
+//! The packets that follow the first four of a state (`docs/protocol/sync.md`). Nodes of release 97e3e5a send none,
+//! and ignore them.
+
+use rs2p_wire::{Element, Elements, MessageWriter};
+
+use crate::difference::DifferenceCause;
+
+/// What a node reports about its replica besides the hash.
+#[derive(Clone, Debug)]
+pub(crate) struct Details {
+    pub(crate) progress: Progress,
+    /// Whether the replica has changed too much during the receiver's fetch to send the changes.
+    pub(crate) is_torn: bool,
+    /// Why the sender has rejected records in its last fetch from the receiver.
+    pub(crate) rejection: Option<DifferenceCause>,
+    /// If the sender withholds records: how many of them wait for its operator.
+    pub(crate) withheld: Option<u64>,
+    pub(crate) max_keys: u64,
+    pub(crate) max_bytes: u64,
+    /// Its encoded horizon, if that has changed since the last state on this link.
+    pub(crate) horizon: Option<Vec<u8>>,
+}
+
+/// Whether the sender of a state fetches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Idle = 0,
+    /// From the receiver.
+    Fetching = 1,
+    /// It has just completed a fetch from the receiver.
+    Completed = 2,
+    /// From another peer.
+    Busy = 3,
+}
+
+impl Details {
+    pub(crate) const PACKETS: usize = 7;
+
+    pub(crate) fn read(payload: &mut Elements<'_>) -> Option<Self> {
+        let progress = match payload.next()?.as_u64()? {
+            1 => Progress::Fetching,
+            2 => Progress::Completed,
+            3 => Progress::Busy,
+            _ => Progress::Idle,
+        };
+        let Element::Bool(is_torn) = payload.next()? else { return None };
+        let rejection = usize::try_from(payload.next()?.as_u64()?).ok()?.checked_sub(1);
+        let rejection = rejection.map(|index| {
+            DifferenceCause::REJECTIONS.get(index).copied().unwrap_or(DifferenceCause::Unknown)
+        });
+        let withheld = payload.next()?.as_u64();
+        let (max_keys, max_bytes) = (payload.next()?.as_u64()?, payload.next()?.as_u64()?);
+        let horizon = match payload.next()? {
+            Element::Bin(bytes) => Some(bytes.to_vec()),
+            _ => None,
+        };
+        Some(Self { progress, is_torn, rejection, withheld, max_keys, max_bytes, horizon })
+    }
+
+    pub(crate) fn write(&self, writer: &mut MessageWriter) {
+        writer.unsigned(self.progress as u64);
+        writer.boolean(self.is_torn);
+        let index = DifferenceCause::REJECTIONS.iter().position(|it| Some(*it) == self.rejection);
+        writer.unsigned(index.map_or(0, |index| index as u64 + 1));
+        match self.withheld {
+            Some(count) => writer.unsigned(count),
+            None => writer.nil(),
+        }
+        writer.unsigned(self.max_keys);
+        writer.unsigned(self.max_bytes);
+        match &self.horizon {
+            Some(bytes) => writer.binary(bytes),
+            None => writer.nil(),
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! What a replica remembers of the deletions that it has forgotten.
+//!
+//! A record that a replica lacks was either never received, or deleted so long ago that the tombstone is gone. The
+//! horizon tells the two apart: it can only have been deleted if it is no newer than the latest forgotten deletion,
+//! and its owner wrote it at a time from which records were replaced.
+
+use std::collections::BTreeMap;
+
+use crate::owner::Owner;
+use crate::stamp::Stamp;
+
+/// The records that a forgotten deletion may have removed. All times are in seconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Horizon {
+    /// The time of the latest deletion that was forgotten; 0 if there is none.
+    time: u64,
+    /// Up to this time, records of any owner may have been replaced.
+    floor: u64,
+    /// When each owner wrote the records that were replaced: first and last seconds, in order.
+    spans: BTreeMap<u64, Vec<(u64, u64)>>,
+}
+
+impl Horizon {
+    /// Reads what [`to_bytes`](Self::to_bytes) wrote. Times after `latest` count as that one.
+    pub(crate) fn from_bytes(bytes: &[u8], latest: u64) -> Option<Self> {
+        let (numbers, []) = bytes.as_chunks::<8>() else { return None };
+        let [time, floor, spans @ ..] = numbers else { return None };
+        let (spans, []) = spans.as_chunks::<3>() else { return None };
+        if spans.len() > MAX_SPANS {
+            return None;
+        }
+        let second = |bytes: &[u8; 8]| u64::from_be_bytes(*bytes).min(latest);
+        let mut horizon = Self { time: second(time), floor: second(floor), ..Self::default() };
+        for [owner, first, last] in spans {
+            let first = second(first);
+            horizon.add(u64::from_be_bytes(*owner), first, second(last).max(first));
+        }
+        Some(horizon)
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let spans = self.all_spans().flat_map(|(owner, first, last)| [owner, first, last]);
+        [self.time, self.floor].into_iter().chain(spans).flat_map(u64::to_be_bytes).collect()
+    }
+
+    /// The time of the latest deletion that was forgotten; 0 if there is none.
+    pub(crate) fn time(&self) -> u64 {
+        self.time
+    }
+
+    /// Whether a forgotten deletion may have removed this write.
+    pub(crate) fn covers(&self, stamp: &Stamp) -> bool {
+        self.covers_write(&stamp.owner, stamp.time)
+    }
+
+    /// As [`covers`](Self::covers), for a write of a legacy peer.
+    pub(crate) fn covers_write(&self, owner: &Owner, time: u64) -> bool {
+        let is_within = |spans: &Vec<(u64, u64)>| {
+            spans.iter().any(|(first, last)| (*first..=*last).contains(&time))
+        };
+        self.time > 0
+            && time <= self.time
+            && (time <= self.floor || self.spans.get(&digest(owner)).is_some_and(is_within))
+    }
+
+    /// Another write has replaced this one.
+    pub(crate) fn on_replaced(&mut self, stamp: &Stamp) {
+        self.add(digest(&stamp.owner), stamp.time, stamp.time);
+    }
+
+    /// A deletion of this time has replaced a write of which nothing is known.
+    pub(crate) fn on_unknown_replaced(&mut self, time: u64) {
+        self.floor = self.floor.max(time);
+    }
+
+    /// A deletion of this time is forgotten.
+    pub(crate) fn on_forgotten(&mut self, time: u64) {
+        self.time = self.time.max(time);
+    }
+
+    /// Covers what another horizon covers, too.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        self.time = self.time.max(other.time);
+        self.floor = self.floor.max(other.floor);
+        other.all_spans().for_each(|(owner, first, last)| self.add(owner, first, last));
+    }
+
+    fn all_spans(&self) -> impl Iterator<Item = (u64, u64, u64)> {
+        let owners = self.spans.iter();
+        owners.flat_map(|(owner, spans)| spans.iter().map(|(first, last)| (*owner, *first, *last)))
+    }
+
+    /// Where room is short, the oldest spans become coarser. They never cover less.
+    fn add(&mut self, owner: u64, mut first: u64, mut last: u64) {
+        if last <= self.floor {
+            return;
+        }
+        let spans = self.spans.entry(owner).or_default();
+        let before = spans.len();
+        spans.retain(|span| {
+            let touches = span.0 <= last.saturating_add(1) && first <= span.1.saturating_add(1);
+            if touches {
+                (first, last) = (first.min(span.0), last.max(span.1));
+            }
+            !touches
+        });
+        spans.insert(spans.partition_point(|span| span.0 < first), (first, last));
+        if spans.len() > SPANS_OF_OWNER {
+            spans[0].1 = spans.remove(1).1;
+        }
+        if spans.len() > before && self.spans.values().map(Vec::len).sum::<usize>() > MAX_SPANS {
+            let oldest = self.all_spans().map(|(_, _, last)| last).min().unwrap_or(0);
+            self.floor = self.floor.max(oldest);
+            self.spans.retain(|_, spans| {
+                spans.retain(|(_, last)| *last > oldest);
+                !spans.is_empty()
+            });
+        }
+    }
+}
+
+/// FNV-1a, because each replaced record needs one. Owners that collide only make a horizon cover more.
+fn digest(owner: &Owner) -> u64 {
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+    owner.text().iter().fold(0xcbf2_9ce4_8422_2325, step)
+}
+
+const SPANS_OF_OWNER: usize = 8;
+const MAX_SPANS: usize = 128;
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_horizon_stays_small_and_never_covers_less(
+            writes in vec((0..60_u64, 1..2_000_u64), 0..400),
+        ) {
+            let mut halves = [Horizon::default(), Horizon::default()];
+            for (index, (owner, time)) in writes.iter().enumerate() {
+                halves[index % 2].add(*owner, *time, *time);
+            }
+            let [mut horizon, other] = halves;
+            horizon.merge(&Horizon::from_bytes(&other.to_bytes(), u64::MAX).unwrap());
+            prop_assert!(horizon.all_spans().count() <= MAX_SPANS);
+            for (owner, time) in writes {
+                let has = |(of, first, last)| of == owner && (first..=last).contains(&time);
+                prop_assert!(time <= horizon.floor || horizon.all_spans().any(has));
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Applies the records of a fetch in one step, so that neither a reader nor the disk sees a part of them.
+
+use rs2p_base::NodeId;
+use rs2p_mesh::Received;
+
+use super::Remote;
+use crate::compare::{Fetched, Outcome};
+use crate::context::Cx;
+use crate::difference::DifferenceCause;
+
+impl Remote<'_> {
+    /// A peer has sent records in a comparison.
+    pub(crate) fn on_records(&mut self, cx: &mut Cx<'_>, received: &Received) {
+        let peer = received.neighbour();
+        if let Some(fetched) = self.comparisons.on_records(cx, self.store, peer, received.message())
+        {
+            self.apply(cx, peer, fetched);
+        }
+    }
+
+    /// A peer has sent another message of a comparison.
+    pub(crate) fn on_comparison(&mut self, cx: &mut Cx<'_>, received: &Received, flag: u64) {
+        if let Some(fetched) = self.comparisons.on_comparison(cx, self.store, received, flag) {
+            self.apply(cx, received.neighbour(), fetched);
+        }
+    }
+
+    fn apply(&mut self, cx: &mut Cx<'_>, peer: NodeId, Fetched { messages, is_last }: Fetched) {
+        // Tombstones among the records can move the horizon. That says nothing about the others.
+        let horizon = self.store.horizon.clone();
+        let (mut taken, unsigned) = (0, self.store.counts.unsigned);
+        self.store.rejection = None;
+        // Only a first fetch can be undone after a crash, so only that one is saved in batches.
+        self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
+        // Each message is freed when the table has its records.
+        for message in messages {
+            self.store.defers_events = taken >= EVENTS_AT_ONCE;
+            match self.take_records(cx, &message, peer, Some(&horizon)) {
+                Some(count) => taken += count,
+                None => self.store.counts.malformed += 1,
+            }
+        }
+        (self.store.defers_events, self.store.journal.is_fetching) = (false, false);
+        self.store.counts.repaired += taken;
+        let forged = (self.store.counts.unsigned > unsigned).then_some(DifferenceCause::Unsigned);
+        let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };
+        self.comparisons.on_applied(cx, self.store, peer, is_last, outcome);
+    }
+}
+
+/// The events of further records are emitted bit by bit. Together, they would take more memory than the records.
+const EVENTS_AT_ONCE: u64 = 4_096;

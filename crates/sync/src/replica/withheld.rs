@@ -1,0 +1,90 @@
+//! The operator's decision about old records that the network may have deleted.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_mesh::Context;
+
+use crate::context::clock;
+use crate::error::WriteError;
+use crate::event::SyncEvent;
+use crate::key::{Key, to_bytes};
+use crate::options::WriteOptions;
+use crate::replica::Replica;
+use crate::write::Edit;
+
+impl Replica {
+    /// Up to `limit` keys whose records this node sends to no peer; [`status`](Self::status) counts them.
+    ///
+    /// A node that was offline, or was restored from a backup, can hold records whose deletion its peers have
+    /// forgotten. It keeps them, and they can be read here, until the operator [offers](Self::offer_withheld) or
+    /// [drops](Self::drop_withheld) them. After a restart, the keys include all that are as old, until the node has
+    /// compared its replica again.
+    #[must_use]
+    pub fn withheld(&self, limit: usize) -> Vec<Bytes> {
+        let mut keys: Vec<_> =
+            self.store.withheld_keys().take(limit).map(|it| to_bytes(&it)).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    /// Writes up to 256 [withheld](Self::withheld) records again, so that they return on all nodes. Returns how
+    /// many; call it until that is 0. They keep their expiry, and get the shortest possible lease.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), but not because of a lease. No record was written then.
+    pub fn offer_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
+        let keys: Vec<Key> = self.store.withheld_keys().take(OFFERED_AT_ONCE).collect();
+        for (offered, key) in keys.iter().enumerate() {
+            match self.offer(cx, key) {
+                Ok(()) => self.store.stop_withholding(key),
+                Err(error) if offered == 0 => return Err(error),
+                Err(_) => return Ok(offered),
+            }
+        }
+        if !keys.is_empty() && self.store.withheld.confirmed().is_empty() {
+            self.on_decided(cx);
+        }
+        Ok(keys.len())
+    }
+
+    /// Removes the [withheld](Self::withheld) records from this node, and returns how many there were. Other nodes
+    /// are not changed.
+    ///
+    /// # Errors
+    /// [`WriteError::NotCompared`]. Nothing was removed then.
+    pub fn drop_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
+        if !self.store.withheld.is_exact() {
+            return Err(WriteError::NotCompared);
+        }
+        let keys: Vec<Key> = self.store.withheld_keys().collect();
+        for key in &keys {
+            self.store.stop_withholding(key);
+            self.store.journal.note(key);
+            if let Some(record) = self.store.table.remove(key) {
+                cx.emit(SyncEvent::Delete { key: to_bytes(key), meta: self.store.meta(&record) });
+            }
+        }
+        if !keys.is_empty() {
+            self.on_decided(cx);
+        }
+        Ok(keys.len())
+    }
+
+    fn offer(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) -> Result<(), WriteError> {
+        let Some(record) = self.store.table.get(key) else { return Ok(()) };
+        let Some(value) = record.live().cloned() else { return Ok(()) };
+        let mut options = WriteOptions::new().force().lease(Duration::ZERO);
+        if let Some(expiry) = record.stamp.expiry() {
+            options = options.expire_after(Duration::from_secs(expiry.saturating_sub(clock(cx))));
+        }
+        self.writer().write(cx, key, &Edit::Set(value), &options)
+    }
+
+    fn on_decided(&mut self, cx: &mut Context<'_, Self>) {
+        self.store.report_withheld(cx);
+        self.comparisons.compare_with_all(cx, &mut self.store);
+    }
+}
+
+const OFFERED_AT_ONCE: usize = 256;

@@ -1,0 +1,44 @@
+//! The operator's decision about old records that the network may have deleted.
+
+use bytes::Bytes;
+use rs2p_base::net::Stopped;
+
+use super::{SyncError, SyncSocket};
+use crate::replica::Replica;
+
+impl SyncSocket {
+    /// Up to `limit` keys whose records this node sends to no peer, because the network may have deleted them: see
+    /// [`Replica::withheld`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Stopped> {
+        self.sync.read(|sync| sync.withheld(limit))
+    }
+
+    /// Writes all [withheld](Self::withheld) records again, so that they return on all nodes. Returns how many.
+    /// Cancel safe: the remaining ones stay withheld.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), but not because of a lease.
+    pub async fn offer_withheld(&self) -> Result<usize, SyncError> {
+        let mut all = 0;
+        loop {
+            let (offered, count) = self.make(Replica::offer_withheld).await?;
+            if offered == 0 {
+                self.saved(count).wait().await?;
+                return Ok(all);
+            }
+            all += offered;
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Removes all [withheld](Self::withheld) records from this node, and returns how many. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`Replica::drop_withheld`]; the node has stopped, or cannot write its store.
+    pub async fn drop_withheld(&self) -> Result<usize, SyncError> {
+        self.write(Replica::drop_withheld).await
+    }
+}

@@ -1,0 +1,87 @@
+//! The records that this node sends to no peer, because the network may have deleted them.
+
+use std::collections::BTreeSet;
+
+use crate::horizon::Horizon;
+
+/// Records, by the positions of their keys, that a peer lacks and its [horizon](crate::horizon) covers.
+#[derive(Debug, Default)]
+pub(crate) struct Withheld {
+    /// They wait for the operator's decision.
+    confirmed: BTreeSet<u64>,
+    /// Found by a comparison that has not ended. The peer may have newer records of these keys.
+    suspects: BTreeSet<u64>,
+    /// Covers all of them. The store keeps it instead of the keys.
+    horizon: Horizon,
+    /// Whether `confirmed` can include records that peers have.
+    is_estimate: bool,
+}
+
+impl Withheld {
+    /// After a restart: all records that a saved horizon covers.
+    pub(crate) fn estimate(horizon: Horizon, confirmed: BTreeSet<u64>) -> Self {
+        Self { is_estimate: !confirmed.is_empty(), confirmed, suspects: BTreeSet::new(), horizon }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.confirmed.is_empty() && self.suspects.is_empty()
+    }
+
+    pub(crate) fn contains(&self, position: u64) -> bool {
+        self.confirmed.contains(&position) || self.suspects.contains(&position)
+    }
+
+    /// Those that wait for the operator's decision.
+    pub(crate) fn confirmed(&self) -> &BTreeSet<u64> {
+        &self.confirmed
+    }
+
+    pub(crate) fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// Whether a whole comparison has shown that a peer lacks each of them.
+    pub(crate) fn is_exact(&self) -> bool {
+        self.is_empty() || (!self.is_estimate && self.suspects.is_empty())
+    }
+
+    /// Whether a comparison with a peer that has this horizon replaces the estimate.
+    pub(crate) fn is_settled_by(&self, theirs: &Horizon) -> bool {
+        self.is_estimate && theirs.time() >= self.horizon.time()
+    }
+
+    /// What to save; `None` if nothing is withheld.
+    pub(crate) fn horizon(&self) -> Option<&Horizon> {
+        (!self.is_empty()).then_some(&self.horizon)
+    }
+
+    /// A peer with this horizon lacks these records.
+    pub(crate) fn suspect(&mut self, theirs: &Horizon, positions: &[u64]) {
+        if self.is_empty() {
+            *self = Self::default();
+        }
+        self.horizon.merge(theirs);
+        self.suspects.extend(positions);
+    }
+
+    /// Both sides have completed a comparison with a peer that has this horizon.
+    pub(crate) fn confirm(&mut self, theirs: &Horizon) {
+        if self.is_settled_by(theirs) {
+            self.confirmed.clear();
+            self.is_estimate = false;
+        }
+        self.confirmed.append(&mut self.suspects);
+    }
+
+    /// A comparison has not ended. Its suspects must not stay hidden from the operator.
+    pub(crate) fn confirm_as_estimate(&mut self) {
+        self.is_estimate |= !self.suspects.is_subset(&self.confirmed);
+        self.confirmed.append(&mut self.suspects);
+    }
+
+    /// The record was replaced or removed.
+    pub(crate) fn remove(&mut self, position: u64) {
+        self.confirmed.remove(&position);
+        self.suspects.remove(&position);
+    }
+}

@@ -1,0 +1,285 @@
+//! A node that has missed forgotten deletions brings no key back, unless its operator wants that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_simnet::{Crash, NodeIndex, Sim};
+use rs2p_sync::{DifferenceCause, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
+use rs2p_wire::Value;
+
+use crate::bench::{Bench, Kind, RECORDS, TERM, records};
+use crate::network::{SECOND, add, agree, call, mesh_init, network_that, signing};
+use crate::nonsense::{ask, state};
+use crate::two::Two;
+
+const KEYS: usize = 40;
+/// It is offline while the others delete.
+const AWAY: NodeIndex = NodeIndex(2);
+const FIRST: NodeIndex = NodeIndex(0);
+
+fn config() -> SyncConfig {
+    SyncConfig { max_tombstones: 3, compare: 5 * SECOND, ..SyncConfig::default() }
+}
+
+#[derive(Clone, Default)]
+struct File {
+    records: BTreeMap<Bytes, Option<Vec<u8>>>,
+    memory: Vec<u8>,
+}
+
+/// Three nodes, and the file of the last one.
+struct Net {
+    sim: Sim<SyncNode>,
+    file: File,
+    signs: bool,
+}
+
+impl Net {
+    /// With keys that `author` has written, and one that stays.
+    fn new(signs: bool, author: NodeIndex) -> Self {
+        let mut net = Self { sim: network_that(signs, 3, &config()), file: File::default(), signs };
+        call(&mut net.sim, AWAY, |sync, _| sync.keep_changes()).unwrap();
+        net.set(author, "kept", 1);
+        (0..KEYS).for_each(|key| net.set(author, &format!("{key}"), 1));
+        net.sim.run_for(10 * SECOND);
+        net
+    }
+
+    fn set(&mut self, node: NodeIndex, key: &str, value: impl Into<Value>) {
+        let options = WriteOptions::new().force();
+        call(&mut self.sim, node, |sync, cx| sync.set_with(cx, key, value, &options))
+            .unwrap()
+            .unwrap();
+    }
+
+    fn delete_all(&mut self) {
+        (0..KEYS).for_each(|key| self.set(FIRST, &format!("{key}"), Value::Nil));
+        self.sim.run_for(10 * SECOND);
+    }
+
+    fn stop(&mut self) {
+        let changes = call(&mut self.sim, AWAY, |sync, _| sync.take_changes()).unwrap();
+        self.file.records.extend(changes.records);
+        self.file.memory = changes.memory;
+        self.sim.crash(AWAY, Crash::Process);
+        self.sim.run_for(5 * SECOND);
+    }
+
+    fn start(&mut self, seed: Option<NodeIndex>) {
+        let (file, signs) = (self.file.clone(), self.signs);
+        self.sim.restart(AWAY, |init| {
+            let mut new =
+                mesh_init(init.address, init.seed, true).seeds(seed.map(NodeIndex::address));
+            new.id = init.former.unwrap().id();
+            let mut replica = Replica::new(config());
+            let records = file.records.into_iter().filter_map(|(key, it)| Some((key, it?)));
+            replica.keep_changes();
+            replica.restore(Some(&file.memory), records).unwrap();
+            SyncNode::new(if signs { signing(new, AWAY) } else { new }, replica)
+        });
+    }
+
+    /// The last node returns after the keys were deleted.
+    fn stale(signs: bool) -> Self {
+        let mut net = Self::new(signs, FIRST);
+        net.stop();
+        net.delete_all();
+        net.start(Some(FIRST));
+        net.sim.run_for(30 * SECOND);
+        net
+    }
+
+    fn node(&self, node: NodeIndex) -> &Replica {
+        self.sim.machine(node).unwrap()
+    }
+
+    fn lengths(&self) -> Vec<usize> {
+        self.sim.nodes().map(|node| self.node(node).len()).collect()
+    }
+
+    fn is_settled(&self) -> bool {
+        let is_calm = |node| self.node(node).status().differences.is_empty();
+        agree(&self.sim) && self.sim.nodes().all(is_calm) && self.node(AWAY).status().withheld == 0
+    }
+}
+
+#[test]
+fn old_records_stay_on_the_stale_node_and_both_sides_report_that() {
+    for signs in [false, true] {
+        let mut net = Net::stale(signs);
+        add(&mut net.sim, &config());
+        net.sim.run_for(30 * SECOND);
+        assert_eq!(net.lengths(), [1, 1, KEYS - 2, 1]);
+        assert_eq!(net.node(AWAY).withheld(usize::MAX).len(), KEYS - 3);
+        for (node, is_local) in [(AWAY, true), (FIRST, false)] {
+            let difference = &net.node(node).status().differences[0];
+            assert_eq!(
+                (difference.cause, difference.is_local),
+                (DifferenceCause::Withheld, is_local)
+            );
+        }
+    }
+}
+
+#[test]
+fn the_operator_can_drop_the_old_records() {
+    for signs in [false, true] {
+        let mut net = Net::stale(signs);
+        assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(KEYS - 3)));
+        net.stop();
+        net.start(Some(FIRST));
+        net.sim.run_for(10 * SECOND);
+        assert_eq!(net.lengths(), [1; 3]);
+        assert!(net.is_settled());
+    }
+}
+
+#[test]
+fn the_operator_can_offer_the_old_records() {
+    for signs in [false, true] {
+        let mut net = Net::stale(signs);
+        assert_eq!(call(&mut net.sim, AWAY, Replica::offer_withheld), Some(Ok(KEYS - 3)));
+        add(&mut net.sim, &config());
+        net.sim.run_for(20 * SECOND);
+        assert_eq!(net.lengths(), [KEYS - 2; 4]);
+        assert!(net.is_settled());
+    }
+}
+
+#[test]
+fn writes_that_nobody_has_seen_count_although_they_are_older_than_the_deletions() {
+    let mut net = Net::new(false, AWAY);
+    net.stop();
+    net.start(None);
+    net.sim.crash(FIRST, Crash::Process);
+    net.set(AWAY, "offline", 1);
+    net.stop();
+    net.sim.restart(FIRST, |init| {
+        let new = mesh_init(init.address, init.seed, true).seeds([NodeIndex(1).address()]);
+        SyncNode::new(new, Replica::new(config()))
+    });
+    net.sim.run_for(10 * SECOND);
+    assert!(!net.node(FIRST).contains("offline"));
+    net.delete_all();
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
+    assert_eq!(net.node(NodeIndex(1)).keys(), ["kept", "offline"]);
+}
+
+#[test]
+fn a_backup_brings_back_no_write_that_was_unseen_when_it_was_made() {
+    let mut net = Net::new(false, AWAY);
+    net.stop();
+    net.start(None);
+    (0..KEYS).for_each(|key| net.set(AWAY, &format!("{key}"), 2));
+    net.stop();
+    let backup = net.file.clone();
+    net.start(Some(FIRST));
+    net.sim.run_for(10 * SECOND);
+    net.delete_all();
+    net.stop();
+    net.file = backup;
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
+    assert_eq!(net.lengths(), [1, 1, KEYS - 2]);
+}
+
+#[test]
+fn a_node_that_joined_after_the_deletions_knows_the_horizon() {
+    let mut net = Net::new(false, FIRST);
+    net.stop();
+    net.delete_all();
+    let new = add(&mut net.sim, &config());
+    net.sim.run_for(10 * SECOND);
+    [FIRST, NodeIndex(1)].into_iter().for_each(|node| net.sim.crash(node, Crash::Process));
+    net.start(Some(new));
+    net.sim.run_for(30 * SECOND);
+    assert_eq!(net.node(new).keys(), ["kept"]);
+    assert_eq!(net.node(AWAY).status().withheld, KEYS - 3);
+}
+
+#[test]
+fn after_a_restart_records_stay_withheld_and_are_dropped_only_after_a_comparison() {
+    let mut net = Net::stale(false);
+    net.stop();
+    net.start(None);
+    assert_eq!(net.node(AWAY).status().withheld, KEYS - 2, "with the key that stays");
+    let dropped = call(&mut net.sim, AWAY, Replica::drop_withheld);
+    assert_eq!(dropped, Some(Err(WriteError::NotCompared)));
+    net.stop();
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
+    assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(KEYS - 3)));
+    assert_eq!(net.node(AWAY).keys(), ["kept"]);
+}
+
+/// The second node has missed that newer values of its keys have expired.
+fn after_expiry() -> Two {
+    let mut two = Two::with([config(), config()]);
+    (0..KEYS).for_each(|key| two.nodes[0].set(&format!("{key}"), 1));
+    two.seconds(2);
+    let options = WriteOptions::new().expire_after(Duration::from_secs(1));
+    for key in 0..KEYS {
+        two.nodes[0].call(|sync, cx| sync.set_with(cx, format!("{key}"), 2, &options)).unwrap();
+    }
+    two.nodes.iter_mut().for_each(|node| node.seconds(3));
+    two.reconnect();
+    two.seconds(20);
+    two
+}
+
+#[test]
+fn a_key_whose_newer_value_has_expired_does_not_return() {
+    let two = after_expiry();
+    assert_eq!((two.nodes[0].sync().len(), two.nodes[1].status().withheld), (0, KEYS - 3));
+}
+
+#[test]
+fn legacy_peers_and_earlier_releases_get_no_withheld_record() {
+    let [_, mut stale] = after_expiry().nodes;
+    stale.set("new", 1);
+    let legacy = stale.join(Kind::Py2p);
+    assert_eq!(stale.stored(legacy), ["new"]);
+    let earlier = stale.join(Kind::Rs2p);
+    stale.whisper(earlier, &ask(1, &[(0, 0, Some(&[]))]));
+    let sent = stale.payloads(earlier, rs2p_wire::SubFlag::Other(RECORDS));
+    let values = sent.iter().flat_map(|payload| payload[1..].chunks(10)).map(|record| &record[1]);
+    assert_eq!(values.filter(|value| !value.is_nil()).count(), 1);
+}
+
+#[test]
+fn old_records_of_an_earlier_release_are_rejected() {
+    let mut bench = Bench::new(config());
+    let (peer, time) = (bench.join(Kind::Rs2p), bench.time(0));
+    let old = |key: usize| records(&format!("{key}"), 1, [TERM, time, time, 0, 3_600]);
+    (0..KEYS).for_each(|key| bench.whisper(peer, &old(key)));
+    bench.seconds(3_700);
+    (0..KEYS).for_each(|key| bench.del(&format!("{key}")));
+    (0..KEYS).for_each(|key| bench.whisper(peer, &old(key)));
+    assert_eq!((bench.sync().len(), bench.status().counts.forgotten), (0, KEYS as u64 - 3));
+}
+
+#[test]
+fn a_horizon_that_covers_everything_destroys_nothing() {
+    let mut bench = Bench::new(config());
+    bench.call(|sync, _| sync.keep_changes());
+    (0..KEYS).for_each(|key| bench.set(&format!("{key}"), 1));
+    let liar = bench.join(Kind::Rs2p);
+    let lie = |progress: u8| {
+        let details = [progress.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+        [&state(0, 0, true)[..], &details, &[Value::Binary(vec![0xff; 16])]].concat()
+    };
+    bench.whisper(liar, &lie(1));
+    bench.whisper(liar, &ask(1, &[(0, 0, Some(&[]))]));
+    bench.whisper(liar, &lie(2));
+    bench.leave(liar);
+    bench.seconds(600);
+    assert_eq!((bench.sync().len(), bench.status().withheld), (KEYS, KEYS));
+    assert!(bench.save().records.iter().all(|(_, record)| record.is_some()));
+    assert_eq!(bench.call(Replica::drop_withheld), Err(WriteError::NotCompared));
+    bench.set("later", 1);
+    assert_eq!(bench.call(Replica::offer_withheld), Ok(KEYS));
+    let legacy = bench.join(Kind::Py2p);
+    assert_eq!(bench.stored(legacy).len(), KEYS + 1);
+}
