@@ -80,8 +80,8 @@ impl Node {
     pub async fn close(&self) -> Result<(), SaveError> {
         #[cfg(feature = "sync")]
         if let Some(sync) = self.mesh.protocol::<Replica>() {
-            // A node that has stopped releases nothing.
-            let _ = sync.with(|sync, cx| sync.release_all(cx));
+            SyncSocket::new(sync.clone()).release_all().await;
+            // A node that has stopped announces nothing.
             let _ = sync.with(Replica::announce_stop);
         }
         self.mesh.try_close().await

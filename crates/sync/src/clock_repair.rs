@@ -16,7 +16,6 @@ use rs2p_base::Time;
 
 use crate::context::{Cx, clock};
 use crate::record::Record;
-use crate::stamp::RELEASED;
 use crate::store::{Repetition, Store};
 
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
@@ -76,12 +75,11 @@ impl ClockRepair {
 fn write_again(store: &mut Store, latest: u64, is_meant: impl Fn(&Record) -> bool) {
     let is_ahead = |record: &Record| record.stamp.time > latest && is_meant(record);
     for key in store.table.keys_where(is_ahead) {
-        let Some(record) = store.table.get(&key) else { continue };
-        let is_own = store.id == record.stamp.owner.node_id();
-        let lease = record.stamp.lease;
-        let lease = if is_own && lease != RELEASED { lease } else { lease.min(1) };
-        let (value, ttl) = (record.value.clone(), record.stamp.ttl);
+        let Some(mut record) = store.table.get(&key) else { continue };
         let over = record.stamp.clone();
-        store.repetitions.push(Repetition { key, value, lease, ttl, over });
+        if store.id != over.owner.node_id() || record.is_released() {
+            record.stamp.lease = over.lease.min(1);
+        }
+        store.repetitions.push(Repetition { key, record, over });
     }
 }

@@ -1,5 +1,7 @@
 //! What can go wrong for a caller.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use bytes::Bytes;
 use rs2p_base::Time;
 use rs2p_mesh::{DuplicateId, SendError};
@@ -12,7 +14,7 @@ use crate::owner::Owner;
 #[non_exhaustive]
 pub enum WriteError {
     /// Somebody else has the key's lease.
-    #[error("{} is leased to {owner} until {until}: wait, or override the lease", show(.key))]
+    #[error("{} is leased to {owner} until {}: wait, or override the lease", show(.key), date(*.until))]
     Leased {
         /// Which key.
         key: Bytes,
@@ -52,6 +54,15 @@ pub enum WriteError {
         /// How many it may take.
         limit: usize,
     },
+    /// The value consists of more items than a message can carry.
+    #[error(
+        "the value has more than {limit} items (array elements, map keys and map values): split it, or \
+         raise the limit of items in a message on all nodes"
+    )]
+    TooManyItems {
+        /// How many it may have.
+        limit: u32,
+    },
     /// There are as many keys as are allowed.
     #[error("there are {limit} keys already: delete some, or raise max_keys on all nodes")]
     TooManyKeys {
@@ -82,6 +93,14 @@ pub enum WriteError {
         "this node has not found out yet which records its peers lack: connect it, and try again"
     )]
     NotCompared,
+}
+
+/// A time as a user reads it, in UTC.
+fn date(time: Time) -> String {
+    /// The last second of the year 9999. Later ones have no such form.
+    const LAST: u64 = 253_402_300_799;
+    let time = UNIX_EPOCH + Duration::from_secs(time.as_secs().min(LAST));
+    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 /// A key as a user reads it.

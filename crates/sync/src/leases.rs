@@ -1,16 +1,17 @@
-//! Leases that are renewed or ended without sending the value again.
+//! Leases that are renewed or ended. Neither changes the term of a value, so a value that a write has replaced
+//! stays replaced.
 
 use std::time::Duration;
 
-use crate::context::{Cx, check_peers_read, clock};
+use crate::context::{Cx, check_peers_read, clock, limits};
 use crate::error::WriteError;
+use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
-use crate::messages::{MAX_LEASES, NewLease, size_of_leases, write_leases};
-use crate::options::WriteOptions;
+use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
 use crate::record::{Record, content};
 use crate::shares::Source;
-use crate::stamp::{RELEASED, Write};
-use crate::write::{Edit, Writer, no_such_key};
+use crate::stamp::{RELEASED, Stamp, Write};
+use crate::write::{Writer, no_such_key, restarted};
 
 /// Smaller values are sent again, because legacy peers only understand that.
 const SMALL_VALUE: usize = 256;
@@ -22,25 +23,18 @@ pub(crate) fn renew(
     key: &[u8],
     lease: Duration,
 ) -> Result<(), WriteError> {
-    let held = writer.store.table.get(key).and_then(|held| Some((held.live()?.clone(), held)));
-    let (value, held) = held.ok_or_else(|| no_such_key(key))?;
-    let mut options = WriteOptions::new().lease(lease);
-    if held.stamp.ttl > 0 {
-        options = options.expire_after(Duration::from_secs(held.stamp.ttl.into()));
+    let (held, time) = leasable(writer, cx, key)?;
+    let (me, ttl) = (writer.store.me(cx), restarted(cx, held.stamp.ttl));
+    let write = Write { owner: &me, time, lease: writer.lease(Some(lease)), ttl };
+    let stamp = writer.same_rank(key, &held, &write, clock(cx));
+    let mut record = with_stamp(&held, stamp);
+    if record.size(&[]) <= SMALL_VALUE {
+        writer.send_store(cx, key, &mut record)?;
+        writer.store.counts.written += 1;
+        writer.store.put(cx, key, record);
+    } else {
+        announce_leases(writer, cx, vec![(writer.store.table.own_key(key), record)]);
     }
-    let is_small = value.len() <= SMALL_VALUE;
-    let edit = Edit::Set(value);
-    if is_small {
-        let chosen = held.chosen;
-        writer.write(cx, key, &edit, &options)?;
-        writer.store.table.set_chosen(key, chosen);
-        return Ok(());
-    }
-    cx.mesh().check_id()?;
-    check_peers_read(cx)?;
-    let mut record = writer.prepare(cx, key, &edit, &options)?;
-    record.chosen = writer.store.table.get(key).map_or(0, |held| held.chosen);
-    announce_leases(writer, cx, vec![(writer.store.table.own_key(key), record)]);
     Ok(())
 }
 
@@ -50,60 +44,61 @@ pub(crate) fn release(
     cx: &mut Cx<'_>,
     key: &[u8],
 ) -> Result<(), WriteError> {
-    cx.mesh().check_id()?;
-    check_peers_read(cx)?;
-    let clock = clock(cx);
-    let value = writer.store.table.live(key).cloned().ok_or_else(|| no_such_key(key))?;
-    // Fails if this node may not write the key.
-    writer.prepare(cx, key, &Edit::Set(value), &WriteOptions::new())?;
-    if writer
-        .store
-        .table
-        .get(key)
-        .is_some_and(|held| writer.store.config.leasing && !held.is_free(clock))
-    {
-        let key = writer.store.table.own_key(key);
-        release_keys(writer, cx, vec![key]);
+    let (held, time) = leasable(writer, cx, key)?;
+    let (me, key) = (writer.store.me(cx), writer.store.table.own_key(key));
+    if held.stamp.owner == me {
+        release_own(writer, cx, vec![key]);
+    } else if writer.store.config.leasing && !held.is_free(clock(cx)) {
+        // The owner is revoked, or its clock was wrong. Only this node can sign the change.
+        let ttl = held.stamp.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
+        let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
+        let write = Write { owner: &me, time, lease: RELEASED, ttl };
+        let record = with_stamp(&held, writer.same_rank(&key, &held, &write, clock(cx)));
+        announce_leases(writer, cx, vec![(key, record)]);
     }
     Ok(())
 }
 
-/// See `Replica::release_all`.
-pub(crate) fn release_all(writer: &mut Writer<'_>, cx: &mut Cx<'_>) {
-    let (me, clock) = (writer.store.me(cx), clock(cx));
-    let is_mine = |record: &Record| record.stamp.owner == me && !record.is_free(clock);
-    let mut mine = if writer.store.config.leasing {
-        writer.store.table.keys_where(is_mine)
-    } else {
-        Vec::new()
-    };
-    mine.retain(|key| !writer.store.locked.contains_key(&position(key)));
-    for keys in mine.chunks(MAX_LEASES) {
-        if check_peers_read(cx).is_err() {
-            return;
-        }
-        release_keys(writer, cx, keys.to_vec());
-    }
+/// As [`release_own`], except for the keys of locks that are in use.
+pub(crate) fn release_unlocked(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: &[Key]) {
+    let keys = keys.iter().filter(|key| !writer.store.locked.contains_key(&position(key)));
+    let keys = keys.cloned().collect();
+    release_own(writer, cx, keys);
 }
 
-fn release_keys(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
+/// Ends the leases that this node has of these keys. The records change in nothing else: even with a later time,
+/// one from a backup would beat what this node has written since.
+fn release_own(writer: &mut Writer<'_>, cx: &mut Cx<'_>, keys: Vec<Key>) {
     let (me, clock) = (writer.store.me(cx), clock(cx));
-    let mut released = Vec::with_capacity(keys.len());
-    for key in keys {
-        let Some(held) = writer.store.table.get(&key) else { continue };
-        let time = clock.max(held.stamp.time);
-        let ttl = held.stamp.expiry().map_or(0, |expiry| expiry.saturating_sub(time).max(1));
-        let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
-        let write = Write { owner: &me, time, lease: RELEASED, ttl };
-        let stamp = write.over(&held.stamp, false);
-        let mut record = Record::new(held.value.clone(), stamp, Source::OWN);
-        record.chosen = held.chosen;
-        released.push((key, record));
-    }
+    let released = keys.into_iter().filter_map(|key| {
+        let held = writer.store.table.get(&key)?;
+        let is_leased = held.stamp.owner == me && held.stamp.lease > 0 && !held.is_free(clock);
+        let stamp = Stamp { lease: RELEASED, ..held.stamp.clone() };
+        (is_leased && !held.is_released()).then(|| (key, with_stamp(&held, stamp)))
+    });
+    let released = released.collect();
     announce_leases(writer, cx, released);
 }
 
-/// Tells all nodes of new leases of values that they have.
+/// The record of a key whose lease this node may change, and the time of that change.
+fn leasable(
+    writer: &mut Writer<'_>,
+    cx: &mut Cx<'_>,
+    key: &[u8],
+) -> Result<(Record, u64), WriteError> {
+    cx.mesh().check_id()?;
+    check_peers_read(cx)?;
+    let held = writer.store.table.get(key).filter(|held| held.live().is_some());
+    let held = held.ok_or_else(|| no_such_key(key))?;
+    let time = writer.check_lease(cx, key, Some(&held), false)?;
+    Ok((held, time))
+}
+
+fn with_stamp(held: &Record, stamp: Stamp) -> Record {
+    Record { chosen: held.chosen, ..Record::new(held.value.clone(), stamp, Source::OWN) }
+}
+
+/// Holds new leases, and broadcasts them as far as peers have room. Peers fetch the others when they compare.
 fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, mut records: Vec<(Key, Record)>) {
     let mut leases = Vec::with_capacity(records.len());
     for (key, record) in &mut records {
@@ -115,11 +110,19 @@ fn announce_leases(writer: &mut Writer<'_>, cx: &mut Cx<'_>, mut records: Vec<(K
             signature: record.signature.as_deref().copied(),
         });
     }
-    let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_leases(&leases));
-    let mut message = cx.mesh().begin_broadcast(time, packets, room);
-    write_leases(&mut message, &leases);
-    // Only limits far below the default refuse it. Then others learn of it when they compare.
-    let _ = cx.mesh().finish_broadcast(now, message, |_, _| true);
+    // The mesh allows broadcasts of at least this length.
+    let max_broadcast = writer.store.config.max_value.saturating_add(writer.store.config.max_key);
+    let most = count_in_broadcast((LEASE_BYTES, LEASE), &limits(cx), max_broadcast);
+    for leases in leases.chunks(most.min(MAX_LEASES)) {
+        if check_peers_read(cx).is_err() {
+            break;
+        }
+        let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_leases(leases));
+        let mut message = cx.mesh().begin_broadcast(time, packets, room);
+        write_leases(&mut message, leases);
+        // It is within all limits.
+        let _ = cx.mesh().finish_broadcast(now, message, |_, _| true);
+    }
     for (key, record) in records {
         let before =
             writer.legacy.before_change(writer.store, &key).filter(|_| !record.is_released());

@@ -66,6 +66,7 @@ mod difference;
 mod disk;
 mod error;
 mod event;
+mod fit;
 mod horizon;
 mod journal;
 mod key;

@@ -6,8 +6,9 @@ use rs2p_base::{LinkId, Signature};
 use rs2p_mesh::Received;
 use rs2p_wire::{Element, Elements, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag};
 
-use crate::context::Cx;
+use crate::context::{Cx, limits};
 use crate::details::Details;
+use crate::fit::{is_readable, records_in_message};
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::{Expired, Record};
@@ -29,7 +30,9 @@ pub(crate) const RECORDS: u64 = 0x2b;
 /// Packets of a record.
 const RECORD: usize = 10;
 /// Packets of a new lease.
-const LEASE: usize = 9;
+pub(crate) const LEASE: usize = 9;
+/// Bytes of a new lease, at most.
+pub(crate) const LEASE_BYTES: usize = 64 + Signature::BYTES;
 /// Leases in one message.
 pub(crate) const MAX_LEASES: usize = 1_024;
 /// Parts in one message.
@@ -253,7 +256,7 @@ pub(crate) struct NewLease {
 
 /// How many packets some new leases take, and about how many bytes.
 pub(crate) fn size_of_leases(leases: &[NewLease]) -> (usize, usize) {
-    (1 + LEASE * leases.len(), 160 * leases.len())
+    (1 + LEASE * leases.len(), LEASE_BYTES * leases.len())
 }
 
 pub(crate) fn write_leases(writer: &mut MessageWriter, leases: &[NewLease]) {
@@ -439,8 +442,16 @@ pub(crate) fn send_hashes(cx: &mut Cx<'_>, link: LinkId, parts: &[(Part, [Hash; 
     });
 }
 
+/// Sends records in as many messages as the limits require. It leaves out those that no message can carry: the peer
+/// would end the link.
 pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, records: &[(&[u8], &Record)]) {
-    if !records.is_empty() {
+    let limits = limits(cx);
+    let readable = records.iter().copied().filter(|(_, record)| is_readable(record, &limits));
+    let readable: Vec<_> = readable.collect();
+    let mut rest = &readable[..];
+    while !rest.is_empty() {
+        let records;
+        (records, rest) = rest.split_at(records_in_message(rest, &limits));
         whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));
     }
 }

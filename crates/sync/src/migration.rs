@@ -65,7 +65,7 @@ fn take_over(stamp: &Stamp, value: Option<&RawValue>, me: &Owner, leasing: bool)
     // A term can be one period ahead of its time.
     let begin = (stamp.term / TERMS).saturating_sub(1).saturating_mul(period(leasing));
     let seconds = stamp.time.saturating_sub(begin).min(2 * period(leasing));
-    let recency = seconds * SEQUENCES + u64::from(stamp.seq).min(SEQUENCES - 1);
+    let recency = seconds * SEQUENCES + u64::from(stamp.count()).min(SEQUENCES - 1);
     let start = begin.min(stamp.time).saturating_sub(2 * recency + u64::from(is_own));
     let lease = if leasing && !is_own && value.is_some() { RELEASED } else { stamp.lease };
     Stamp { start, owner: me.clone(), lease, ..*stamp }

@@ -13,8 +13,16 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {
     pub(crate) lease: Option<Duration>,
-    pub(crate) ttl: Option<Duration>,
+    pub(crate) expiry: Option<Expiry>,
     pub(crate) force: bool,
+}
+
+/// When a value expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expiry {
+    After(Duration),
+    /// In seconds since the Unix epoch.
+    At(u64),
 }
 
 impl WriteOptions {
@@ -32,11 +40,11 @@ impl WriteOptions {
         self
     }
 
-    /// Deletes the value after this long, at least one second, unless it is written again. Legacy peers keep
-    /// it.
+    /// Deletes the value after this long, unless it is written again. The time is rounded up to whole seconds, and
+    /// the value expires when a second begins. Legacy peers keep it.
     #[must_use]
     pub fn expire_after(mut self, ttl: Duration) -> Self {
-        self.ttl = Some(ttl);
+        self.expiry = Some(Expiry::After(ttl));
         self
     }
 

@@ -8,19 +8,23 @@ use rs2p_wire::{Element, MainFlag, Message, RawValue, Value};
 
 use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
-use crate::delta::merge;
+use crate::delta::{self, Entries, base_of, merge};
 use crate::horizon::Horizon;
 use crate::key::position;
 use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy, judge_legacy_delta};
 use crate::merkle::Part;
 use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_records};
 use crate::owner::Owner;
+use crate::proof::is_signed;
 use crate::record::{Record, content};
 use crate::shares::Source;
+use crate::stamp::{NO_BASE, Stamp};
 use crate::store::{Store, Verdict};
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
 const FORGED: u32 = 10;
+/// Writes that are dated at most so many seconds apart can be simultaneous.
+const RACE: u64 = 2;
 
 /// Applies and relays what other nodes have written.
 pub(crate) struct Remote<'a> {
@@ -68,7 +72,7 @@ impl Remote<'_> {
         let own = received.message().signature().map(|(_, own)| own);
         let signature = signature.or_else(|| own.map(rs2p_base::Signature::from_bytes));
         record.signature = signature.map(Box::new);
-        let verdict = self.store.adopt(cx, key, record, received.message().is_verified());
+        let verdict = self.adopt(cx, key, record, received.message().is_verified());
         self.store.count(verdict);
     }
 
@@ -86,66 +90,128 @@ impl Remote<'_> {
             return;
         };
         self.relay(cx, received, (key, &written), WriteKind::Delta, &owner);
-        let held = self.store.table.get(key);
-        let held = held.as_ref();
-        let trailer = Trailer::read(received.message(), &limits, &owner);
-        if let (Some(trailer), Some(held)) = (&trailer, held)
-            && self.store.config.leasing
-            && held.stamp.cmp(&trailer.stamp).is_ge()
-        {
-            self.store.counts.lost += 1;
-            return;
-        }
-        let merged = match held.and_then(Record::live).map(RawValue::to_value) {
-            None => Some(merge(Vec::new(), &delta)),
-            Some(Value::Map(map)) => Some(merge(map, &delta)),
-            Some(_) => None,
-        };
-        let merged = merged.and_then(|merged| RawValue::new(&merged, &limits).ok());
-        // Entries that are fine on their own can make a map that some nodes cannot read.
-        let merged = merged.filter(|merged| merged.validate(&limits).is_ok());
-        let merged = merged.map(|merged| RawValue::canonical(&merged.element()));
-        let source = self.store.source(received);
-        let verdict = match (trailer, merged) {
-            (Some(trailer), merged) => {
-                let is_same = merged.as_ref().is_some_and(|it| content(it) == trailer.content);
-                let mut record = Record::new(merged, trailer.stamp, source);
-                record.signature = trailer.signature.map(Box::new);
-                if is_same {
-                    self.store.adopt(cx, key, record, false)
-                } else if self.store.config.leasing || record.value.is_none() {
-                    // The author changed another value. A peer may have the result.
-                    self.fetch_if_newer(cx, received.neighbour(), key, &record);
-                    return;
-                } else if self.store.signs && !is_signed_broadcast(cx, received) {
-                    self.store.counts.unsigned += 1;
-                    Verdict::Forged
-                } else {
-                    self.adopt_merged(cx, key, record)
-                }
+        let verdict = if let Some(trailer) = Trailer::read(received.message(), &limits, &owner) {
+            self.judge_delta(cx, received, key, delta, trailer)
+        } else {
+            let map = delta::entries(self.store.table.get(key).as_ref().and_then(Record::live));
+            match map.and_then(|map| delta::encode(merge(map, &delta), &limits).ok()) {
+                Some(merged) => judge_legacy_delta(cx, self.store, key, merged, &owner, received),
+                None => Verdict::Lost,
             }
-            (None, Some(merged)) => {
-                judge_legacy_delta(cx, self.store, key, merged, &owner, received)
-            }
-            (None, None) => Verdict::Lost,
         };
         self.store.count(verdict);
     }
 
-    /// Without leases, nodes can merge entries at the same time, and all of them count. Nodes that merge them in
-    /// another order arrive at the same value and stamp. Of two maps with the same stamp, the larger one wins.
-    fn adopt_merged(&mut self, cx: &mut Cx<'_>, key: &[u8], mut record: Record) -> Verdict {
-        if let Some(held) = self.store.table.get(key)
-            && held.stamp.cmp(&record.stamp).is_gt()
-        {
-            // It was deleted, or set anew, since.
-            if held.live().is_none() || held.stamp.time > record.stamp.time + 2 {
-                return Verdict::Lost;
-            }
-            record.stamp = held.stamp.clone();
+    /// Holds the result of a delta of an rs2p node, or merges the delta into a map that its author did not know.
+    fn judge_delta(
+        &mut self,
+        cx: &mut Cx<'_>,
+        received: &Received,
+        key: &[u8],
+        delta: Entries,
+        Trailer { stamp, content: digest, signature }: Trailer,
+    ) -> Verdict {
+        let (held, limits, leasing) =
+            (self.store.table.get(key), limits(cx), self.store.config.leasing);
+        let winner = held.as_ref().filter(|held| held.stamp.cmp(&stamp).is_ge());
+        let is_concurrent = is_concurrent(held.as_ref(), &stamp, leasing);
+        if winner.is_some_and(|held| !is_concurrent || held.live().is_none()) {
+            return Verdict::Lost;
         }
-        // The author of the delta has signed another value.
-        record.signature = None;
+        let map = delta::entries(held.as_ref().and_then(Record::live));
+        let merged = if winner.is_some_and(|held| has_overtaken(&held.stamp, &stamp, leasing)) {
+            map.and_then(|map| delta::complete(&map, delta))
+        } else {
+            map.map(|map| merge(map, &delta))
+        };
+        let merged = merged.and_then(|merged| delta::encode(merged, &limits).ok());
+        let mut record = Record::new(merged, stamp, self.store.source(received));
+        if winner.is_none() && record.live().is_some_and(|value| content(value) == digest) {
+            record.signature = signature.map(Box::new);
+            return self.store.adopt(cx, key, record, false);
+        }
+        // The author changed another value. Unless writers race, this node has missed a write.
+        let is_behind = winner.is_none() && (leasing || !self.comparisons.catch_up.is_complete);
+        if !is_concurrent || is_behind || record.value.is_none() {
+            self.fetch_if_newer(cx, received.neighbour(), key, &record);
+            return Verdict::Known;
+        }
+        if self.store.signs && !is_signed_broadcast(cx, received) {
+            self.store.counts.unsigned += 1;
+            return Verdict::Forged;
+        }
+        if winner.is_some_and(|held| held.value == record.value) {
+            return Verdict::Lost;
+        }
+        // With leases, legacy peers have rejected the delta.
+        let before = self.legacy.before_change(self.store, key).filter(|_| leasing);
+        let verdict = self.adopt_merged(cx, key, record, held.as_ref());
+        self.legacy.pass_on(self.store, key, before.filter(|_| verdict == Verdict::Taken), None);
+        verdict
+    }
+
+    /// Holds a record if it wins. If it and the one that is held result from concurrent deltas, the winner also gets
+    /// the entries that only the other one has.
+    fn adopt(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record, is_proven: bool) -> Verdict {
+        let is_sibling = |held: &Record| {
+            held.live().is_some() && record.live().is_some() && held.stamp.is_sibling(&record.stamp)
+        };
+        let Some(held) = self.store.table.get(key).filter(is_sibling) else {
+            return self.store.adopt(cx, key, record, is_proven);
+        };
+        let verdict = self.store.adopt(cx, key, record.clone(), is_proven);
+        let (winner, loser) = match verdict {
+            Verdict::Taken => (&record, &held),
+            Verdict::Lost => (&held, &record),
+            _ => return verdict,
+        };
+        let maps = delta::entries(winner.live()).zip(delta::entries(loser.live()));
+        let united = maps.and_then(|(map, others)| delta::complete(&map, others));
+        let (limits, context) = (limits(cx), cx.mesh().local().protocol_text().clone());
+        let Some(Ok(united)) = united.map(|united| delta::encode(united, &limits)) else {
+            return verdict;
+        };
+        let is_checked = !self.store.signs || is_proven || verdict == Verdict::Taken;
+        if !is_checked && !is_signed(key, &record, &context, &limits) {
+            self.store.counts.unsigned += 1;
+            return Verdict::Forged;
+        }
+        let united = Record::new(Some(united), loser.stamp.clone(), record.source);
+        match self.adopt_merged(cx, key, united, Some(winner)) {
+            Verdict::Taken => Verdict::Taken,
+            _ => verdict,
+        }
+    }
+
+    /// Holds a map with the entries of two writes, under the stamp of the one that wins. Nodes that merge them in
+    /// another order arrive at the same value.
+    fn adopt_merged(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        mut record: Record,
+        held: Option<&Record>,
+    ) -> Verdict {
+        if let Some(held) = held.filter(|held| held.live().is_some()) {
+            let mut loser = held.stamp.clone();
+            if held.stamp.cmp(&record.stamp).is_gt() {
+                std::mem::swap(&mut loser, &mut record.stamp);
+                record.chosen = held.chosen;
+            }
+            match (record.stamp.base(), loser.base()) {
+                // Its author did not know the map, nor that it expires.
+                (Some(NO_BASE), base) => {
+                    record.stamp.ttl = record.stamp.ttl.max(loser.ttl);
+                    record.stamp = record.stamp.with_base(base.unwrap_or(NO_BASE));
+                }
+                (None, Some(_)) => record.stamp = record.stamp.with_base(base_of(Some(held))),
+                _ => {}
+            }
+            // Of two values with the same stamp, the larger encoding wins. A changed entry can make it smaller.
+            if record.cmp(held).is_lt() {
+                record.stamp.start = record.stamp.start.saturating_sub(1);
+            }
+        }
         if record.stamp.owner.node_id() == self.store.id {
             self.store.sign(cx, key, &mut record);
         } else {
@@ -234,7 +300,7 @@ impl Remote<'_> {
                 continue;
             }
             let before = self.legacy.before_change(self.store, key);
-            let verdict = self.store.adopt(cx, key, record, message.is_verified());
+            let verdict = self.adopt(cx, key, record, message.is_verified());
             if verdict == Verdict::Taken {
                 taken += 1;
                 self.legacy.pass_on(self.store, key, before, Some(peer));
@@ -292,4 +358,26 @@ fn is_signed_broadcast(cx: &mut Cx<'_>, received: &Received) -> bool {
     let context = cx.mesh().local().protocol_text().clone();
     received.kind() == MainFlag::Broadcast
         && Authentication::new(None, Some(context)).check(received.message(), &limits(cx)).is_ok()
+}
+
+/// Whether a delta with this stamp counts in addition to what is held, although its author did not know of that.
+fn is_concurrent(held: Option<&Record>, delta: &Stamp, leasing: bool) -> bool {
+    match (delta.base(), held) {
+        (Some(base), _) => {
+            base == base_of(held)
+                || held.is_some_and(|held| held.live().is_some() && held.stamp.is_sibling(delta))
+        }
+        // Nodes of release 97e3e5a name no base. What is much later than their delta has replaced it.
+        (None, held) => {
+            !leasing && held.is_none_or(|held| held.stamp.time <= delta.time.saturating_add(RACE))
+        }
+    }
+}
+
+/// Whether the author of `held` probably knew of a delta that arrives after it, and can have changed its entries.
+fn has_overtaken(held: &Stamp, delta: &Stamp, leasing: bool) -> bool {
+    if held.owner == delta.owner {
+        return (held.time, held.count()) >= (delta.time, delta.count());
+    }
+    held.time > delta.time.saturating_add(RACE) || (leasing && held.term > delta.term)
 }

@@ -1,6 +1,7 @@
 //! The async handle to a node of a replicated dictionary.
 
 mod error;
+mod leases;
 mod ready;
 mod scan;
 mod transfer;
@@ -455,8 +456,8 @@ impl SyncSocket {
     /// # Errors
     /// [`SyncError::Unsaved`]: some changes are not in the file.
     pub async fn close(&self) -> Result<(), SyncError> {
-        // A node that has stopped releases nothing.
-        let _ = self.sync.with(|sync, cx| sync.release_all(cx));
+        self.release_all().await;
+        // A node that has stopped announces nothing.
         let _ = self.sync.with(Replica::announce_stop);
         self.sync.close().await.map_err(|error| match error {
             #[cfg(feature = "net")]

@@ -9,6 +9,8 @@
 //!
 //! Of two writes in the same term, which only happen if neither author knew of the other one, these win, in
 //! this order: the owner that started earlier, the smaller owner, the later time, and the higher `seq`.
+//!
+//! A change of a lease keeps the term, so that it loses against the writes that have replaced the value.
 
 use std::cmp::Ordering;
 
@@ -24,6 +26,17 @@ pub(crate) const RELEASED: u32 = u32::MAX;
 /// Terms in a period. More takeovers than this within an hour would make terms run ahead of the clock.
 pub(crate) const TERMS: u64 = 1 << 20;
 
+/// The base of deltas to a key of which their first author knew nothing.
+pub(crate) const NO_BASE: u32 = 0;
+/// The number of different bases.
+pub(crate) const BASES: u32 = 1 << 20;
+
+/// In `seq`: the value results from deltas. The lower bits are their base, and a count below [`COUNTS`].
+const DELTA: u32 = 1 << 31;
+/// In `seq`: the owner has only leased the value, which another node wrote.
+const BORROWED: u32 = 1 << 30;
+const COUNTS: u32 = 1 << 10;
+
 /// When and by whom a key was written, and for how long other nodes should not write it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
@@ -33,7 +46,7 @@ pub(crate) struct Stamp {
     pub(crate) owner: Owner,
     /// When it was written, in seconds.
     pub(crate) time: u64,
-    /// Distinguishes writes of the owner in the same second.
+    /// Distinguishes writes of the owner in the same second. Its high bits say how the value came about.
     pub(crate) seq: u32,
     /// In seconds, or [`RELEASED`]; 0 in networks without leases.
     pub(crate) lease: u32,
@@ -71,6 +84,50 @@ impl Stamp {
     pub(crate) fn is_of(&self, owner: &Owner, time: u64) -> bool {
         self.owner == *owner && self.time == time
     }
+
+    /// If the value results from deltas: a digest of the record that the first of them changed.
+    pub(crate) fn base(&self) -> Option<u32> {
+        (self.seq & DELTA != 0).then_some(self.seq / COUNTS % BASES)
+    }
+
+    /// The same, for a value that results from deltas with this base.
+    pub(crate) fn with_base(self, base: u32) -> Self {
+        let count = self.count().min(COUNTS - 1);
+        Self { seq: DELTA | (self.seq & BORROWED) | (base * COUNTS) | count, ..self }
+    }
+
+    /// Whether the owner has only leased a value that another node wrote.
+    pub(crate) fn is_borrowed(&self) -> bool {
+        self.seq & BORROWED != 0
+    }
+
+    /// How many writes the owner has made before in the same second.
+    pub(crate) fn count(&self) -> u32 {
+        self.seq % self.counts()
+    }
+
+    fn counts(&self) -> u32 {
+        if self.base().is_some() { COUNTS } else { BORROWED }
+    }
+
+    /// The `seq` of the owner's next record of this kind at `time`. `None`: that second has no more numbers.
+    fn next_seq(&self, time: u64) -> Option<u32> {
+        if time > self.time {
+            return Some(self.seq - self.count());
+        }
+        (self.count() + 1 < self.counts()).then(|| self.seq + 1)
+    }
+
+    /// Whether the maps of two records both lack deltas that the other one can have, and so are to be united. They
+    /// have the same base, or one was built from nothing and cannot have been replaced by the other.
+    pub(crate) fn is_sibling(&self, other: &Self) -> bool {
+        let is_unaware = |one: &Self, other: &Self| {
+            one.base() == Some(NO_BASE) && (one.cmp(other).is_gt() || one.start > other.time)
+        };
+        (self.base().is_some() && self.base() == other.base())
+            || is_unaware(self, other)
+            || is_unaware(other, self)
+    }
 }
 
 /// The lowest term of a write at this time, in seconds.
@@ -107,12 +164,59 @@ impl Write<'_> {
     /// has ended.
     pub(crate) fn over(&self, held: &Stamp, is_free: bool) -> Stamp {
         let tick = first_term(self.time, self.lease > 0);
-        let continues = held.owner == *self.owner && (self.lease == 0 || !is_free);
-        if continues {
-            let seq = if self.time > held.time { 0 } else { held.seq.saturating_add(1) };
-            return self.stamp(tick.max(held.term), held.start, self.time.max(held.time), seq);
+        let next_term = tick.max(held.term.saturating_add(1));
+        if !self.continues(held, is_free) {
+            return self.stamp(next_term, self.time, self.time, 0);
         }
-        self.stamp(tick.max(held.term.saturating_add(1)), self.time, self.time, 0)
+        let time = self.time.max(held.time);
+        // Other nodes can lower the start of a merged or borrowed value, so only a term is sure to beat it.
+        let is_plain = held.base().is_none() && !held.is_borrowed();
+        match held.next_seq(time).filter(|_| is_plain) {
+            Some(seq) => self.stamp(tick.max(held.term), held.start, time, seq),
+            None => self.stamp(next_term, held.start, time, 0),
+        }
+    }
+
+    /// As [`over`](Self::over), for a delta with this base.
+    pub(crate) fn delta_over(&self, held: &Stamp, is_free: bool, base: u32) -> Stamp {
+        let (tick, time) = (first_term(self.time, self.lease > 0), self.time.max(held.time));
+        let continues = self.continues(held, is_free) && !held.is_borrowed();
+        let continues = continues && held.base().is_none_or(|it| it == base);
+        match held.next_seq(time).filter(|_| continues) {
+            Some(seq) => self.stamp(tick.max(held.term), held.start, time, seq).with_base(base),
+            None => self.over(held, is_free).with_base(base),
+        }
+    }
+
+    /// The stamp of a new lease of the same value: it wins over `held`, by as little as the order allows.
+    pub(crate) fn renewal(&self, held: &Stamp) -> Stamp {
+        let (time, kind) = (self.time.max(held.time), held.seq - held.count());
+        if held.owner == *self.owner {
+            return match held.next_seq(time) {
+                Some(seq) => self.stamp(held.term, held.start, time, seq),
+                None => self.stamp(held.term, held.start, time + 1, kind),
+            };
+        }
+        match held.start.checked_sub(1) {
+            Some(start) => self.stamp(held.term, start, time, kind | BORROWED),
+            // Only a faulty author starts in 1970.
+            None => self.stamp(held.term.saturating_add(1), time, time, kind | BORROWED),
+        }
+    }
+
+    /// The stamp of the same value as `held`, which is dated in the future. `highest` is the term of a new write.
+    pub(crate) fn redated(&self, held: &Stamp, highest: u64) -> Stamp {
+        let borrowed = if held.owner == *self.owner { 0 } else { BORROWED };
+        let seq = (held.seq - held.count()) | borrowed;
+        if held.term >= highest {
+            return self.stamp(highest, self.time, self.time, seq);
+        }
+        // In a higher term, it could beat a write that has replaced it elsewhere.
+        self.stamp(held.term, self.time.min(held.start.saturating_sub(1)), self.time, seq)
+    }
+
+    fn continues(&self, held: &Stamp, is_free: bool) -> bool {
+        held.owner == *self.owner && (self.lease == 0 || !is_free)
     }
 
     fn stamp(&self, term: u64, start: u64, time: u64, seq: u32) -> Stamp {

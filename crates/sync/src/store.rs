@@ -108,9 +108,7 @@ pub(crate) enum Verdict {
 #[derive(Clone, Debug)]
 pub(crate) struct Repetition {
     pub(crate) key: Key,
-    pub(crate) value: Option<RawValue>,
-    pub(crate) lease: u32,
-    pub(crate) ttl: u32,
+    pub(crate) record: Record,
     /// The write that it replaces. If there is another one by now, nothing happens.
     pub(crate) over: Stamp,
 }
@@ -306,21 +304,23 @@ impl Store {
         self.check_room(keys, if counts { bytes + around } else { bytes })
     }
 
-    /// This node may have written a key without knowing of an earlier write, because it had just joined or was cut
-    /// off. If that one left the key free, the later write counts: this node makes it again.
+    /// This node may have written or deleted a key without knowing of an earlier write, because it had just joined or
+    /// was cut off. If that one left the key free, the later write counts: this node makes it again. So it does if
+    /// another node has leased a value that this one had replaced within the same term.
     fn plan_repetition(&mut self, key: &[u8], new: &Record) {
-        let Some(held) = self.table.get(key).filter(|held| held.live().is_some()) else { return };
+        // Repeated writes have no such date, and are not repeated again.
+        let Some(held) = self.table.get(key).filter(|held| held.chosen > 0) else { return };
         let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
-        // The write that wins is older than the choice of the user, so this node did not have it then. Repeated
-        // writes have no such date, and are not repeated again.
-        if is_own && new.stamp.time < held.chosen && new.is_free(held.chosen) {
-            self.repetitions.push(Repetition {
-                key: self.table.own_key(key),
-                value: held.value.clone(),
-                lease: held.stamp.lease,
-                ttl: held.stamp.ttl,
-                over: new.stamp.clone(),
-            });
+        let is_earlier = new.stamp.time < held.chosen && new.is_free(held.chosen);
+        let has_rewritten = held.stamp.seq > 0 || held.chosen > held.stamp.start;
+        let is_replaced = new.stamp.is_borrowed()
+            && new.stamp.term == held.stamp.term
+            && has_rewritten
+            && new.live().is_some_and(|value| held.live() != Some(value));
+        let are_gone = held.live().is_none() && new.live().is_none();
+        if is_own && !are_gone && (is_earlier || is_replaced) {
+            let (key, over) = (self.table.own_key(key), new.stamp.clone());
+            self.repetitions.push(Repetition { key, record: held, over });
         }
     }
 
@@ -341,7 +341,8 @@ impl Store {
         let key = self.table.own_key(key);
         let event = match record.live() {
             Some(_) if record.is_released() && is_same_value => {
-                (!is_same_write).then(|| SyncEvent::Released { key: to_bytes(&key) })
+                let is_known = is_same_write && held.is_some_and(Record::is_released);
+                (!is_known).then(|| SyncEvent::Released { key: to_bytes(&key) })
             }
             Some(value) => (!(is_same_value && is_same_write)).then(|| SyncEvent::Update {
                 key: to_bytes(&key),

@@ -180,13 +180,6 @@ impl Table {
         Some(record)
     }
 
-    /// See [`Record::chosen`].
-    pub(crate) fn set_chosen(&mut self, key: &[u8], chosen: u64) {
-        if let Some(id) = self.find(key) {
-            self.tree.slots.replace(id, Record { chosen, ..self.tree.slots.record(id) });
-        }
-    }
-
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
         self.tree.slots.drop_signatures();

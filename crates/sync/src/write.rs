@@ -9,16 +9,17 @@ use rs2p_mesh::SendError;
 use rs2p_wire::{MessageWriter, RawValue, SubFlag, Value};
 
 use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
-use crate::delta::merge;
+use crate::delta::{self, base_of, merge};
 use crate::error::WriteError;
+use crate::fit;
 use crate::key::to_bytes;
 use crate::legacy::{Hazards, Legacy, WriteKind};
 use crate::messages::{size_of_records, write_records, write_store, write_trailer};
-use crate::options::WriteOptions;
+use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
 use crate::record::{Record, content};
 use crate::shares::Source;
-use crate::stamp::{LONGEST_LEASE, Write};
+use crate::stamp::{LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
 use crate::store::{Repetition, Store};
 
 /// What a write does to a key.
@@ -125,48 +126,82 @@ impl Writer<'_> {
         if key.len() > limit {
             return Err(WriteError::KeyTooLong { length: key.len(), limit });
         }
-        let (me, clock) = (self.store.me(cx), clock(cx));
         let held = self.store.table.get(key);
-        let held = held.as_ref();
+        let time = self.check_lease(cx, key, held.as_ref(), options.force)?;
+        let live = held.as_ref().filter(|held| held.live().is_some());
+        let value = match edit {
+            Edit::Set(value) => Some(value.clone()),
+            Edit::Delete if live.is_some() => None,
+            Edit::Delete => return Err(no_such_key(key)),
+            Edit::Merge(delta) => {
+                let map = delta::entries(live.and_then(Record::live));
+                let map = map.ok_or_else(|| WriteError::NotAMap { key: to_bytes(key) })?;
+                Some(delta::encode(merge(map, delta), &limits(cx))?)
+            }
+        };
+        self.check_size(cx, key, value.as_ref())?;
+        let is_delta = matches!(edit, Edit::Merge(_));
+        let ttl = match options.expiry {
+            _ if value.is_none() => 0,
+            Some(Expiry::After(ttl)) => ttl_from_now(cx, ttl),
+            Some(Expiry::At(end)) => seconds(Duration::from_secs(end.saturating_sub(time))),
+            // A delta changes a part of a value, which still expires.
+            None => restarted(cx, live.filter(|_| is_delta).map_or(0, |held| held.stamp.ttl)),
+        };
+        let (me, clock) = (self.store.me(cx), clock(cx));
+        let write = Write { owner: &me, time, lease: self.lease(options.lease), ttl };
+        let stamp = match held.as_ref().filter(|held| !self.store.is_ahead(held, clock)) {
+            _ if !is_delta => self.store.stamp(key, &write, clock),
+            Some(known) => {
+                write.delta_over(&known.stamp, known.is_free(time), base_of(Some(known)))
+            }
+            None => self.store.stamp(key, &write, clock).with_base(base_of(held.as_ref())),
+        };
+        Ok(Record { chosen: stamp.time, ..Record::new(value, stamp, Source::OWN) })
+    }
+
+    /// The time of a write over `held`, in seconds, unless another node has the lease.
+    pub(crate) fn check_lease(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        held: Option<&Record>,
+        force: bool,
+    ) -> Result<u64, WriteError> {
+        let (me, clock) = (self.store.me(cx), clock(cx));
         // A record from the future was written while clocks were wrong. It has no lease.
         let known = held.filter(|held| !self.store.is_ahead(held, clock));
         let time = self.time_of_write(known, &me, clock);
         if let Some(known) = known.filter(|known| !self.store.may_write(known, &me, time))
-            && !options.force
+            && !force
             && !is_revoked(cx, &known.stamp.owner)
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
             let until = Time::from_secs(known.stamp.lease_end());
             return Err(WriteError::Leased { key, owner, until });
         }
-        let value = match (edit, held.and_then(Record::live)) {
-            (Edit::Set(value), _) => Some(value.clone()),
-            (Edit::Delete, Some(_)) => None,
-            (Edit::Delete, None) => return Err(no_such_key(key)),
-            (Edit::Merge(delta), held) => {
-                let merged = match held.map(RawValue::to_value) {
-                    None => merge(Vec::new(), delta),
-                    Some(Value::Map(map)) => merge(map, delta),
-                    Some(_) => return Err(WriteError::NotAMap { key: to_bytes(key) }),
-                };
-                let limits = limits(cx);
-                let raw = RawValue::new(&merged, &limits).map_err(SendError::Message)?;
-                raw.validate(&limits).map_err(SendError::Unreadable)?;
-                Some(RawValue::canonical(&raw.element()))
-            }
-        };
-        self.check_size(cx, key, value.as_ref())?;
-        let lease = seconds(options.lease.unwrap_or(self.store.config.lease)).min(LONGEST_LEASE);
-        let lease = if self.store.config.leasing { lease } else { 0 };
-        // A delta changes a part of a value, which still expires.
-        let merged_into =
-            held.filter(|held| matches!(edit, Edit::Merge(_)) && held.live().is_some());
-        let kept = merged_into.map_or(0, |held| held.stamp.ttl);
-        let ttl = options.ttl.filter(|_| value.is_some()).map_or(kept, seconds);
-        let write = Write { owner: &me, time, lease, ttl };
-        let mut record = Record::new(value, self.store.stamp(key, &write, clock), Source::OWN);
-        record.chosen = record.stamp.time;
-        Ok(record)
+        Ok(time)
+    }
+
+    /// The lease of a write, in seconds.
+    pub(crate) fn lease(&self, asked: Option<Duration>) -> u32 {
+        let config = &self.store.config;
+        if config.leasing { seconds(asked.unwrap_or(config.lease)).min(LONGEST_LEASE) } else { 0 }
+    }
+
+    /// The stamp of a write that keeps the value of `held`, and its rank among other values.
+    pub(crate) fn same_rank(
+        &self,
+        key: &[u8],
+        held: &Record,
+        write: &Write<'_>,
+        clock: u64,
+    ) -> Stamp {
+        if self.store.is_ahead(held, clock) {
+            write.redated(&held.stamp, self.store.stamp(key, write, clock).term)
+        } else {
+            write.renewal(&held.stamp)
+        }
     }
 
     /// Sends a record to all nodes, under the signature that it then has.
@@ -255,48 +290,91 @@ impl Writer<'_> {
         self.store.check_own_room(usize::from(held.is_none()), growth)
     }
 
-    /// Makes writes again that lost against older ones, as far as peers have room.
+    /// Makes writes again that lost against older ones, or were dated in the future. They do not wait for peers to
+    /// read, because a restart would forget them. Peers fetch those that were not sent.
     pub(crate) fn repeat_writes(&mut self, cx: &mut Cx<'_>) {
-        while !self.store.repetitions.is_empty() && check_peers_read(cx).is_ok() {
-            let Some(Repetition { key, value, lease, ttl, over }) = self.store.repetitions.pop()
-            else {
-                return;
+        while let Some(Repetition { key, record, over }) = self.store.repetitions.pop() {
+            let Some(held) = self.store.table.get(&key).filter(|held| held.stamp == over) else {
+                continue;
             };
-            if self.store.table.get(&key).is_none_or(|held| held.stamp != over) {
+            let mut record = if self.store.is_ahead(&held, clock(cx)) {
+                let (me, clock, Stamp { lease, ttl, .. }) =
+                    (self.store.me(cx), clock(cx), record.stamp);
+                let ttl = if record.value.is_some() { ttl } else { 0 };
+                let write = Write { owner: &me, time: clock, lease, ttl };
+                Record::new(record.value, self.same_rank(&key, &held, &write, clock), Source::OWN)
+            } else {
+                self.repeated(cx, &key, record, &held)
+            };
+            if check_peers_read(cx).is_err() {
+                self.store.sign(cx, &key, &mut record);
+            } else if self.send_store(cx, &key, &mut record).is_err() {
+                // A node whose id is taken makes no writes. The value stays as it was received.
                 continue;
             }
-            let (me, clock) = (self.store.me(cx), clock(cx));
-            let held = self.store.table.get(&key);
-            let held = held.as_ref().filter(|held| !self.store.is_ahead(held, clock));
-            let time = self.time_of_write(held, &me, clock);
-            let write = Write { owner: &me, time, lease, ttl };
-            let mut stamp = self.store.stamp(&key, &write, clock);
-            if held.is_none() && stamp.term > over.term {
-                // Only the date changes. In a higher term, it could beat a write that has replaced it elsewhere.
-                (stamp.term, stamp.start) = (over.term, time.min(over.start.saturating_sub(1)));
-            }
-            let mut record = Record::new(value, stamp, Source::OWN);
-            // A node whose id is taken makes no writes. The value stays as it was received.
-            if self.send_store(cx, &key, &mut record).is_ok() {
-                self.store.put(cx, &key, record);
-            }
+            self.store.put(cx, &key, record);
         }
+    }
+
+    /// A write that has `lost` against `held`, as a record that wins over that one and no later write.
+    fn repeated(&mut self, cx: &mut Cx<'_>, key: &[u8], lost: Record, held: &Record) -> Record {
+        let (me, clock) = (self.store.me(cx), clock(cx));
+        let time = self.time_of_write(Some(held), &me, clock);
+        let left_of = |stamp: &Stamp| stamp.expiry().map(|expiry| expiry.saturating_sub(time));
+        let mut left = left_of(&lost.stamp);
+        let mut value = lost.value.filter(|_| left != Some(0));
+        let mut base = lost.stamp.base().filter(|_| value.is_some());
+        if value.is_some()
+            && held.live().is_some()
+            && lost.stamp.is_sibling(&held.stamp)
+            && let Some((own, others)) =
+                delta::entries(value.as_ref()).zip(delta::entries(held.live()))
+            && let Ok(united) = delta::encode(merge(others, &own), &limits(cx))
+            && united.len() <= self.store.largest_value(cx, key)
+        {
+            value = Some(united);
+            left = left.or(left_of(&held.stamp));
+            base = base.map(|base| if base == NO_BASE { base_of(Some(held)) } else { base });
+        }
+        let (lease, ttl) = match (&value, lost.stamp.lease) {
+            (None, RELEASED) => (1, 0),
+            (None, lease) => (lease, 0),
+            (Some(_), lease) => (lease, left.map_or(0, |left| seconds(Duration::from_secs(left)))),
+        };
+        let mut stamp =
+            Write { owner: &me, time, lease, ttl }.over(&held.stamp, held.is_free(time));
+        stamp.term = stamp.term.min(held.stamp.term.saturating_add(1));
+        if let Some(base) = base {
+            stamp = stamp.with_base(base);
+        }
+        Record::new(value, stamp, Source::OWN)
     }
 }
 
 /// Setting a value, or deleting the key if it is `nil`.
 pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit<'static>, WriteError> {
-    if value.is_nil() {
-        return Ok(Edit::Delete);
-    }
-    let raw = RawValue::new(value, &limits(cx)).map_err(SendError::Message)?;
-    let is_scalar = !matches!(value, Value::Array(_) | Value::Map(_));
-    Ok(Edit::Set(if is_scalar { raw } else { RawValue::canonical(&raw.element()) }))
+    Ok(if value.is_nil() { Edit::Delete } else { Edit::Set(fit::encode(value, &limits(cx))?) })
 }
 
 /// Whole seconds, at least one.
 pub(crate) fn seconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_secs()).unwrap_or(u32::MAX - 1).max(1)
+}
+
+/// The seconds after which a value expires that is to last this long. They count from the beginning of this second,
+/// so both are rounded up.
+fn ttl_from_now(cx: &Cx<'_>, duration: Duration) -> u32 {
+    let whole = seconds(duration.saturating_add(Duration::new(0, 999_999_999)));
+    whole.saturating_add(has_second_begun(cx).into())
+}
+
+/// The same for a value whose time restarts. That was rounded up when it was set, and must not grow each time.
+pub(crate) fn restarted(cx: &Cx<'_>, ttl: u32) -> u32 {
+    if ttl == 1 && has_second_begun(cx) { 2 } else { ttl }
+}
+
+fn has_second_begun(cx: &Cx<'_>) -> bool {
+    cx.network_time() > cx.network_time().whole_secs()
 }
 
 pub(crate) fn no_such_key(key: &[u8]) -> WriteError {

@@ -77,7 +77,7 @@ impl SyncNode {
             }
             let socket = if force { self.socket.force() } else { SyncSocket::clone(&self.socket) };
             let saved = socket.set_later(&key, value, options).await;
-            let saved = saved.map_err(|error| self.refused(error))?;
+            let saved = saved.map_err(|error| self.refused_without_force(error))?;
             let output = dictionary::on(call.name, &key).line([remark(done)]);
             let wait = async move { saved.wait().await.map_err(Classify::classified) }.boxed();
             Ok(Ahead { output, wait })
@@ -115,7 +115,8 @@ impl SyncNode {
             .field("value", value.as_ref().map_or(Json::Null, json::from_value))
             .field("owner", meta.as_ref().map(|meta| meta.owner.to_string()))
             .field("timestamp", meta.as_ref().map(|meta| meta.timestamp))
-            .field("lease_end", lease_end.map(Time::as_secs));
+            .field("lease_end", lease_end.map(Time::as_secs))
+            .field("expiry", meta.as_ref().and_then(|meta| meta.expiry).map(Time::as_secs));
         let (Some(value), Some(meta)) = (value, meta) else {
             return Ok(output.line([no_such_key()]).fails(ErrorKind::NotFound));
         };
@@ -131,11 +132,14 @@ impl SyncNode {
         };
         let written =
             format!("{} ago, at {}", duration(ago), time(Time::from_secs(meta.timestamp)));
-        Ok(output
+        let output = output
             .line(row("value", value_text(&value)))
             .line(row("owner", format!("{}{mine}", meta.owner)))
             .line(row("written", written))
-            .line(row("leased", leased)))
+            .line(row("leased", leased));
+        let Some(end) = meta.expiry else { return Ok(output) };
+        let expires = format!("in {}, at {}", duration(seconds(end, now)), time(end));
+        Ok(output.line(row("expires", expires)))
     }
 
     pub(super) async fn renew(&self, words: &[String]) -> Answer {
@@ -253,11 +257,20 @@ impl SyncNode {
 
     /// Why a write was refused, in terms of clocks and command lines.
     pub(super) fn refused(&self, error: SyncError) -> CommandError {
+        self.explain(error, "wait, or run the command on that node")
+    }
+
+    /// The same for a command that has `--force`.
+    pub(super) fn refused_without_force(&self, error: SyncError) -> CommandError {
+        self.explain(error, "wait, or override it with --force")
+    }
+
+    fn explain(&self, error: SyncError, remedy: &str) -> CommandError {
         match &error {
             SyncError::Write(WriteError::Leased { key, owner, until }) => {
                 let left = self.network_time().map(|now| seconds(*until, now)).unwrap_or_default();
                 let text = format!(
-                    "{} is leased to {owner} for another {}, until {}: wait, or override it with --force",
+                    "{} is leased to {owner} for another {}, until {}: {remedy}",
                     key::to_word(key),
                     duration(left),
                     time(*until)

@@ -42,7 +42,7 @@ impl Transfer for SyncNode {
                 Ok(Imported::Unchanged) => Ok(Outcome::Unchanged),
                 Ok(Imported::Expired) => Ok(Outcome::Expired),
                 Ok(_) => Ok(Outcome::Written),
-                Err(error) => Err(self.refused(error)),
+                Err(error) => Err(self.refused_without_force(error)),
             });
             if outcomes.last().is_some_and(Result::is_err) {
                 break;

@@ -38,7 +38,7 @@ use persistence::{Disks, SAVED};
 use phase::Phase;
 use replicas::{Held, Replicas};
 use truth::{Key, Record, Truth};
-use users::Workload;
+use users::{Operation, Workload};
 use verdict::Suspect;
 
 type Boxed = Box<dyn Tamper<SyncNode> + Send>;
@@ -63,6 +63,8 @@ pub struct SyncLayer {
     disks: Disks,
     /// What was seen when a node started that must not be.
     broken: Option<Broken>,
+    /// A renewal that has raised the term of its value.
+    raised: Option<Broken>,
     truth: Truth,
     replicas: Replicas,
     leases: Leases,
@@ -223,6 +225,7 @@ impl Trial for SyncLayer {
             traffic: Traffic::default(),
             disks: Disks::default(),
             broken: None,
+            raised: None,
             truth: Truth::default(),
             replicas: Replicas::default(),
             leases: Leases::default(),
@@ -318,7 +321,8 @@ impl Trial for SyncLayer {
         let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
         let record = record.as_deref().and_then(Record::read);
         // Nobody is told of deletions of what they did not hold.
-        let over = record.and_then(|record| self.truth.identify(key, &record));
+        let over = record.as_ref().and_then(|record| self.truth.identify(key, record));
+        let term = record.filter(|_| plan.operation == Operation::Renew).map(|record| record.term);
         let over = over.or(self.replicas.held(node, key).last);
         match plan.carry_out(world, self.truth.next(), self.config.lease) {
             Some(Ok(())) => {
@@ -326,6 +330,10 @@ impl Trial for SyncLayer {
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
                     self.truth.note(key, world.sim.elapsed(), node, &record, over);
+                    if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {
+                        let seen = format!("it has renewed key {key} in a higher term");
+                        self.raised = Some(Broken::at(node, seen));
+                    }
                 }
             }
             Some(Err(WriteError::Leased { .. })) => self.phase.refused += 1,
@@ -377,6 +385,9 @@ impl Trial for SyncLayer {
     fn check(&mut self, world: &World<SyncNode>) -> Verdict {
         if let Some(broken) = self.broken.take() {
             return Err((SAVED, broken));
+        }
+        if let Some(broken) = self.raised.take() {
+            return Err(("a new lease keeps the rank of its value", broken));
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;

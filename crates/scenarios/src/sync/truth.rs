@@ -33,6 +33,7 @@ pub(super) struct Write {
     pub(super) over: Option<WriteId>,
     /// When its lease ends, in seconds since 1970.
     pub(super) lease_end: u64,
+    term: u64,
     mark: Mark,
     /// Those who have held it and have not lost their memory since, a bit each.
     known_by: Vec<u64>,
@@ -62,6 +63,10 @@ impl Write {
 impl Record {
     /// The lease of a record that its owner has released (`docs/protocol/sync.md`).
     const RELEASED: u64 = u32::MAX as u64;
+    /// The lowest `seq` of a value that results from deltas.
+    const DELTA: u64 = 1 << 31;
+    /// Below this, its bits count the writes of a second.
+    const COUNTS: u64 = 1 << 10;
 
     /// What is known from outside of the value with this number; `None` stands for a deletion.
     pub(super) fn of_number(number: Option<WriteId>) -> Self {
@@ -138,8 +143,8 @@ impl Truth {
         self.by_mark.insert(mark, id);
         let is_deletion = record.value.is_nil();
         let lease_end = record.time.saturating_add(record.lease);
-        let known_by = Vec::new();
-        self.writes.push(Write { at, by, is_deletion, over, lease_end, mark, known_by });
+        let (term, known_by) = (record.term, Vec::new());
+        self.writes.push(Write { at, by, is_deletion, over, lease_end, term, mark, known_by });
         if self.of_key.len() <= key as usize {
             self.of_key.resize(key as usize + 1, Vec::new());
         }
@@ -162,7 +167,8 @@ impl Truth {
     pub(super) fn identify(&mut self, key: Key, record: &Record) -> Option<WriteId> {
         let mark = self.mark(key, record);
         let known = self.by_mark.get(&mark).copied();
-        known.or_else(|| self.repeated(key, mark))
+        let known = known.or_else(|| self.stamped(key, mark, record));
+        known.or_else(|| self.repeated(key, mark)).or_else(|| self.merged(key, record))
     }
 
     /// The write that a node has made again, because the first one was dated in the future, or lost against an
@@ -172,10 +178,28 @@ impl Truth {
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
             let (_, wrote, _, before, _, what) = self.write(*id).mark;
-            what == value && (!is_deletion || (wrote == owner && before > time))
+            what == value && (!is_deletion || (wrote == owner && before != time))
         })?;
         self.by_mark.insert(mark, id);
         Some(id)
+    }
+
+    /// The write whose stamp a map has that nodes have merged from concurrent deltas.
+    fn stamped(&self, key: Key, (_, owner, _, time, ..): Mark, record: &Record) -> Option<WriteId> {
+        let stamp = (record.term, owner, time, record.seq % Record::COUNTS);
+        let mut writes = self.of_key(key).iter().copied().filter(|_| record.seq >= Record::DELTA);
+        writes.find(|id| {
+            let Write { term, mark: (_, owner, _, time, seq, _), .. } = *self.write(*id);
+            (term, owner, time, seq % Record::COUNTS) == stamp
+        })
+    }
+
+    /// The last delta in a merged map that has a stamp of its own, because a node has signed or repeated it.
+    fn merged(&self, key: Key, record: &Record) -> Option<WriteId> {
+        let is_number = |(name, _): &&(Value, Value)| name.as_str() == Some(NUMBER);
+        let number = record.value.as_map()?.iter().find(is_number)?.1.as_u64()?;
+        let id = self.of_key(key).iter().copied().find(|id| u64::from(*id) == number)?;
+        (record.seq >= Record::DELTA).then_some(id)
     }
 
     fn mark(&mut self, key: Key, record: &Record) -> Mark {

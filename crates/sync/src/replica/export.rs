@@ -13,7 +13,7 @@ use crate::error::WriteError;
 use crate::event::Entry;
 use crate::key::{Key, position, to_bytes};
 use crate::merkle::Part;
-use crate::options::WriteOptions;
+use crate::options::{Expiry, WriteOptions};
 use crate::replica::Replica;
 use crate::write::edit_to;
 
@@ -122,13 +122,8 @@ impl Replica {
                 lease = held.stamp.lease_end().saturating_sub(clock + 1);
             }
         }
-        let mut options = WriteOptions { force, ..WriteOptions::new() };
-        options = options.lease(Duration::from_secs(lease));
-        if let Some(expiry) = expiry {
-            // A write can be dated later than the clock.
-            let time = self.writer().prepare(cx, key, &edit, &options)?.stamp.time;
-            options = options.expire_after(Duration::from_secs(expiry.saturating_sub(time)));
-        }
+        let lease = Some(Duration::from_secs(lease));
+        let options = WriteOptions { lease, expiry: expiry.map(Expiry::At), force };
         self.writer().write(cx, key, &edit, &options)?;
         Ok(Imported::Written)
     }

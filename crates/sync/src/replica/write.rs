@@ -8,8 +8,9 @@ use rs2p_wire::Value;
 
 use crate::context::clock;
 use crate::error::WriteError;
-use crate::key::to_bytes;
+use crate::key::{Key, to_bytes};
 use crate::leases;
+use crate::messages::MAX_LEASES;
 use crate::options::WriteOptions;
 use crate::record::Record;
 use crate::replica::Replica;
@@ -138,7 +139,8 @@ impl Replica {
         Ok(self.pop(cx, &key)?.map(|value| (to_bytes(&key), value)))
     }
 
-    /// Restarts the lease of a key for this long, and the time until its value expires.
+    /// Restarts the lease of a key for this long, and the time until its value expires. This does not write the
+    /// value anew: if another node has replaced it meanwhile, that write wins.
     ///
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
@@ -164,9 +166,20 @@ impl Replica {
         leases::release(&mut self.writer(), cx, key.as_ref())
     }
 
-    /// Ends all leases of this node: see [`release`](Self::release). For nodes that stop for good. If the send
-    /// queues of peers are full, some leases stay.
+    /// Ends all leases of this node, except those of locks that are in use: see [`release`](Self::release). For
+    /// nodes that stop for good. Peers whose send queues are full receive it in their next comparison with this node.
     pub fn release_all(&mut self, cx: &mut Context<'_, Self>) {
-        leases::release_all(&mut self.writer(), cx);
+        for keys in self.own_leases(cx).chunks(MAX_LEASES) {
+            leases::release_unlocked(&mut self.writer(), cx, keys);
+        }
+    }
+
+    pub(crate) fn own_leases(&mut self, cx: &mut Context<'_, Self>) -> Vec<Key> {
+        if !self.store.config.leasing {
+            return Vec::new();
+        }
+        let (me, clock) = (self.store.me(cx), clock(cx));
+        let is_mine = |record: &Record| record.stamp.owner == me && !record.is_free(clock);
+        self.store.table.keys_where(is_mine)
     }
 }

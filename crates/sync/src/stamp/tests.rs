@@ -1,6 +1,6 @@
 //! Random histories of nodes that hear of each other's writes late, or never.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -21,7 +21,10 @@ fn owner(number: u8) -> Owner {
 struct Event {
     stamp: Stamp,
     is_deletion: bool,
-    replaced: BTreeSet<usize>,
+    /// The write that chose the value: this one, unless it only changes the lease.
+    origin: usize,
+    /// The writes that chose the values before it, and whether it has a higher term than they had.
+    replaced: BTreeMap<usize, bool>,
 }
 
 impl Event {
@@ -47,6 +50,10 @@ enum Step {
         deletes: bool,
         lease: u32,
         forces: bool,
+        is_delta: bool,
+    },
+    Renew {
+        node: usize,
     },
     Release {
         node: usize,
@@ -70,17 +77,11 @@ impl History {
         let count = self.held.len();
         match *step {
             Step::Wait(seconds) => self.now += seconds,
-            Step::Write { node, deletes, lease, forces } => {
-                self.write(node % count, deletes, lease, forces);
+            Step::Write { node, deletes, lease, forces, is_delta } => {
+                self.write(node % count, (deletes, is_delta), lease, forces);
             }
-            Step::Release { node } => {
-                let node = node % count;
-                let held = self.held[node].map(|write| &self.events[write]);
-                let is_own = held.is_some_and(|it| it.stamp.owner == owner(node as u8));
-                if self.leasing && is_own && held.is_some_and(|it| !it.is_free(self.clock(node))) {
-                    self.write(node, false, RELEASED, false);
-                }
-            }
+            Step::Renew { node } => self.change_lease(node % count, false),
+            Step::Release { node } => self.change_lease(node % count, true),
             Step::Hear { node, write } => {
                 if let Some(write) = write.checked_rem(self.events.len()) {
                     self.hear(node % count, write);
@@ -96,29 +97,53 @@ impl History {
         self.now.saturating_add_signed(self.ahead[node])
     }
 
-    fn write(&mut self, node: usize, deletes: bool, lease: u32, forces: bool) {
-        let (me, held) = (owner(node as u8), self.held[node]);
-        let before = held.map(|write| self.events[write].clone());
+    fn write(&mut self, node: usize, (deletes, is_delta): (bool, bool), lease: u32, forces: bool) {
+        let (me, origin) = (owner(node as u8), self.events.len());
+        let before = self.held[node].map(|write| self.events[write].clone());
         let time = before.as_ref().map_or(0, |it| it.stamp.time).max(self.clock(node));
         let lease = if self.leasing { lease } else { 0 };
         let write = Write { owner: &me, time, lease, ttl: 0 };
-        let (stamp, mut replaced) = match before {
-            Some(it) => {
+        let (stamp, replaced) = match before {
+            Some(mut it) => {
                 let is_free = it.is_free(time);
                 let may = is_free || forces || it.stamp.owner == me;
                 if !may || (deletes && it.is_deletion) {
                     return;
                 }
-                let stamp = write.over(&it.stamp, is_free);
+                let base = it.stamp.base().unwrap_or(origin as u32);
+                let stamp = match is_delta && !deletes {
+                    true => write.delta_over(&it.stamp, is_free, base),
+                    false => write.over(&it.stamp, is_free),
+                };
                 assert!(stamp.cmp(&it.stamp).is_gt(), "{stamp:?} over {:?}", it.stamp);
+                it.replaced.insert(it.origin, false);
+                it.replaced
+                    .values_mut()
+                    .for_each(|is_higher| *is_higher |= stamp.term > it.stamp.term);
                 (stamp, it.replaced)
             }
             None if deletes => return,
-            None => (write.first(), BTreeSet::new()),
+            None => (write.first(), BTreeMap::new()),
         };
-        replaced.extend(held);
+        self.held[node] = Some(origin);
+        self.events.push(Event { stamp, is_deletion: deletes, origin, replaced });
+    }
+
+    fn change_lease(&mut self, node: usize, releases: bool) {
+        let Some(held) = self.held[node].map(|write| self.events[write].clone()) else { return };
+        let (me, time) = (owner(node as u8), self.clock(node).max(held.stamp.time));
+        let (is_own, is_free) = (held.stamp.owner == me, held.is_free(time));
+        let stamp = match releases {
+            true if is_own && !is_free => Stamp { lease: RELEASED, ..held.stamp.clone() },
+            false if !held.is_deletion && (is_own || is_free) => {
+                let lease = if self.leasing { 5 } else { 0 };
+                Write { owner: &me, time, lease, ttl: 0 }.renewal(&held.stamp)
+            }
+            _ => return,
+        };
+        assert!(stamp.cmp(&held.stamp).is_gt() && stamp.start <= stamp.time);
         self.held[node] = Some(self.events.len());
-        self.events.push(Event { stamp, is_deletion: deletes, replaced });
+        self.events.push(Event { stamp, ..held });
     }
 
     fn hear(&mut self, node: usize, write: usize) {
@@ -153,9 +178,10 @@ fn step() -> impl Strategy<Value = Step> {
     let write = (node(), proptest::bool::weighted(0.3), lease, proptest::bool::weighted(0.1));
     prop_oneof![
         3 => prop_oneof![Just(0), Just(1), 1..5_u64, 30..70_u64, Just(3_601)].prop_map(Step::Wait),
-        4 => write.prop_map(|(node, deletes, lease, forces)| {
-            Step::Write { node, deletes, lease, forces }
+        4 => (write, any::<bool>()).prop_map(|((node, deletes, lease, forces), is_delta)| {
+            Step::Write { node, deletes, lease, forces, is_delta }
         }),
+        2 => node().prop_map(|node| Step::Renew { node }),
         1 => node().prop_map(|node| Step::Release { node }),
         4 => (node(), 0..30_usize).prop_map(|(node, write)| Step::Hear { node, write }),
         1 => (node(), node()).prop_map(|(one, other)| Step::Compare(one, other)),
@@ -178,7 +204,12 @@ proptest! {
         let outcome = history.outcome();
         prop_assert_eq!(outcome.is_some(), !events.is_empty());
         if let Some(write) = outcome {
-            prop_assert!(events.iter().all(|event| !event.replaced.contains(&write)));
+            let Event { origin, stamp, .. } = &events[write];
+            // Within a term, a borrowed value beats the later ones of its author, who then repeats its write.
+            let is_replaced = |event: &Event| {
+                event.replaced.get(origin).is_some_and(|is_higher| *is_higher || !stamp.is_borrowed())
+            };
+            prop_assert!(!events.iter().any(is_replaced));
         }
     }
 
@@ -241,6 +272,20 @@ fn a_node_that_took_over_wins_also_over_a_renewal_in_the_same_period() {
     let renewed = Write { owner: &owner, time: BEGIN + 3, lease: 5, ttl: 0 }.over(&first, false);
     let taken_over = write(2, 6, Some(&first));
     assert!(taken_over.cmp(&renewed).is_gt());
+}
+
+#[test]
+fn more_deltas_and_renewals_than_a_second_has_numbers_stay_in_order() {
+    let owner = owner(1);
+    let next = Write { owner: &owner, time: BEGIN, lease: LEASE, ttl: 0 };
+    let mut held = next.first();
+    for number in 0..5 * COUNTS {
+        let is_delta = number < 2 * COUNTS;
+        let stamp = if is_delta { next.delta_over(&held, false, 7) } else { next.renewal(&held) };
+        assert!(stamp.cmp(&held).is_gt() && (is_delta || stamp.term == held.term));
+        assert_eq!((stamp.base(), stamp.is_borrowed()), (Some(7), false));
+        held = stamp;
+    }
 }
 
 #[test]

@@ -158,3 +158,36 @@ fn a_delta_restarts_the_expiry_of_a_map_and_an_expired_one_passes_none_on() {
         }
     }
 }
+
+#[test]
+fn with_leases_the_deltas_of_nodes_that_take_a_free_key_at_once_all_count() {
+    for mut sim in networks(12, &SyncConfig::default()) {
+        add_entries(&mut sim, 0..3, 0);
+        sim.run_for(20 * SECOND);
+        assert_all_have(&sim, 3);
+        let owner = owner(&sim);
+        call(&mut sim, owner, |sync, cx| sync.release(cx, "map")).unwrap().unwrap();
+        sim.run_for(SECOND);
+        add_entries(&mut sim, 8..12, 1);
+        sim.run_for(20 * SECOND);
+        assert_all_have(&sim, 7);
+    }
+}
+
+#[test]
+fn simultaneous_changes_of_existing_entries_all_count_also_if_they_shorten_the_map() {
+    for mut sim in networks(4, &config()) {
+        for number in (0..10).rev() {
+            for node in 0..3 {
+                let entry = [(node.into(), number.into())];
+                call(&mut sim, NodeIndex(node), |sync, cx| sync.apply_delta(cx, "map", &entry))
+                    .unwrap()
+                    .unwrap();
+            }
+            sim.run_for(Duration::from_millis(400));
+        }
+        sim.run_for(20 * SECOND);
+        assert_all_have(&sim, 3);
+        assert_eq!(held(&sim, NodeIndex(3))[0].1, "{0: 0, 1: 0, 2: 0}");
+    }
+}

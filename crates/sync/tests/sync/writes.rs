@@ -181,3 +181,32 @@ fn a_renewal_does_not_bring_back_what_somebody_has_deleted() {
     bench.whisper(peer, &records("k", Value::Nil, [TERM + 1, time, time, 0, 3_600]));
     assert_eq!(bench.value("k"), None);
 }
+
+#[test]
+fn a_value_never_expires_early_and_restarts_do_not_prolong_its_time() {
+    for (offset, asked) in [(0, 1_000), (1, 1_000), (740, 1_000), (999, 1_500), (0, 200)] {
+        let mut bench = Bench::new(SyncConfig::default());
+        bench.run_for(Duration::from_millis(offset));
+        let asked = Duration::from_millis(asked);
+        let options = leased(60).expire_after(asked);
+        bench.call(|sync, cx| sync.set_with(cx, "k", map(0), &options)).unwrap();
+        for round in 0..6 {
+            let left = bench.sync().entry("k").unwrap().meta.expiry.unwrap().since(bench.now());
+            assert!(left >= asked && left < asked + Duration::from_secs(2), "{offset}: {left:?}");
+            bench.run_for(Duration::from_millis(190));
+            let restarted = bench.call(|sync, cx| match round % 2 {
+                0 => sync.renew(cx, "k", Duration::from_secs(60)),
+                _ => sync.apply_delta(cx, "k", &[]).map(drop),
+            });
+            restarted.unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_refusal_names_the_end_of_the_lease_as_a_date() {
+    let owner = rs2p_sync::Owner::new("ada".parse().unwrap(), rs2p_wire::IdEncoding::Str);
+    let until = rs2p_base::Time::from_secs(1_500_000_000);
+    let error = WriteError::Leased { key: "k".into(), owner, until }.to_string();
+    assert!(error.contains("leased to ada until 2017-07-14T02:40:00Z:"), "{error}");
+}

@@ -31,6 +31,7 @@ fn entry_tells_who_wrote_a_key_when_and_until_when_it_is_leased() {
     let nothing = json!({
         "reply": "entry", "key": "a", "value": null, "owner": null, "timestamp": null,
         "lease_end": null,
+        "expiry": null,
     });
     assert_eq!(absent, nothing);
     for (set, lease) in

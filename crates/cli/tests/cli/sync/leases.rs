@@ -21,6 +21,8 @@ fn a_key_of_another_node_is_refused_with_its_owner_and_the_end_of_its_lease() {
         let error = refused["error"].as_str().unwrap();
         assert!(error.starts_with("map is leased to"), "{line}: {error}");
         assert!(error.contains(&one.id) && error.contains(&end), "{line}: {error}");
+        let has_force = line.starts_with("set ") || line.starts_with("del ");
+        assert_eq!(error.contains("--force"), has_force, "{line}: {error}");
     }
     let nothing = two.ask("popitem");
     assert!(

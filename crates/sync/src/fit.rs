@@ -1,0 +1,69 @@
+//! Keeps records within the limits of every message that carries them.
+//!
+//! The largest such message is an answer of a comparison. Values have the same depth in all of them.
+
+use rs2p_mesh::SendError;
+use rs2p_wire::{Element, Limits, MessageError, RawValue, Value};
+
+use crate::error::WriteError;
+use crate::record::Record;
+
+/// Items of a message besides those of its only value: its head, the key, the owner and the stamp.
+const ITEMS_AROUND: u32 = 32;
+/// Bytes of a message besides its records or leases, at most: its digest, sender, time and signature.
+const HEAD: usize = 320;
+/// Bytes of a record besides its key and value, at most: its owner, stamp, and signature or digest.
+const AROUND_RECORD: usize = 320;
+
+/// A value in the form in which it is stored, if every node can read it in every message. Its length is checked
+/// with its key: see `Store::largest_value`.
+pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteError> {
+    let raw = RawValue::new(value, limits).map_err(SendError::Message)?;
+    if !matches!(value, Value::Array(_) | Value::Map(_)) {
+        return Ok(raw);
+    }
+    let limit = limits.items.saturating_sub(ITEMS_AROUND);
+    match raw.validate(&Limits { items: limit, ..*limits }) {
+        Ok(()) => Ok(RawValue::canonical(&raw.element())),
+        Err(MessageError::TooManyItems { .. }) => Err(WriteError::TooManyItems { limit }),
+        Err(error) => Err(SendError::Unreadable(error).into()),
+    }
+}
+
+/// Whether a peer with these limits can decode a message with this record alone. A record from a store or from
+/// another node can exceed them.
+pub(crate) fn is_readable(record: &Record, limits: &Limits) -> bool {
+    let limits = Limits { items: limits.items.saturating_sub(ITEMS_AROUND), ..*limits };
+    record.value.as_ref().is_none_or(|value| value.validate(&limits).is_ok())
+}
+
+/// How many of the first records fit into one message; at least one.
+pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) -> usize {
+    let (mut bytes, mut items) = (HEAD, 0);
+    let fits = |(key, record): &&(&[u8], &Record)| {
+        // The key of an expired record is sent twice.
+        bytes += record.size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
+        items += ITEMS_AROUND as usize + record.value.as_ref().map_or(0, most_items);
+        bytes <= longest(limits) && items <= limits.items as usize
+    };
+    records.iter().take_while(fits).count().max(1)
+}
+
+/// How many things of so many bytes and items fit into a broadcast; at least one.
+pub(crate) fn count_in_broadcast(
+    (bytes, items): (usize, usize),
+    limits: &Limits,
+    max_broadcast: usize,
+) -> usize {
+    let by_bytes = longest(limits).min(max_broadcast).saturating_sub(HEAD) / bytes;
+    by_bytes.min(limits.items.saturating_sub(ITEMS_AROUND) as usize / items).max(1)
+}
+
+fn longest(limits: &Limits) -> usize {
+    limits.frame.min(limits.decompressed) as usize
+}
+
+/// Each item takes at least a byte.
+fn most_items(value: &RawValue) -> usize {
+    if matches!(value.element(), Element::Array(_) | Element::Map(_)) { value.len() } else { 1 }
+}
