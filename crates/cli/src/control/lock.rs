@@ -1,170 +1,215 @@
-//! Holds the lease of a key while a command runs.
+//! `rs2p lock`: runs a command while a node holds a lock for it.
+//!
+//! Nothing that the command starts may outlive the lock. The node holds the lock for one control
+//! connection, and reports until when its peers have confirmed it ([`lease`]). This module ends the
+//! [`job`] before that time, and releases the lock only after the job has ended. If the connection
+//! closes without a release, the node lets the lease run out.
+//!
+//! On Unix that is the work of a second process, the supervisor, so that it goes on when the process
+//! that the user started is killed or stopped.
+
+#[cfg(unix)]
+mod descendants;
+#[cfg_attr(windows, path = "lock/windows.rs")]
+mod job;
+mod lease;
+#[cfg(unix)]
+mod requests;
+#[cfg(unix)]
+mod terminal;
+#[cfg(unix)]
+mod wrapper;
 
 use std::ffi::OsString;
-use std::process::ExitStatus;
+use std::io::{self, Write as _};
+use std::process::Command;
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
-use tokio::process::Command;
-use tokio::time::{Instant, interval_at, sleep};
+use clap::Args;
+use tokio::time::{Instant, sleep};
 
-use super::connection::Connection;
 use super::verbs::Target;
 use crate::failure::Failure;
-use crate::session::{ErrorKind, LOCK, Output};
+use crate::session::ErrorKind;
+use crate::settings;
+use job::Job;
+#[cfg(windows)]
+use job::{Request, Requests};
+use lease::{Lease, Loss};
+#[cfg(unix)]
+use requests::{Request, Requests};
 
-pub(super) async fn run(
-    target: &Target,
-    key: &str,
-    wait: Option<Duration>,
-    command: &[OsString],
-) -> Result<(), Failure> {
-    let mut lease = Lease::new(target, key).await?;
-    let taken = lease.take();
-    let taken = match wait {
-        Some(wait) => tokio::time::timeout(wait, taken).await.unwrap_or_else(|_| {
-            let text = format!("the lease of `{key}` was not free within {wait:?}");
-            Err(Failure::command(ErrorKind::Conflict, Some(&text)))
-        }),
-        None => taken.await,
-    };
-    let result = match taken {
-        Ok(()) => lease.hold(command).await,
-        Err(failure) => Err(failure),
-    };
-    lease.release().await;
-    let status = result?;
-    match status.code() {
-        Some(0) => Ok(()),
-        code => Err(Failure::Child(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))),
-    }
-}
-
-struct Lease {
-    node: Connection,
+/// The arguments of `rs2p lock`.
+#[derive(Args, Debug)]
+#[group(skip)]
+pub(crate) struct Options {
+    /// The key: text, or bytes as hex:00ff
     key: String,
-    /// Whether the key exists for the lease alone.
-    created: bool,
-    is_held: bool,
+    /// Exit with status 7 if the lock is not free after this long; 0s tries once
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    wait: Option<Duration>,
+    /// How long the key stays locked after a crash, from 1s to 1day
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    lease: settings::Lease,
+    /// How long the command has between SIGTERM and SIGKILL, as far as the lease allows
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
+    kill_after: Duration,
+    /// The command and its arguments
+    #[arg(required = true, last = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
 }
 
-impl Lease {
-    async fn new(target: &Target, key: &str) -> Result<Self, Failure> {
-        let node = target.connect().await?;
-        if node.layer != "sync" {
-            let text = format!(
-                "the node `{}` is one of `rs2p {}`, which has no leases: locks need `rs2p sync`",
-                node.node, node.layer
-            );
-            return Err(Failure::Usage(text));
-        }
-        Ok(Self { node, key: key.to_owned(), created: false, is_held: false })
-    }
+pub(super) async fn run(target: &Target, options: &Options) -> Result<(), Failure> {
+    #[cfg(unix)]
+    let mut requests = match wrapper::of_this_process() {
+        Some(wrapper) => Requests::new(wrapper).map_err(Failure::failed)?,
+        None => return wrapper::run().and_then(exit_with),
+    };
+    #[cfg(windows)]
+    let mut requests = Requests::new().map_err(Failure::failed)?;
 
-    /// Waits until this node has the lease, and other nodes have heard of it.
-    async fn take(&mut self) -> Result<(), Failure> {
-        let key = self.key.clone();
-        // Of several processes with the same node, one at a time.
-        self.ask(&[LOCK, &key]).await?;
-        loop {
-            if self.try_take().await? {
-                self.is_held = true;
-                // Of two nodes that take it in the same moment, one keeps it.
-                sleep(SETTLING).await;
-                if self.is_ours().await? {
-                    return Ok(());
+    let [program, arguments @ ..] = &*options.command else {
+        return Err(Failure::Usage("no command is given".to_owned()));
+    };
+    let mut lease = take(target, options, &mut requests).await?;
+    let mut command = Command::new(program);
+    command.args(arguments).env(TOKEN, lease.token().to_string());
+    let mut job = match Job::start(&mut command, &requests) {
+        Ok(job) => job,
+        Err(error) => {
+            lease.release().await;
+            remark(target, &format!("error: cannot run {}: {error}", program.display()));
+            return exit_with(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 });
+        }
+    };
+    let status = supervise(target, options, &mut job, &mut lease, &mut requests).await;
+    let key = &options.key;
+    let loss = lease.loss();
+    let is_released = job.is_gone() && lease.release().await;
+    // A report that was on its way can be about a time at which the command still ran.
+    if let Some(loss) = loss.or(lease.loss().filter(|loss| *loss == Loss::Reported)) {
+        let text = format!("the lock `{key}` was lost, so the command was ended: {loss}");
+        return Err(Failure::command(ErrorKind::Conflict, Some(&text)));
+    }
+    if !is_released {
+        remark(target, &format!("warning: `{key}` may stay locked until its lease ends"));
+    }
+    exit_with(status)
+}
+
+/// Waits for the lock, unless a signal ends the wait.
+async fn take(
+    target: &Target,
+    options: &Options,
+    requests: &mut Requests,
+) -> Result<Lease, Failure> {
+    loop {
+        let is_suspended = requests.is_suspended();
+        let mut lease = tokio::select! {
+            biased;
+            status = requests.interruption() => match status {
+                Some(status) => return Err(Failure::Child(status)),
+                None => continue,
+            },
+            lease = Lease::connect(target, options.lease.0), if !is_suspended => lease?,
+        };
+        let status = tokio::select! {
+            biased;
+            status = requests.interruption() => status,
+            taken = lease.take(&options.key, options.wait) => {
+                if let Some(warning) = taken? {
+                    remark(target, &format!("warning: {warning}"));
                 }
-                self.is_held = false;
-            }
-            sleep(AGAIN).await;
-        }
-    }
-
-    async fn try_take(&mut self) -> Result<bool, Failure> {
-        let (key, lease) = (self.key.clone(), format!("{}s", LEASE.as_secs()));
-        let entry = self.ask(&["entry", &key]).await?;
-        let (value, marker) = (entry.get("value"), json!({ "locked": true }));
-        // A lock of before may not have been released yet.
-        self.created = value.is_none_or(|value| value.is_null() || *value == marker);
-        let answer = if self.created {
-            self.node.ask(&["set", &key, &format!("json:{marker}"), &lease], |_| {}).await?
-        } else {
-            self.node.ask(&["renew", &key, &lease], |_| {}).await?
-        };
-        match answer.kind() {
-            None => Ok(true),
-            Some(ErrorKind::Conflict | ErrorKind::NotFound) => Ok(false),
-            Some(_) => Err(failure(&answer)),
-        }
-    }
-
-    async fn is_ours(&mut self) -> Result<bool, Failure> {
-        let key = self.key.clone();
-        let (entry, id) = (self.ask(&["entry", &key]).await?, self.ask(&["id"]).await?);
-        Ok(entry.get("owner") == id.get("id"))
-    }
-
-    /// Runs the command, and renews the lease meanwhile.
-    async fn hold(&mut self, command: &[OsString]) -> Result<ExitStatus, Failure> {
-        let [program, arguments @ ..] = command else {
-            return Err(Failure::Usage("no command is given".to_owned()));
-        };
-        let child = Command::new(program).args(arguments).kill_on_drop(true).spawn();
-        let mut child = child.map_err(|error| {
-            Failure::Failed(format!("cannot run {}: {error}", program.display()))
-        })?;
-        let mut renewals = interval_at(Instant::now() + LEASE / 3, LEASE / 3);
-        let (key, lease) = (self.key.clone(), format!("{}s", LEASE.as_secs()));
-        loop {
-            tokio::select! {
-                status = child.wait() => return status.map_err(Failure::failed),
-                _ = renewals.tick() => {}
-            }
-            let renewed = self.node.ask(&["renew", &key, &lease], |_| {}).await;
-            let lost = match &renewed {
-                Ok(answer) => answer.kind().is_some(),
-                Err(_) => true,
-            };
-            if lost {
-                self.is_held = false;
-                // Dropping it would end it as well, but not wait for its end.
-                let _ = child.kill().await;
-                let text = format!("the lease of `{key}` was lost, so the command was ended");
+                if lease.loss().is_none() {
+                    return Ok(lease);
+                }
+                lease.release().await;
+                let text = format!(
+                    "the lease of `{}` was nearly over when it was granted: try a longer --lease",
+                    options.key
+                );
                 return Err(Failure::command(ErrorKind::Conflict, Some(&text)));
             }
+        };
+        // It may have been granted in this moment. A suspended process leaves the queue, too.
+        lease.release().await;
+        if let Some(status) = status {
+            return Err(Failure::Child(status));
         }
-    }
-
-    async fn release(mut self) {
-        if !self.is_held {
-            return;
-        }
-        let key = self.key.clone();
-        let command = if self.created { "del" } else { "release" };
-        // The lease ends by itself if the node has gone.
-        let _ = self.node.ask(&[command, &key], |_| {}).await;
-    }
-
-    /// Runs a command that has to succeed.
-    async fn ask(&mut self, words: &[&str]) -> Result<Output, Failure> {
-        let answer = self.node.ask(words, |_| {}).await?;
-        if answer.kind().is_some_and(|kind| kind != ErrorKind::NotFound) {
-            return Err(failure(&answer));
-        }
-        Ok(answer)
     }
 }
 
-fn failure(answer: &Output) -> Failure {
-    let text = answer.get("error").and_then(Json::as_str);
-    Failure::command(answer.kind().unwrap_or(ErrorKind::Failed), text)
+/// Waits for the end of the job, and brings it about if the lock is lost. Returns its exit status.
+///
+/// Nothing in here may block: it keeps the deadline.
+async fn supervise(
+    target: &Target,
+    options: &Options,
+    job: &mut Job,
+    lease: &mut Lease,
+    requests: &mut Requests,
+) -> u8 {
+    let tick = (options.lease.0 / 40).min(TICK);
+    let (mut terminated, mut must_end) = (None, false);
+    let (mut lingering, mut has_explained) = (None, target.quiet);
+    loop {
+        // Before the job: one that ended after its deadline did not run under the lock.
+        must_end |= lease.loss().is_some();
+        if let Some(status) = job.poll() {
+            return status;
+        }
+        if must_end || job.is_aborted() {
+            let since = *terminated.get_or_insert_with(|| {
+                job.terminate();
+                Instant::now()
+            });
+            if since.elapsed() >= options.kill_after || lease.is_over() {
+                job.kill();
+            }
+        } else if job.lingers()
+            && lingering.get_or_insert_with(Instant::now).elapsed() >= NOTICEABLE
+            && !std::mem::replace(&mut has_explained, true)
+        {
+            let text = "the command has ended; the lock is held until its background processes end";
+            // Standard error can be a full pipe.
+            let _ = std::thread::Builder::new().spawn(move || writeln!(io::stderr(), "{text}"));
+        }
+        tokio::select! {
+            biased;
+            () = lease.changed() => {}
+            request = requests.next() => match request {
+                Request::End => must_end = true,
+                request => job.handle(request),
+            },
+            () = sleep(tick) => {}
+        }
+    }
 }
 
-/// The lease's length: so long a key stays locked after a crash.
-const LEASE: Duration = Duration::from_secs(30);
+fn exit_with(status: u8) -> Result<(), Failure> {
+    if status == 0 { Ok(()) } else { Err(Failure::Child(status)) }
+}
 
-/// How long two nodes may take to hear of each other's write.
-const SETTLING: Duration = Duration::from_millis(500);
+fn remark(target: &Target, text: &str) {
+    if !target.quiet {
+        // The lock matters more than a closed standard error.
+        let _ = writeln!(io::stderr(), "{text}");
+    }
+}
 
-/// How often to look whether the lease is free.
-const AGAIN: Duration = Duration::from_millis(500);
+fn duration(text: &str) -> Result<Duration, String> {
+    let duration = humantime::parse_duration(text).ok().filter(|it| *it <= LONGEST);
+    duration.ok_or_else(|| format!("`{text}` is not a duration from 0s to 365days, such as 10s"))
+}
+
+/// The variable in which the command finds its fencing token.
+const TOKEN: &str = "RS2P_LOCK_TOKEN";
+
+/// How often the deadline is compared with the clocks. A timer would miss the time for which the
+/// machine was suspended.
+const TICK: Duration = Duration::from_millis(100);
+
+/// After so long the user is told that only background processes hold the lock.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+
+const LONGEST: Duration = Duration::from_secs(365 * 86_400);

@@ -260,25 +260,22 @@ Example:
         #[command(flatten)]
         target: Target,
     },
-    /// Run a command while this node holds the lease of a key (`rs2p sync`).
+    /// Run a command while holding a lock that all nodes respect (`rs2p sync`).
     #[command(after_help = "\
-Waits until the lease is free. The lease is renewed while the command runs, and released at its end.
-If the lease is lost, the command is ended. Two sides of a network that is cut in two can each hold
-the lease of a key.
+Waits for the lock, and releases it when the command and its background processes have ended. The
+command gets a fencing token in RS2P_LOCK_TOKEN, and the signals that are sent to `rs2p lock`. If the
+lock is lost, it gets SIGTERM and then SIGKILL. Two sides of a network that is cut in two can each
+grant the lock.
 
-Example:
+Examples:
   rs2p lock backup -- ./backup.sh
+  rs2p lock backup --wait 0s -- ./backup.sh
 
-Exit status: that of the command; 7 if the lease was not free in time, or was lost.")]
+Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
+not found; 7 the lock was not free in time, or was lost.")]
     Lock {
-        /// The key
-        key: String,
-        /// Give up if the lease is not free after this long
-        #[arg(long, value_name = "DURATION", value_parser = timeout)]
-        wait: Option<Duration>,
-        /// The command and its arguments
-        #[arg(required = true, last = true, value_name = "COMMAND")]
-        command: Vec<std::ffi::OsString>,
+        #[command(flatten)]
+        options: lock::Options,
         #[command(flatten)]
         target: Target,
     },
@@ -388,8 +385,8 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
         Verb::Fetch { link, path, target } => {
             (target, vec!["fetch".to_owned(), link, path_word(&path)?])
         }
-        Verb::Lock { key, wait, command, target } => {
-            return lock::run(&target, &key, wait, &command).await;
+        Verb::Lock { options, target } => {
+            return lock::run(&target, &options).await;
         }
         Verb::Attach { target } => return attach::run(&target).await,
         Verb::Stop { target } => return ask::stop(&target).await,

@@ -8,12 +8,13 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::OwnedRwLockWriteGuard;
 use tokio::task::JoinSet;
 
 use super::background::{Background, LAST_WAIT};
 use super::error_kind::ErrorKind;
 use super::help::{self, Built};
+use super::hold::{self, HOLD};
 use super::host::Host;
 use super::input::{Input, Inputs, Typed};
 use super::layer::{Ahead, Call, CommandError, CommandSpec, Completes};
@@ -34,7 +35,7 @@ pub(super) struct Client {
     answers: FuturesOrdered<BoxFuture<'static, Output>>,
     /// Events that were asked for.
     watching: JoinSet<()>,
-    locks: Vec<OwnedMutexGuard<()>>,
+    locks: Vec<OwnedRwLockWriteGuard<()>>,
     /// Whether commands can rely on the network by now.
     is_ready: bool,
 }
@@ -190,7 +191,14 @@ impl Client {
                 let is_process = matches!(self.kind, Kind::Process);
                 ControlFlow::Break(if is_process { End::Stop } else { End::Quit })
             }
-            None => self.run(&words, line).await,
+            None => match (&*words, &self.kind) {
+                ([name, words @ ..], Kind::Process) if name == HOLD => {
+                    self.finish_answers().await?;
+                    let held = hold::serve(&self.host, &self.printer, inputs, words, line);
+                    held.await.map_break(|()| End::NoInput)
+                }
+                _ => self.run(&words, line).await,
+            },
         }
     }
 
@@ -370,7 +378,8 @@ impl Client {
             Err(reason) => return ControlFlow::Continue(Err(reason.into())),
         };
         let (host, wanted) = (self.host.clone(), key.clone());
-        let lock = self.attend(async move { Ok(host.lock(&wanted).await) }).await?;
+        let lock =
+            self.attend(async move { Ok(host.local_lock(&wanted).write_owned().await) }).await?;
         ControlFlow::Continue(lock.map(|lock| {
             self.locks.push(lock);
             Output::reply(LOCK).field("key", key::to_json(&key))
@@ -512,8 +521,8 @@ pub(crate) const CANCEL: &str = "cancel";
 /// Sends changes as they happen.
 pub(crate) const WATCH: &str = "watch";
 
-/// Locks a key among the processes of this machine.
-pub(crate) const LOCK: &str = "lock";
+/// Locks a key among the connections of this node. Released clients take its lease themselves.
+const LOCK: &str = "lock";
 
 /// Lists words that complete an argument.
 pub(crate) const CANDIDATES: &str = "candidates";

@@ -1,16 +1,18 @@
 //! What all who command a node share: the node, its events, and how it stands with its network.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::{NetFault, NetProblem};
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, broadcast, watch};
+use tokio::sync::{RwLock, broadcast, watch};
 use tokio::time::timeout;
 
 use super::layer::Layer;
 use super::output::{Output, Style};
 use super::printer::Printer;
+use crate::failure::Failure;
 
 /// A running node.
 pub(crate) struct Host {
@@ -25,7 +27,8 @@ pub(crate) struct Host {
     /// The connection that has asked the node to end.
     stopper: OnceLock<Printer>,
     /// Keys that a process on this machine holds or waits for.
-    locks: Mutex<BTreeMap<Vec<u8>, Arc<AsyncMutex<()>>>>,
+    locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
+    is_closing: AtomicBool,
 }
 
 /// How far the node is with connecting to the nodes that it was given.
@@ -50,6 +53,7 @@ impl Host {
             stop: watch::Sender::new(false),
             stopper: OnceLock::new(),
             locks: Mutex::default(),
+            is_closing: AtomicBool::new(false),
         }
     }
 
@@ -180,15 +184,22 @@ impl Host {
         let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }
 
-    /// Waits until no other process on this machine holds the key's lock. Cancel safe.
-    pub(super) async fn lock(&self, key: &[u8]) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-            // Those that nobody holds or waits for.
-            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-            locks.entry(key.to_vec()).or_default().clone()
-        };
-        lock.lock_owned().await
+    /// Stops the node in an orderly way.
+    pub(super) async fn close(&self) -> Result<(), Failure> {
+        self.is_closing.store(true, Ordering::SeqCst);
+        self.layer.close().await
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::SeqCst)
+    }
+
+    /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
+    pub(super) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        // Those that nobody holds or waits for.
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        locks.entry(key.to_vec()).or_default().clone()
     }
 }
 

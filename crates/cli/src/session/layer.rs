@@ -1,10 +1,12 @@
 //! What a layer brings to a session: a table of commands, what they do, and events.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use rs2p_base::net::{NetProblem, RecvError};
+use rs2p_mesh::LockGuard;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 
@@ -64,6 +66,18 @@ pub(crate) trait Layer: Send + Sync + 'static {
     async fn run_ahead(&self, call: Call<'_>) -> Option<Result<Ahead, CommandError>> {
         let _ = call;
         None
+    }
+
+    /// Takes the lock of a key; nothing if others have held it for `wait`. Cancel safe.
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<LockGuard>, CommandError> {
+        let _ = (key, lease, wait);
+        let text = format!("a node of `rs2p {}` has no locks: they need `rs2p sync`", self.name());
+        Err(CommandError::new(ErrorKind::Unsupported, text))
     }
 
     /// Why data cannot be written to the disk at the moment, if it cannot.

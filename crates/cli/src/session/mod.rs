@@ -13,6 +13,7 @@ mod entry;
 mod error_kind;
 mod heartbeat;
 mod help;
+mod hold;
 mod host;
 mod input;
 mod layer;
@@ -38,17 +39,22 @@ use crate::settings::NodeOptions;
 use client::{Client, End, Kind};
 use host::Entry;
 
-pub(crate) use client::{CANCEL, CANDIDATES, LOCK, RECORDS, WAIT, WATCH};
+pub(crate) use client::{CANCEL, CANDIDATES, RECORDS, WAIT, WATCH};
 pub(crate) use editor::{Editor, Terminal};
 pub(crate) use error_kind::ErrorKind;
 pub(crate) use heartbeat::HEARTBEAT;
+pub(crate) use hold::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 pub(crate) use host::{Host, STOP_FAILED};
 pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as read_input};
 pub(crate) use layer::{Ahead, Call, CommandError, CommandSpec, Completes, Layer, event};
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
+#[cfg(windows)]
+pub(crate) use signals::Signal;
 pub(crate) use signals::Signals;
+#[cfg(unix)]
+pub(crate) use signals::ignored_signals;
 
 /// What a session needs to know beside its node.
 #[derive(Clone, Debug)]
@@ -241,7 +247,7 @@ impl Session<'_> {
         limit: Option<Duration>,
     ) -> Result<(), Failure> {
         let orderly = async {
-            let closed = self.host.layer.close().await;
+            let closed = self.host.close().await;
             if let Some(reason) = closed.as_ref().err().and_then(Failure::text) {
                 // The node's own exit status reports it, too.
                 let _ = timeout(LAST_WORDS, self.host.report_failed_stop(reason)).await;

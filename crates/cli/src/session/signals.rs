@@ -55,11 +55,16 @@ impl Signals {
 /// would undo that. Where the system does not say so, the signal keeps its ordinary effect.
 #[cfg(unix)]
 fn ignores_hang_up() -> bool {
+    // SIGHUP is number 1, which is the lowest bit.
+    ignored_signals().is_none_or(|mask| mask & 1 != 0)
+}
+
+/// The signals that this process ignores, a bit for each; nothing where the system does not say.
+#[cfg(unix)]
+pub(crate) fn ignored_signals() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // SIGHUP is number 1, which is the lowest bit.
-    ignored.is_none_or(|mask| mask & 1 != 0)
+    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
 }
 
 #[cfg(windows)]

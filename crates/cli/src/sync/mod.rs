@@ -7,19 +7,23 @@ mod transfer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_mesh::AnyEvent;
 use rs2p_store::StoreError;
-use rs2p_sync::{Replica, SyncEvent, SyncSocket, SyncStartError};
+use rs2p_sync::{LockError, LockGuard, Replica, SyncEvent, SyncSocket, SyncStartError};
 
 use tokio::sync::watch;
 
+use crate::classify::Classify as _;
 use crate::dictionary;
 use crate::failure::Failure;
 use crate::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
-use crate::session::{self, Ahead, Call, CommandError, CommandSpec, Completes, Layer, Output};
+use crate::session::{
+    self, Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, Layer, Output,
+};
 use crate::settings::{Lease, SyncOptions};
 
 pub(crate) fn run(options: &SyncOptions) -> Result<(), Failure> {
@@ -127,6 +131,31 @@ impl Layer for SyncNode {
 
     async fn run_ahead(&self, call: Call<'_>) -> Option<Result<Ahead, CommandError>> {
         self.write_ahead(call).await
+    }
+
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<LockGuard>, CommandError> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(|error| match error {
+            LockError::NoLeases => {
+                let text =
+                    "a network without leases has no locks: start its nodes without --no-leasing";
+                CommandError::new(ErrorKind::Failed, text)
+            }
+            LockError::NotJoined(_) | LockError::Stopped(_) => {
+                CommandError::new(ErrorKind::Unreachable, error.to_string())
+            }
+            LockError::Write(error) => error.classified(),
+            LockError::TooManyWaiters => CommandError::new(ErrorKind::Full, error.to_string()),
+            error => CommandError::new(ErrorKind::Failed, error.to_string()),
+        })
     }
 
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {

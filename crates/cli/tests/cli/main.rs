@@ -13,6 +13,8 @@ mod inspect;
 mod kad;
 mod key_files;
 mod limits;
+#[cfg(unix)]
+mod lock;
 #[cfg(target_os = "linux")]
 mod manual;
 #[cfg(target_os = "linux")]

@@ -1,0 +1,166 @@
+//! `rs2p lock`: one command at a time, and none that outlives its lock.
+
+mod faults;
+#[cfg(target_os = "linux")]
+mod long;
+#[cfg(target_os = "linux")]
+mod processes;
+mod protocol;
+#[cfg(target_os = "linux")]
+mod terminal;
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::node::{DEADLINE, Node};
+
+/// `rs2p lock job` with a shell script. Dropping it kills the process that was started.
+struct Holder {
+    child: Child,
+    lines: mpsc::Receiver<String>,
+}
+
+impl Holder {
+    fn start(node: &Node, options: &[&str], script: &str) -> Self {
+        Self::spawn(
+            node.command(&[&["lock", "job"], options, &["--", "sh", "-c", script]].concat()),
+        )
+    }
+
+    fn spawn(mut command: Command) -> Self {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.process_group(0).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let (printed, lines) = mpsc::channel();
+        std::thread::spawn(move || output.lines().try_for_each(|it| printed.send(it.unwrap())));
+        Self { child, lines }
+    }
+
+    /// The next line of output; nothing once all processes that could print one have ended.
+    fn next(&self) -> Option<String> {
+        match self.lines.recv_timeout(DEADLINE) {
+            Ok(line) => Some(line),
+            Err(RecvTimeoutError::Disconnected) => None,
+            Err(RecvTimeoutError::Timeout) => panic!("the command neither prints nor ends"),
+        }
+    }
+
+    fn line(&self) -> String {
+        self.next().unwrap()
+    }
+
+    /// A process id that the script prints.
+    fn process(&self) -> Pid {
+        Pid::from_raw(self.line().parse().unwrap())
+    }
+
+    fn press_enter(&mut self) {
+        self.child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
+    }
+
+    fn id(&self) -> Pid {
+        Pid::from_raw(self.child.id().cast_signed())
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill(self.id(), signal).unwrap();
+    }
+
+    /// Waits until all processes have ended: exit status, remaining output, and standard error.
+    fn end(mut self) -> (Option<i32>, Vec<String>, String) {
+        let lines = std::iter::from_fn(|| self.next()).collect();
+        let mut errors = String::new();
+        self.child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
+        (self.child.wait().unwrap().code(), lines, errors)
+    }
+
+    fn status(self) -> Option<i32> {
+        self.end().0
+    }
+}
+
+impl Drop for Holder {
+    fn drop(&mut self) {
+        // It has ended, or it has to.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// The exit status of a single attempt to take the lock.
+fn try_lock(node: &Node) -> Option<i32> {
+    Holder::start(node, &["--wait", "0s"], "true").status()
+}
+
+/// Waits for the lock, and fails if a process of the previous holder still exists then.
+fn successor(node: &Node, previous: Pid) -> Holder {
+    Holder::start(node, &[], &format!("! kill -0 {previous}"))
+}
+
+#[test]
+fn exit_statuses_are_those_of_a_shell_and_each_releases_the_lock() {
+    let node = Node::start_sync(&[]);
+    let cases: [(&[&str], i32); 5] = [
+        (&["sh", "-c", "exit 42"], 42),
+        (&["sh", "-c", "kill -KILL $$"], 137),
+        (&["./missing"], 127),
+        (&["/"], 126),
+        (&["true"], 0),
+    ];
+    for (command, expected) in cases {
+        let lock = node.command(&[&["lock", "job", "--wait", "0s", "--"], command].concat());
+        let (status, _, errors) = Holder::spawn(lock).end();
+        assert_eq!(status, Some(expected), "{command:?}: {errors}");
+        assert_eq!(errors.contains("cannot run"), matches!(expected, 126 | 127), "{errors}");
+    }
+}
+
+#[test]
+fn holders_on_all_nodes_get_rising_tokens() {
+    let (one, two) = Node::sync_pair();
+    let token = |node| Holder::start(node, &[], "echo $RS2P_LOCK_TOKEN").line().parse().unwrap();
+    let tokens: [u64; 4] = [&one, &one, &two, &one].map(token);
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+}
+
+#[test]
+fn a_bounded_wait_for_a_held_lock_ends_with_status_7() {
+    let (one, two) = Node::sync_pair();
+    let mut holder = Holder::start(&one, &[], "echo held; read line");
+    holder.line();
+    assert_eq!([&one, &two].map(try_lock), [Some(7); 2]);
+    let (status, lines, errors) = Holder::start(&two, &["--wait", "50ms"], "echo ran").end();
+    assert_eq!((status, lines.len()), (Some(7), 0));
+    assert!(errors.contains("not free within 50ms"), "{errors}");
+    holder.press_enter();
+    assert_eq!(holder.status(), Some(0));
+    assert_eq!(try_lock(&one), Some(0));
+}
+
+#[test]
+fn the_command_can_write_its_key_and_take_another_lock() {
+    let mut node = Node::start_sync(&[]);
+    node.ask("set job old");
+    let rs2p = env!("CARGO_BIN_EXE_rs2p");
+    let script = format!("'{rs2p}' set job new && '{rs2p}' lock other -- echo inner");
+    assert_eq!(
+        Holder::start(&node, &[], &script).end(),
+        (Some(0), vec!["inner".into()], "".into())
+    );
+    assert_eq!(node.ask("get job")["value"], "new");
+}
+
+#[test]
+fn a_node_without_locks_names_the_remedy() {
+    for (node, remedy) in
+        [(Node::start(&[]), "rs2p sync"), (Node::start_sync(&["--no-leasing"]), "--no-leasing")]
+    {
+        let (status, lines, errors) = Holder::start(&node, &[], "echo ran").end();
+        assert!(status != Some(0) && lines.is_empty() && errors.contains(remedy), "{errors}");
+    }
+}
