@@ -224,11 +224,12 @@ async fn items(dictionary: &dyn Dictionary, name: &str) -> Answer {
 async fn update(dictionary: &dyn Dictionary, words: &[String]) -> Answer {
     let (pairs, rest) = words.as_chunks();
     if let [key] = rest {
-        let text = format!("`{key}` has no value: update KEY VALUE KEY VALUE ...");
+        let text = format!("`{key:.64}` has no value: update KEY VALUE KEY VALUE ...");
         return Err(CommandError::new(ErrorKind::Usage, text));
     }
     // All of them first: a typing error shall not leave half of them behind.
-    let items = pairs.iter().map(|[key, value]| Ok((parse_key(key)?, words::value(value)?)));
+    let values = words::values(pairs.iter().map(|[_, value]| value))?;
+    let items = pairs.iter().zip(values).map(|([key, _], value)| Ok((parse_key(key)?, value)));
     let items = items.collect::<Result<Vec<_>, CommandError>>()?;
     let done = dictionary.remark(&format!("{} set", count_of_keys(items.len())));
     Ok(written(Output::reply("update"), &done, dictionary.update(items).await?))
@@ -236,7 +237,7 @@ async fn update(dictionary: &dyn Dictionary, words: &[String]) -> Answer {
 
 pub(crate) fn parse_key(word: &str) -> Result<Vec<u8>, CommandError> {
     key::parse(word).map_err(|reason| {
-        CommandError::new(ErrorKind::Usage, format!("the key `{word}`: {reason}"))
+        CommandError::new(ErrorKind::Usage, format!("the key `{word:.64}`: {reason}"))
     })
 }
 

@@ -1,6 +1,6 @@
 //! `rs2p inspect`: one thing taken apart, as one JSON object.
 
-use std::io::{self, Read as _};
+use std::io;
 
 use rs2p_base::NetworkId;
 use rs2p_chord::Table;
@@ -84,12 +84,12 @@ fn positions(key: &[u8]) -> Json {
 }
 
 fn read_standard_input() -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = io::stdin().read_to_string(&mut text);
-    read.map_err(|error| Failure::Failed(format!("standard input: {error}")))?;
-    Ok(text)
+    let read = crate::text::read(io::stdin(), MAX_INPUT);
+    Ok(read.map_err(|error| Failure::Failed(format!("standard input: {error}")))?.text)
 }
 
+/// The largest frame, with three characters for each byte.
+const MAX_INPUT: usize = 49 << 20;
 /// Bytes of a frame's length header.
 const LENGTH: usize = 4;
 /// Bytes before a frame's body: length header and digest.

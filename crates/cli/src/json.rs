@@ -1,17 +1,36 @@
 //! MessagePack values as JSON, and back.
 //!
-//! `str` is a string and `bin` is `{"bin":"<hex>"}`. Keys of maps have to be strings in JSON: text
-//! and UTF-8 `bin` stand as they are, any other key as its JSON text. What MessagePack has and JSON
-//! lacks: extensions are `{"ext":{"type":N,"data":"<hex>"}}`, and a float that is not a
-//! finite number is `null`.
+//! `str` is a string, `bin` is `{"bin":"<hex>"}`, and an extension is
+//! `{"ext":{"type":N,"data":"<hex>"}}`. Keys of maps have to be strings in JSON: text and UTF-8 `bin`
+//! stand as they are, any other key as its JSON text. A float that is not finite is
+//! `{"$f64":"<bits>"}`, and a map that an object would distort is `{"$map":[[KEY,VALUE],..]}`.
 
-use rs2p_wire::{Limits, Value};
-use serde::Deserialize as _;
-use serde::de::Error as _;
-use serde_json::{Map, Value as Json, json};
+mod escapes;
+mod read;
 
-/// The only key of an object that stands for binary.
-const BIN: &str = "bin";
+use rs2p_wire::Value;
+use serde_json::{Value as Json, json};
+
+pub(crate) use read::{Reader, reason};
+
+/// Where JSON comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    /// A command, which has the forms of an answer.
+    Command,
+    /// An export file, in which every value keeps its type.
+    Export,
+}
+
+/// The only keys of objects that stand for something else.
+pub(crate) const BIN: &str = "bin";
+pub(crate) const EXT: &str = "ext";
+pub(crate) const F32: &str = "$f32";
+pub(crate) const F64: &str = "$f64";
+pub(crate) const MAP: &str = "$map";
+
+/// Bytes of a value: no message holds more.
+pub(crate) const MAX_VALUE: usize = 16 << 20;
 
 /// A value as a script wants it: text without quotes, binary as it is, all else as JSON. Text ends
 /// with the end of a line.
@@ -35,6 +54,19 @@ pub(crate) fn to_line(json: &Json) -> String {
     }
 }
 
+/// A value that nobody has asked for, so short that it does not drive all else off the screen.
+pub(crate) fn to_short_text(value: &Value) -> String {
+    /// Characters that are shown.
+    const SHOWN: usize = 300;
+    let mut text = from_value(value).to_string();
+    if let Some((end, _)) = text.char_indices().nth(SHOWN) {
+        let length = text.len();
+        text.truncate(end);
+        text += &format!("… ({length} B)");
+    }
+    text
+}
+
 pub(crate) fn from_value(value: &Value) -> Json {
     match value {
         Value::Nil => Json::Null,
@@ -43,20 +75,33 @@ pub(crate) fn from_value(value: &Value) -> Json {
             (Some(number), _) => number.into(),
             (None, number) => number.into(),
         },
+        Value::F32(number) if !number.is_finite() => {
+            json!({ F32: hex::encode(number.to_be_bytes()) })
+        }
+        Value::F64(number) if !number.is_finite() => {
+            json!({ F64: hex::encode(number.to_be_bytes()) })
+        }
         Value::F32(number) => f64::from(*number).into(),
         Value::F64(number) => (*number).into(),
         Value::String(text) => String::from_utf8_lossy(text.as_bytes()).into(),
         Value::Binary(bytes) => json!({ BIN: hex::encode(bytes) }),
         Value::Array(values) => from_values(values),
+        Value::Map(pairs) if escapes::needs_pairs(pairs) => from_pairs(pairs, from_value),
         Value::Map(pairs) => {
             pairs.iter().map(|(key, value)| (key_text(key), from_value(value))).collect()
         }
-        Value::Ext(kind, data) => json!({ "ext": { "type": kind, "data": hex::encode(data) } }),
+        Value::Ext(kind, data) => json!({ EXT: { "type": kind, "data": hex::encode(data) } }),
     }
 }
 
 pub(crate) fn from_values(values: &[Value]) -> Json {
     values.iter().map(from_value).collect()
+}
+
+/// A map as a list of pairs.
+pub(crate) fn from_pairs(pairs: &[(Value, Value)], convert: fn(&Value) -> Json) -> Json {
+    let pair = |(key, value): &(Value, Value)| Json::from([convert(key), convert(value)]);
+    Json::from_iter([(MAP, pairs.iter().map(pair).collect::<Json>())])
 }
 
 fn key_text(key: &Value) -> String {
@@ -66,102 +111,74 @@ fn key_text(key: &Value) -> String {
     from_value(key).to_string()
 }
 
-/// Parses what a user wrote. Refuses what a value cannot hold before it takes memory.
-pub(crate) fn parse(text: &str) -> Result<Json, serde_json::Error> {
-    check_size(text).map_err(serde_json::Error::custom)?;
-    let mut parser = serde_json::Deserializer::from_str(text);
-    parser.disable_recursion_limit();
-    let json = Json::deserialize(&mut parser)?;
-    parser.end().map(|()| json)
-}
-
-/// Checks depth, number of items and integers. serde_json would turn a large integer into a float.
-fn check_size(text: &str) -> Result<(), String> {
-    let Limits { depth: max_depth, items: max_items, .. } = Limits::default();
-    let (bytes, mut at, mut depth, mut items) = (text.as_bytes(), 0, 0_u16, 0);
-    while let Some(byte) = bytes.get(at) {
-        let start = at;
-        at += 1;
-        match byte {
-            b'"' => {
-                while let Some(byte) = bytes.get(at).filter(|byte| **byte != b'"') {
-                    at += 1 + usize::from(*byte == b'\\');
-                }
-                at += 1;
-            }
-            b'-' | b'0'..=b'9' => {
-                let is_part = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
-                at += bytes[at..].iter().take_while(|byte| is_part(byte)).count();
-                let number = &text[start..at];
-                let is_integer =
-                    number.len() > 1 && number.bytes().skip(1).all(|it| it.is_ascii_digit());
-                if is_integer && number.parse::<u64>().is_err() && number.parse::<i64>().is_err() {
-                    return Err(format!(
-                        "the integer {number:.40} does not fit into 64 bits: write it as a string, \
-                         or add .0 for a float"
-                    ));
-                }
-            }
-            b'[' | b'{' => (depth, items) = (depth + 1, items + 1),
-            b']' | b'}' => depth = depth.saturating_sub(1),
-            b',' => items += 1,
-            _ => {}
-        }
-        // In an export, one map can take three levels, and one value up to three items.
-        if depth > 3 * (max_depth + 1) {
-            return Err(format!("the value is nested deeper than {max_depth} levels"));
-        }
-        if items > 3 * max_items {
-            return Err(format!("the value has more than {max_items} items"));
-        }
-    }
-    Ok(())
-}
-
-/// The other way: binary and extensions have the forms above, everything else is as it looks.
-pub(crate) fn to_value(json: &Json) -> Result<Value, String> {
-    Ok(match json {
-        Json::Null => Value::Nil,
-        Json::Bool(boolean) => (*boolean).into(),
-        Json::Number(number) => match (number.as_u64(), number.as_i64()) {
-            (Some(number), _) => number.into(),
-            (None, Some(number)) => number.into(),
-            _ => number.as_f64().map_or(Value::Nil, Value::from),
-        },
-        Json::String(text) => text.as_str().into(),
-        Json::Array(values) => Value::Array(values.iter().map(to_value).collect::<Result<_, _>>()?),
-        Json::Object(map) => match tagged(map) {
-            Some(value) => value?,
-            None => Value::Map(
-                map.iter()
-                    .map(|(key, value)| Ok((key.as_str().into(), to_value(value)?)))
-                    .collect::<Result<_, String>>()?,
-            ),
-        },
-    })
-}
-
-/// The binary or the extension that an object stands for; `None` if it is an ordinary map.
-pub(crate) fn tagged(map: &Map<String, Json>) -> Option<Result<Value, String>> {
-    match map.iter().next().filter(|_| map.len() == 1)? {
-        (key, Json::String(hex)) if key == BIN => {
-            Some(hex::decode(hex).map(Value::Binary).map_err(|error| {
-                format!(
-                    "{{\"{BIN}\":\"{hex:.64}\"}} stands for binary, but is not hexadecimal: {error}"
-                )
-            }))
-        }
-        (key, Json::Object(fields)) if key == "ext" && fields.len() == 2 => {
-            let kind = fields.get("type")?.as_i64()?.try_into().ok()?;
-            Some(Ok(Value::Ext(kind, hex::decode(fields.get("data")?.as_str()?).ok()?)))
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
+
+    fn parse(text: &str) -> Result<Value, serde_json::Error> {
+        Reader::new(Dialect::Command).parse(text)
+    }
+
+    /// Values with text keys and 64-bit floats, many of which resemble an escape.
+    fn values() -> impl Strategy<Value = Value> {
+        let names = [BIN, EXT, F32, F64, MAP, MAP, "type", "data"];
+        let name = prop::sample::select(names.to_vec()).prop_map(Value::from);
+        let texts = ["", "00", "7fc00000", "3f000000", "7ff0000000000000"];
+        let leaf = prop_oneof![
+            Just(Value::Nil),
+            any::<u64>().prop_map(Value::from),
+            any::<i64>().prop_map(Value::from),
+            any::<i8>().prop_map(Value::from),
+            (prop::num::f64::ANY | prop::num::f64::SIGNALING_NAN).prop_map(Value::from),
+            Just(f32::NAN.into()),
+            prop::sample::select(texts.to_vec()).prop_map(Value::from),
+            vec(any::<u8>(), 0..4).prop_map(Value::Binary),
+            (any::<i8>(), vec(any::<u8>(), 0..4)).prop_map(|(kind, data)| Value::Ext(kind, data)),
+        ];
+        leaf.prop_recursive(4, 32, 3, move |inner| {
+            let pairs = vec((name.clone(), inner.clone()), 0..3);
+            let list = |pairs: Vec<(Value, Value)>| {
+                let list = pairs.into_iter().map(|(key, value)| Value::Array(vec![key, value]));
+                Value::Map(vec![(MAP.into(), list.collect())])
+            };
+            prop_oneof![
+                vec(inner, 0..3).prop_map(Value::Array),
+                pairs.clone().prop_map(Value::Map),
+                pairs.prop_map(list),
+            ]
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn what_an_answer_shows_can_be_set_again_bit_by_bit(value in values()) {
+            let text = from_value(&value).to_string();
+            // As bytes, because NaN differs from itself, and 0.0 equals -0.0.
+            let bytes = |value| rs2p_wire::write_values(&[value]);
+            prop_assert_eq!(bytes(parse(&text).unwrap()), bytes(value), "{}", text);
+        }
+    }
+
+    #[test]
+    fn objects_that_resemble_an_escape_come_back_as_they_were_written() {
+        for text in [
+            r#"{"$f32":0.5}"#,
+            r#"{"$f64":"3ff0000000000000"}"#,
+            r#"{"$map":[["a",1]]}"#,
+            r#"{"$map":7}"#,
+            r#"{"$map":[["bin","00"]]}"#,
+            r#"{"$map":[[1,"a"],["1","b"]]}"#,
+            r#"{"$map":[["$map",[["bin","00"]]]]}"#,
+            r#"{"ext":{"type":300,"data":"00"}}"#,
+            "-0.0",
+        ] {
+            same(parse(text).unwrap(), text);
+        }
+        same(parse(r#"{"$map":[["bin","/usr/bin"]]}"#).unwrap(), r#"{"bin":"/usr/bin"}"#);
+    }
 
     fn same(value: Value, text: &str) {
         assert_eq!(from_value(&value).to_string(), text);
@@ -170,7 +187,7 @@ mod tests {
     #[test]
     fn what_json_has_goes_both_ways() {
         let text = r#"{"a":[null,true,-1,18446744073709551615,1.5,"x",{"bin":"00ff"}],"bin":{}}"#;
-        let value = to_value(&serde_json::from_str(text).unwrap()).unwrap();
+        let value = parse(text).unwrap();
         assert_eq!(value["a"][6], Value::Binary(vec![0, 255]));
         same(value, text);
     }
@@ -188,25 +205,28 @@ mod tests {
     #[test]
     fn what_json_lacks_has_a_form_of_its_own() {
         same(Value::Ext(-1, vec![1, 2]), r#"{"ext":{"type":-1,"data":"0102"}}"#);
-        same(Value::F64(f64::NAN), "null");
+        same(Value::F64(f64::INFINITY), r#"{"$f64":"7ff0000000000000"}"#);
         same(Value::F32(0.5), "0.5");
     }
 
     #[test]
     fn what_is_parsed_is_kept_exactly_or_refused() {
         let text = r#"[94.52706955539223,-9223372036854775808,1e+30,"\"18446744073709551616",{"ext":{"type":-1,"data":"01"}}]"#;
-        let value = to_value(&parse(text).unwrap()).unwrap();
+        let value = parse(text).unwrap();
         assert_eq!(value[4], Value::Ext(-1, vec![1]));
         same(value, text);
         let refused = |text: &str| parse(text).unwrap_err().to_string();
         assert!(refused("[-9223372036854775809]").contains("64 bits"));
         assert!(refused(&"[".repeat(100_000)).contains("deeper"));
-        assert!(refused(&format!("[{}0]", "0,".repeat(3_000_000))).contains("items"));
+        assert!(refused(&format!("[{}0]", "0,".repeat(1_100_000))).contains("items"));
+        assert!(refused(r#"{"a":1,"a":2}"#).contains("twice"));
+        assert!(refused("1e-400").contains("too small"));
+        assert!(refused("1e400").contains("out of range"));
     }
 
     #[test]
     fn binary_that_is_no_hexadecimal_is_refused() {
-        let error = to_value(&json!([{ "bin": "0g" }])).unwrap_err();
+        let error = parse(r#"[{"bin":"0g"}]"#).unwrap_err().to_string();
         assert!(error.contains("0g") && error.contains("hexadecimal"), "{error}");
     }
 }

@@ -9,8 +9,14 @@ use crate::{json, words};
 /// What begins a key that is typed as bytes.
 const HEX: &str = "hex:";
 
+/// Bytes of a typed key, far more than any node accepts.
+const MAX_WORD: usize = 1 << 20;
+
 /// The bytes of a key that was typed.
 pub(crate) fn parse(word: &str) -> Result<Vec<u8>, String> {
+    if word.len() > MAX_WORD {
+        return Err(format!("it is over the limit of {MAX_WORD} bytes"));
+    }
     word.strip_prefix(HEX).map_or_else(|| Ok(word.into()), from_hex)
 }
 

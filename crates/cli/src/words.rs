@@ -1,11 +1,13 @@
 //! Command lines of a session: words as in a shell, values as in JSON.
 
+use std::fmt;
+
 use rs2p_wire::Value;
-use serde_json::Value as Json;
+use serde::de::{Deserializer as _, SeqAccess, Visitor};
 use thiserror::Error;
 
-use crate::json;
-use crate::session::CommandSpec;
+use crate::json::{self, Dialect, MAX_VALUE, Reader};
+use crate::session::{CommandError, CommandSpec, ErrorKind};
 
 /// Splits a line into words as a POSIX shell does, without what a shell would expand.
 ///
@@ -17,6 +19,9 @@ pub(crate) fn split(line: &str) -> Result<Vec<String>, WordError> {
     let mut word: Option<String> = None;
     let mut characters = line.chars().zip(1..).peekable();
     while let Some((character, column)) = characters.next() {
+        if words.len() > MAX_WORDS {
+            return Err(WordError::TooMany);
+        }
         match character {
             space if space.is_whitespace() => words.extend(word.take()),
             '\'' => {
@@ -59,14 +64,17 @@ pub(crate) fn split(line: &str) -> Result<Vec<String>, WordError> {
 /// The words of a command line, its name first.
 ///
 /// A line that begins with `[` is a JSON array of words, for programs that do not want to quote. At a
-/// terminal the text of a message needs no quotes either: `send it's me`.
+/// terminal the text of a message needs no quotes either: `send it's me`. A line that begins with `#`
+/// is a comment, and has no words.
 pub(crate) fn of_line(
     line: &str,
     is_terminal: bool,
     commands: &[&CommandSpec],
 ) -> Result<Vec<String>, WordError> {
-    if line.trim_start().starts_with('[') {
-        return serde_json::from_str(line).map_err(|error| WordError::Array { error });
+    match line.trim_start().chars().next() {
+        Some('#') => return Ok(Vec::new()),
+        Some('[') => return of_array(line).map_err(|error| WordError::Array { error }),
+        _ => {}
     }
     let (name, text) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
     let is_text = commands.iter().any(|spec| spec.name == name && spec.takes_text);
@@ -81,6 +89,33 @@ pub(crate) fn of_line(
         *name = (*meant).to_owned();
     }
     Ok(words)
+}
+
+fn of_array(line: &str) -> Result<Vec<String>, serde_json::Error> {
+    struct Words;
+
+    impl<'de> Visitor<'de> for Words {
+        type Value = Vec<String>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an array of strings")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Vec<String>, A::Error> {
+            let mut words = Vec::new();
+            while let Some(word) = array.next_element()? {
+                if words.len() == MAX_WORDS {
+                    return Err(serde::de::Error::custom(WordError::TooMany));
+                }
+                words.push(word);
+            }
+            Ok(words)
+        }
+    }
+
+    let mut parser = serde_json::Deserializer::from_str(line);
+    let words = parser.deserialize_seq(Words)?;
+    parser.end().map(|()| words)
 }
 
 /// Splits text at white space. A word is quoted only if a quote begins it and one ends it.
@@ -123,29 +158,45 @@ pub(crate) fn quote(word: &str) -> String {
 }
 
 /// A value as the user writes one: text, or with a leading `json:` any JSON value.
-pub(crate) fn value(word: &str) -> Result<Value, WordError> {
-    let Some(text) = word.strip_prefix(JSON) else { return Ok(word.into()) };
-    to_value(&parse(word, text)?)
+pub(crate) fn value(word: &str) -> Result<Value, CommandError> {
+    read(&mut Reader::new(Dialect::Command), word)
+}
+
+/// The values of one command, which are limited together.
+pub(crate) fn values<'a>(
+    words: impl IntoIterator<Item = &'a String>,
+) -> Result<Vec<Value>, CommandError> {
+    let mut reader = Reader::new(Dialect::Command);
+    words.into_iter().map(|word| read(&mut reader, word)).collect()
 }
 
 /// A JSON object as the user writes one where nothing else makes sense: its entries.
-pub(crate) fn entries(word: &str) -> Result<Vec<(Value, Value)>, WordError> {
-    let parsed = parse(word, word.strip_prefix(JSON).unwrap_or(word))?;
-    let Json::Object(map) = parsed else {
-        return Err(WordError::NoObject { word: beginning(word) });
-    };
-    map.iter().map(|(key, value)| Ok((key.as_str().into(), to_value(value)?))).collect()
+pub(crate) fn entries(word: &str) -> Result<Vec<(Value, Value)>, CommandError> {
+    let text = word.strip_prefix(JSON).unwrap_or(word);
+    let mut reader = Reader::new(Dialect::Command);
+    match reader.parse_entries(text).map_err(|error| unparsed(&reader, word, error))? {
+        Value::Map(entries) => Ok(entries),
+        _ => Err(WordError::NoObject { word: beginning(word) }.into()),
+    }
 }
 
-fn parse(word: &str, text: &str) -> Result<Json, WordError> {
-    json::parse(text).map_err(|error| match error.is_data() {
-        true => WordError::Value { reason: error.to_string() },
-        false => WordError::Json { word: beginning(word), error },
-    })
+fn read(reader: &mut Reader, word: &str) -> Result<Value, CommandError> {
+    match word.strip_prefix(JSON) {
+        Some(text) => reader.parse(text).map_err(|error| unparsed(reader, word, error)),
+        None if word.len() <= MAX_VALUE => Ok(word.into()),
+        None => {
+            let reason = format!("the value is over the limit of {MAX_VALUE} bytes");
+            Err(CommandError::new(ErrorKind::TooLarge, reason))
+        }
+    }
 }
 
-fn to_value(json: &Json) -> Result<Value, WordError> {
-    json::to_value(json).map_err(|reason| WordError::Value { reason })
+fn unparsed(reader: &Reader, word: &str, error: serde_json::Error) -> CommandError {
+    if !error.is_data() {
+        return WordError::Json { word: beginning(word), error }.into();
+    }
+    let kind = if reader.is_over_limit() { ErrorKind::TooLarge } else { ErrorKind::Failed };
+    CommandError::new(kind, json::reason(&error))
 }
 
 fn beginning(word: &str) -> String {
@@ -154,6 +205,9 @@ fn beginning(word: &str) -> String {
 
 /// What begins a word that is JSON.
 const JSON: &str = "json:";
+
+/// Words of a line. Each costs memory, however short it is.
+const MAX_WORDS: usize = 500_000;
 
 /// Why a line makes no sense.
 #[derive(Debug, Error)]
@@ -174,8 +228,8 @@ pub(crate) enum WordError {
     NoObject { word: String },
     #[error("the line begins with [ and is no JSON array of strings: {error}")]
     Array { error: serde_json::Error },
-    #[error("{reason}")]
-    Value { reason: String },
+    #[error("the line has more than {MAX_WORDS} words: split the command")]
+    TooMany,
 }
 
 #[cfg(test)]
@@ -219,12 +273,43 @@ mod tests {
     }
 
     #[test]
+    fn a_line_that_begins_with_a_number_sign_is_a_comment() {
+        assert!(of_line("  # don't run this", false, &[]).unwrap().is_empty());
+        assert_eq!(of_line("send #1", false, &[]).unwrap(), ["send", "#1"]);
+    }
+
+    #[test]
+    fn words_are_counted_while_a_line_is_split() {
+        let array = format!("[{}\"\"]", "\"\",".repeat(MAX_WORDS));
+        for line in ["a ".repeat(MAX_WORDS + 2), array] {
+            assert!(of_line(&line, false, &[]).unwrap_err().to_string().contains("500000 words"));
+        }
+    }
+
+    #[test]
+    fn the_entries_of_a_delta_can_have_any_name() {
+        assert_eq!(entries(r#"{"bin":"00"}"#).unwrap(), [("bin".into(), "00".into())]);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_words_come_back_from_both_forms_of_a_line(
+            words in proptest::collection::vec("[ '\"\\\\$`#\t\na\u{a0}]{0,6}", 0..4),
+        ) {
+            let words = [vec!["set".to_owned()], words].concat();
+            for line in [join(&words), serde_json::json!(words).to_string()] {
+                assert_eq!(of_line(&line, false, &[]).unwrap(), words, "{line}");
+            }
+        }
+    }
+
+    #[test]
     fn a_value_is_text_or_json() {
         assert_eq!(value("12").unwrap(), Value::from("12"));
         assert_eq!(value("json:12").unwrap(), Value::from(12));
         assert_eq!(value("json:\"json:1\"").unwrap(), Value::from("json:1"));
         assert_eq!(value("json:{\"bin\":\"00ff\"}").unwrap(), Value::Binary(vec![0, 255]));
-        assert!(value("json:{a:1}").unwrap_err().to_string().contains("single ones"));
+        assert!(value("json:{a:1}").unwrap_err().text.contains("single ones"));
         assert!(value("json:").is_err());
     }
 }

@@ -124,7 +124,12 @@ impl User<'_> {
         let node = ["HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"]
             .into_iter()
             .fold(node, |node, variable| node.env(variable, &home));
-        expect(&node, &directory, "set colour green\nget colour\nquit\n", "green\n")
+        // Within the workspace, other crates turn on features that the program may lack: these
+        // values need those of serde_json for exact floats and for the order of fields.
+        let script = "set colour green\nget colour\nset x 'json:[94.52706955539223,\
+            {\"ext\":{\"type\":1,\"data\":\"00\"}}]'\nget x\nquit\n";
+        let printed = "green\n[94.52706955539223,{\"ext\":{\"type\":1,\"data\":\"00\"}}]\n";
+        expect(&node, &directory, script, printed)
     }
 
     /// Creates a program that depends on tokio and on `packages`.

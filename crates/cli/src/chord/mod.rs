@@ -102,10 +102,6 @@ impl Layer for ChordNode {
         "connect"
     }
 
-    fn reports_changes(&self) -> bool {
-        false
-    }
-
     fn note(&self) -> &'static str {
         "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
          leading json: any JSON value."

@@ -29,45 +29,12 @@ pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Failure
     finish(target, &answer?).and(printed)
 }
 
-/// Prints events until the node ends.
-pub(super) async fn watch(target: &Target, words: &[String]) -> Result<(), Failure> {
-    let mut node = target.connect().await?;
-    let reply = node.ask(words, |_| {}).await?;
-    if reply.kind().is_some() {
-        return finish(target, &reply);
-    }
-    while let Some(output) = node.next().await? {
-        let text = match (target.json, io::stdout().is_terminal()) {
-            (true, _) => output.to_json(),
-            (false, true) => match output.to_text(shows_colours(&io::stdout())) {
-                // The node's own writes have no text there.
-                text if text.is_empty() => printable(change(&output).trim_end()) + "\n",
-                text => text,
-            },
-            (false, false) => change(&output),
-        };
-        stdout::write(text)?;
-    }
-    Err(node.ended())
-}
-
 /// Ends a node, and waits until its process has let go of its files.
 pub(super) async fn stop(target: &Target) -> Result<(), Failure> {
     let mut node = target.connect().await?;
     let answer = node.ask(&["stop"], |_| {}).await?;
     node.wait_for_end().await?;
     finish(target, &answer)
-}
-
-/// A change for scripts: `set`, key and value, or `del` and the key, separated by tabs.
-fn change(output: &Output) -> String {
-    let key = output.get("key").map(crate::key::json_to_text);
-    let Some(key) = key else { return String::new() };
-    match (output.get("event").and_then(Json::as_str), output.get("value")) {
-        (Some("delete"), _) => format!("del\t{key}\n"),
-        (Some("update"), Some(value)) => format!("set\t{key}\t{}\n", crate::json::to_line(value)),
-        _ => String::new(),
-    }
 }
 
 /// Prints an answer, and turns a failed command into a failure of this program.

@@ -88,8 +88,8 @@ impl<R: Read> Iterator for Batches<R> {
 const RECORDS: usize = 1_024;
 const BYTES: usize = 256 << 10;
 
-/// Leaves room for the rest of the batch, and for the escapes of the command line.
-const LONGEST_LINE: usize = MAX_LINE * 5 / 8;
+/// Leaves room for the rest of the batch.
+const LONGEST_LINE: usize = MAX_LINE - 4 * BYTES;
 
 const TRUNCATED: &str = "the export is truncated, because its last line {\"export\":\"end\",..} is \
                          missing: export again, or delete its first line to import this part";

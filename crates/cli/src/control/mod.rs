@@ -17,7 +17,9 @@ mod prompt;
 mod search;
 mod server;
 mod socket;
+mod value;
 mod verbs;
+mod watch;
 
 pub(crate) use connection::Connection;
 pub(crate) use prompt::Prompted;

@@ -5,7 +5,8 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, Error, FromArgMatches, Subcommand};
 
-use super::verbs::{Target, path_word, value_word};
+use super::value::value_word;
+use super::verbs::{Target, path_word};
 use crate::failure::Failure;
 use crate::session::{CANCEL, CommandSpec, WAIT};
 use crate::transfer::{EXPORT_PAGE, IMPORT_LINES};

@@ -1,18 +1,18 @@
 //! The node's side of the control socket.
 
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use interprocess::local_socket::tokio::Listener;
 use interprocess::local_socket::traits::tokio::Listener as _;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
-use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::socket::SocketFile;
 use crate::home::Presence;
-use crate::session::{self, Host, Input, Inputs, Typed};
+use crate::session::{self, Host, Input, Inputs, MAX_LINE, Typed};
 
 /// Takes commands until it is dropped.
 pub(crate) struct Control {
@@ -66,20 +66,33 @@ async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc
 fn read(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -> Inputs {
     let (queue, typed) = mpsc::channel(1);
     tokio::spawn(async move {
-        let codec = LinesCodec::new_with_max_length(session::MAX_LINE);
-        let mut lines = FramedRead::new(reader, codec);
-        while let Some(line) = lines.next().await {
-            let (input, goes_on) = match line {
-                Ok(line) => (Input::Line(line), true),
-                Err(error) => (Input::Wrong(format!("the line cannot be read: {error}")), false),
-            };
-            if queue.send(Typed { input, done: None }).await.is_err() || !goes_on {
+        let mut reader = BufReader::new(reader);
+        // Lines can be long, so none is read before there is room for it.
+        while let Ok(room) = queue.reserve().await {
+            let Some(line) = next_line(&mut reader).await.transpose() else { break };
+            let goes_on = line.is_ok();
+            let wrong = |error| Input::Wrong(format!("the line cannot be read: {error}"));
+            room.send(Typed { input: line.map_or_else(wrong, Input::Line), done: None });
+            if !goes_on {
                 break;
             }
         }
         let _ = queue.send(Typed { input: Input::End, done: None }).await;
     });
     Inputs::new(typed)
+}
+
+/// The next line without its ending; `None` at the end.
+async fn next_line(reader: impl AsyncBufRead + Unpin) -> io::Result<Option<String>> {
+    let mut line = Vec::new();
+    if reader.take(MAX_LINE as u64 + 1).read_until(b'\n', &mut line).await? == 0 {
+        return Ok(None);
+    }
+    if line.pop_if(|byte| *byte == b'\n').is_none() && line.len() > MAX_LINE {
+        return Err(io::Error::other(format!("it is over the limit of {MAX_LINE} bytes")));
+    }
+    line.pop_if(|byte| *byte == b'\r');
+    String::from_utf8(line).map(Some).map_err(|_| io::Error::other("it is not UTF-8"))
 }
 
 impl Drop for Control {

@@ -1,14 +1,14 @@
 //! Commands to a running node, as they are typed in a shell.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
 
 use super::connection::Connection;
 use super::prompt::Prompted;
+use super::value::value_word;
+use super::watch;
 use super::{ask, attach, export, import, lock};
 use crate::failure::Failure;
 use crate::settings::{Lease, expiry, node_name, timeout};
@@ -207,13 +207,19 @@ Example:
     /// Print changes of keys as they happen (`rs2p sync`).
     #[command(after_help = "\
 In a pipe each line is `set`, the key and the value, or `del` and the key, separated by tabs.
+A slow reader can miss values in between, but never the last value of a key.
 
-Example:
-  rs2p watch config/ | while IFS=$'\\t' read -r change key value; do reload \"$key\"; done")]
+Examples:
+  rs2p watch config/ | while IFS=$'\\t' read -r change key value; do reload \"$key\"; done
+  rs2p watch config/ --current --reconnect --json
+
+Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
     Watch {
         /// Only keys that begin with this
         #[arg(default_value = "")]
         prefix: String,
+        #[command(flatten)]
+        options: watch::Options,
         #[command(flatten)]
         target: Target,
     },
@@ -371,8 +377,8 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
             return import::run(&target, &file, Flags { force, drop_expiry }).await;
         }
         Verb::Backup { file, target } => (target, vec!["backup".to_owned(), path_word(&file)?]),
-        Verb::Watch { prefix, target } => {
-            return ask::watch(&target, &["watch".to_owned(), prefix]).await;
+        Verb::Watch { prefix, options, target } => {
+            return watch::run(&target, &prefix, options).await;
         }
         Verb::Send { text, target } => (target, [vec!["send".to_owned()], text].concat()),
         Verb::Peers { target } => (target, vec!["peers".to_owned()]),
@@ -393,26 +399,6 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
         Verb::Prompted(command) => (command.target.clone(), command.words()?),
     };
     ask::ask(&target, &words).await
-}
-
-/// A value as the node reads it: what a file or standard input holds, byte by byte.
-pub(super) fn value_word(word: String) -> Result<String, Failure> {
-    let unreadable = |what: &str, error| Failure::Failed(format!("cannot read {what}: {error}"));
-    let bytes = if word == "-" {
-        let mut bytes = Vec::new();
-        let read = std::io::stdin().read_to_end(&mut bytes);
-        read.map_err(|error| unreadable("standard input", error))?;
-        bytes
-    } else if let Some(path) = word.strip_prefix('@') {
-        std::fs::read(path).map_err(|error| unreadable(path, error))?
-    } else {
-        return Ok(word);
-    };
-    let json = match String::from_utf8(bytes) {
-        Ok(text) => json!(text),
-        Err(error) => json!({ "bin": hex::encode(error.as_bytes()) }),
-    };
-    Ok(format!("json:{json}"))
 }
 
 /// A path as another process finds it.

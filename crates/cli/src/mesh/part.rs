@@ -233,7 +233,7 @@ impl MeshPart {
         &self,
         Call { name, words, .. }: Call<'_>,
     ) -> Result<Output, CommandError> {
-        let packets = || words.iter().map(|word| words::value(word)).collect::<Result<Vec<_>, _>>();
+        let packets = || words::values(words);
         match name {
             "connect" => self.connect(&words[0]).await,
             "peers" => self.peers(),

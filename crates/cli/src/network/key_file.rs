@@ -1,13 +1,13 @@
 //! Files with secrets: the key of a network, and that of its administrator.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use rs2p_base::{Identity, NetworkKey, NetworkKeyError};
 
 use crate::failure::Failure;
-use crate::words;
+use crate::{text, words};
 
 /// A key file that is being changed.
 pub(super) struct KeyFile<'a> {
@@ -83,7 +83,7 @@ pub(super) fn admin_path(key: &Path) -> PathBuf {
 /// Reads the key of the administrator, or says why it cannot.
 pub(super) fn read_admin(path: &Path) -> Result<Identity, String> {
     let text = read_text(path).map_err(|error| error.to_string())?;
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.split(['\n', '\r']).map(str::trim);
     let digits: String = lines.filter(|line| !line.starts_with('#')).collect();
     let secret = hex::decode(digits).ok().and_then(|secret| secret.try_into().ok());
     let admin = Identity::from_secret(secret.ok_or("it contains no secret key")?);
@@ -181,20 +181,9 @@ fn keep_owner(_: &Path, _: &File, _: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads UTF-8, or UTF-16 as Windows writes it. Other bytes can only be in comments.
+/// Bytes of other encodings can only be in comments.
 fn read_text(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(io::Error::other(format!("it is larger than {} MiB", MAX_BYTES >> 20)));
-    }
-    let unit = match bytes[..] {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return Ok(String::from_utf8_lossy(&bytes).into_owned()),
-    };
-    let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
-    Ok(String::from_utf16_lossy(&units))
+    Ok(text::read_file(path, MAX_BYTES)?.text)
 }
 
 fn directory_of(file: &Path) -> io::Result<File> {
@@ -209,4 +198,4 @@ fn beside(key: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Far more than the longest list of revocations takes.
-const MAX_BYTES: u64 = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;

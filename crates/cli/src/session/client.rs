@@ -22,6 +22,7 @@ use super::output::{Output, Style};
 use super::printer::{Format, Printer};
 use super::progress::Progress;
 use super::signals::{Signal, Signals};
+use super::watch::Subscription;
 use crate::{key, words};
 
 /// Runs commands one after the other: the next line is looked at when the one before has been
@@ -149,7 +150,7 @@ impl Client {
                     return end;
                 }
             }
-            match self.run_line(&line, inputs).await {
+            match self.run_line(line, inputs).await {
                 ControlFlow::Continue(()) => {}
                 ControlFlow::Break(end) => {
                     // The editor waits for this before it reads on, which it no longer shall.
@@ -167,10 +168,15 @@ impl Client {
         }
     }
 
-    async fn run_line(&mut self, line: &str, inputs: &mut Inputs) -> Flow {
+    async fn run_line(&mut self, mut line: String, inputs: &mut Inputs) -> Flow {
         let commands = self.host.layer.commands();
         let is_terminal = matches!(self.kind, Kind::Terminal(_));
-        let words = match words::of_line(line, is_terminal, &commands) {
+        let words = words::of_line(&line, is_terminal, &commands);
+        // Errors repeat only its beginning, and a long line would double the memory of the command.
+        line.truncate(line.floor_char_boundary(KEPT));
+        line.shrink_to_fit();
+        let line = &*line;
+        let words = match words {
             Ok(words) => words,
             Err(error) => {
                 let error = Output::error(&error.to_string(), ErrorKind::Usage, line);
@@ -250,17 +256,15 @@ impl Client {
                 let words = of.map(|of| self.host.layer.candidates(of, begun)).unwrap_or_default();
                 Ok(Output::reply(CANDIDATES).field("words", words))
             }
-            (WATCH, words @ ([] | [_])) => {
+            (WATCH, words) => {
                 // Events of earlier commands would come before their answers.
                 self.finish_answers().await?;
-                self.watch(words.first())
+                return self.watch(words, line).await;
             }
             (LOCK, [key]) => self.lock(key).await?,
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
-                let (name, words) = (name.clone(), words.to_vec());
-                let answer = async move { answer(&host, &name, &words, &progress).await };
-                self.attend(answer).await?
+                self.attend(answer(&host, name, words, &progress)).await?
             }
         };
         let output = answer.unwrap_or_else(|error| Output::error(&error.text, error.kind, line));
@@ -336,39 +340,24 @@ impl Client {
         Output::reply(CANCEL).field("cancelled", count).line([(Style::Faint, text)])
     }
 
-    /// Sends the changes of keys that begin so to this client; without a beginning, all events.
-    fn watch(&mut self, prefix: Option<&String>) -> Result<Output, CommandError> {
-        if prefix.is_some() && !self.host.layer.reports_changes() {
-            let text = "a DHT does not report changes of keys: poll with `get`, or use `rs2p sync`";
-            return Err(CommandError::new(ErrorKind::Usage, text));
-        }
-        let prefix = prefix.map(|word| key::parse(word)).transpose()?;
-        let (mut events, printer) = (self.host.events(), self.printer.clone());
+    /// Answers `watch`, and then sends another process what it has asked for.
+    async fn watch(&mut self, words: &[String], line: &str) -> Flow {
+        let host = self.host.clone();
+        let subscription = match self.attend(Subscription::open(&host, words)).await? {
+            Ok(subscription) => subscription,
+            Err(error) => {
+                self.reply(Output::error(&error.text, error.kind, line)).await;
+                return ControlFlow::Continue(());
+            }
+        };
         if matches!(self.kind, Kind::Process) {
-            self.watching.spawn(async move {
-                loop {
-                    let output = match events.recv().await {
-                        Ok(output) => output,
-                        Err(tokio::sync::broadcast::error::RecvError::Lagged(count)) => {
-                            Arc::new(Output::missed(count))
-                        }
-                        Err(_) => return,
-                    };
-                    let key = output.get("key").and_then(key::from_json);
-                    let is_wanted = match (&prefix, key) {
-                        (Some(prefix), Some(key)) => key.starts_with(prefix),
-                        (Some(_), None) => output.get("count").is_some(),
-                        (None, _) => true,
-                    };
-                    if is_wanted && !printer.print((*output).clone()).await {
-                        return;
-                    }
-                }
-            });
-            return Ok(Output::reply(WATCH));
+            self.reply(Output::reply(WATCH)).await;
+            self.watching.spawn(subscription.forward(host, self.printer.clone()));
+        } else {
+            let text = "changes are shown here as they happen".to_owned();
+            self.reply(Output::reply(WATCH).line([(Style::Faint, text)])).await;
         }
-        let text = "changes are shown here as they happen";
-        Ok(Output::reply(WATCH).line([(Style::Faint, text.to_owned())]))
+        ControlFlow::Continue(())
     }
 
     /// Keeps other processes on this machine from locking a key, until this client ends.
@@ -508,6 +497,9 @@ async fn answer(
 
 /// After so long a person is told what a command waits for.
 const NOTICEABLE: Duration = Duration::from_secs(1);
+
+/// Bytes of a command line that are kept for its error.
+const KEPT: usize = 32 << 10;
 
 /// Commands that may run before an earlier one is on the disk.
 const AHEAD: usize = 1_024;

@@ -1,9 +1,11 @@
 //! Lines of standard input.
 
-use std::io::{self, BufRead, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 use std::sync::mpsc as blocking;
 
 use tokio::sync::mpsc;
+
+use crate::text::{Lines, TextError};
 
 /// Something that was typed.
 pub(crate) struct Typed {
@@ -47,23 +49,26 @@ pub(crate) fn is_interactive() -> bool {
 
 /// Reads standard input in a thread of its own, which ends with the program.
 pub(crate) fn read() -> Inputs {
-    read_from(|| io::stdin().lock())
-}
-
-/// Reads lines in a thread of its own.
-fn read_from<R: BufRead>(open: impl FnOnce() -> R + Send + 'static) -> Inputs {
     let (queue, typed) = mpsc::channel(QUEUE);
     std::thread::spawn(move || {
-        let mut input = open();
+        let mut lines = Lines::of_script(io::stdin().lock(), MAX_LINE);
         loop {
-            let (input, goes_on) = match next_line(&mut input, MAX_LINE) {
-                Ok(Some(input)) => (input, true),
+            let (input, goes_on) = match lines.next() {
+                Ok(Some(line)) => (Input::Line(line), true),
                 Ok(None) => (Input::End, false),
-                Err(error) => {
+                Err(TextError::Io(error)) => {
                     (Input::Wrong(format!("standard input cannot be read: {error}")), false)
                 }
+                Err(TextError::Encoding(at)) => {
+                    let reason = format!(
+                        "the line is not UTF-8 from byte {at} on: save the script as UTF-8, and \
+                         write binary as json:{{\"bin\":\"<hex>\"}}"
+                    );
+                    (Input::Wrong(reason), true)
+                }
+                Err(error) => (Input::Wrong(error.to_string()), true),
             };
-            if queue.blocking_send(Typed { input, done: None }).is_err() || !goes_on {
+            if !pass_on(&queue, input) || !goes_on {
                 return;
             }
         }
@@ -71,41 +76,23 @@ fn read_from<R: BufRead>(open: impl FnOnce() -> R + Send + 'static) -> Inputs {
     Inputs(typed)
 }
 
-/// A line of at most `limit` bytes; of a longer one the rest is passed over.
-fn next_line(input: &mut impl BufRead, limit: usize) -> io::Result<Option<Input>> {
-    let mut line = Vec::new();
-    if input.by_ref().take(limit as u64).read_until(b'\n', &mut line)? == 0 {
-        return Ok(None);
+/// Queues a line; `false` if nobody takes any more. It waits until a long one has been dealt with,
+/// so that there is only one of them in memory.
+fn pass_on(queue: &mpsc::Sender<Typed>, input: Input) -> bool {
+    let is_long = matches!(&input, Input::Line(line) if line.len() > LONG_LINE);
+    let (done, wait) = is_long.then(blocking::channel).unzip();
+    let is_taken = queue.blocking_send(Typed { input, done }).is_ok();
+    if let Some(wait) = wait {
+        // It ends with an error when the sender is dropped.
+        let _ = wait.recv();
     }
-    if line.len() == limit && line.last() != Some(&b'\n') {
-        loop {
-            let buffer = input.fill_buf()?;
-            let end = buffer.iter().position(|byte| *byte == b'\n');
-            let length = end.map_or(buffer.len(), |end| end + 1);
-            input.consume(length);
-            if end.is_some() || length == 0 {
-                let reason = format!("the line is over the limit of {limit} bytes");
-                return Ok(Some(Input::Wrong(reason)));
-            }
-        }
-    }
-    while line.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
-        line.pop();
-    }
-    Ok(Some(match String::from_utf8(line) {
-        Ok(line) => Input::Line(line),
-        Err(error) => {
-            let at = error.utf8_error().valid_up_to();
-            let reason = format!(
-                "the line is not UTF-8 from byte {at} on: write binary as json:{{\"bin\":\"<hex>\"}}"
-            );
-            Input::Wrong(reason)
-        }
-    }))
+    is_taken
 }
 
 /// Lines that may wait to be dealt with.
 const QUEUE: usize = 16;
 
+const LONG_LINE: usize = 1 << 20;
+
 /// Bytes of a line: a message of 16 MiB in hexadecimal, with room to spare.
-pub(crate) const MAX_LINE: usize = 64 << 20;
+pub(crate) const MAX_LINE: usize = 34 << 20;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
 use rs2p_base::net::{NetProblem, RecvError};
-use rs2p_mesh::LockGuard;
+use rs2p_mesh::{LockGuard, WatchEvent};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 
@@ -30,9 +31,13 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// What `help` says of the words in its list.
     fn note(&self) -> &'static str;
 
-    /// Whether events report the changes of all keys, which `watch PREFIX` needs.
-    fn reports_changes(&self) -> bool {
-        true
+    /// The keys that begin with a prefix, and then their changes. The stream is read at the pace of
+    /// its reader. It contains the last value of every key, or `WatchEvent::Missed`.
+    async fn watch(&self, prefix: &[u8]) -> Result<Changes, CommandError> {
+        let _ = prefix;
+        let name = self.name();
+        let text = format!("a {name} node does not report changes of keys: use `rs2p sync`");
+        Err(CommandError::new(ErrorKind::Unsupported, text))
     }
 
     /// The table of commands, in the order in which they are listed.
@@ -98,6 +103,9 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// Stops the node in an orderly way. It fails when something is lost by that.
     async fn close(&self) -> Result<(), Failure>;
 }
+
+/// The events of a watch, until the node stops.
+pub(crate) type Changes = BoxStream<'static, WatchEvent>;
 
 /// A command that is done but for a wait, such as that for the disk.
 pub(crate) struct Ahead {

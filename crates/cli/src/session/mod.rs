@@ -22,6 +22,7 @@ mod output;
 mod printer;
 mod progress;
 mod signals;
+mod watch;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub(crate) use heartbeat::HEARTBEAT;
 pub(crate) use hold::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 pub(crate) use host::{Host, STOP_FAILED};
 pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as read_input};
-pub(crate) use layer::{Ahead, Call, CommandError, CommandSpec, Completes, Layer, event};
+pub(crate) use layer::{Ahead, Call, Changes, CommandError, CommandSpec, Completes, Layer, event};
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
@@ -55,6 +56,7 @@ pub(crate) use signals::Signal;
 pub(crate) use signals::Signals;
 #[cfg(unix)]
 pub(crate) use signals::ignored_signals;
+pub(crate) use watch::{CURRENT, deleted};
 
 /// What a session needs to know beside its node.
 #[derive(Clone, Debug)]

@@ -197,6 +197,16 @@ impl Printer {
         }
     }
 
+    /// Queues an event for another process; `false` when nobody reads any more. The larger it is, the
+    /// shorter the queue has to be first, so that a slow reader costs a few megabytes.
+    pub(super) async fn print_paced(&self, event: &Output) -> bool {
+        let Some(queue) = self.queue() else { return false };
+        let Some(Line::Text(text)) = self.line(event) else { return true };
+        let ahead = (PACED_BYTES / text.len().max(1)).min(QUEUE / 2);
+        let Ok(mut permits) = queue.reserve_many(QUEUE - ahead).await else { return false };
+        permits.next().map(|permit| permit.send(Line::Text(text))).is_some()
+    }
+
     /// The first command that has failed, or the first gap in the events.
     pub(crate) fn failure(&self) -> Option<Failure> {
         self.failure.get().map(|(kind, text)| Failure::command(*kind, text.as_deref()))
@@ -305,6 +315,9 @@ pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     stream.is_terminal() && !says_no("NO_COLOR") && !is_dumb
 }
+
+/// Bytes that may wait before a paced event, if all lines are as long as it is.
+const PACED_BYTES: usize = 256 << 10;
 
 /// Lines that may wait to be written.
 const QUEUE: usize = 1_024;

@@ -2,15 +2,15 @@
 //! a table for one command.
 
 use std::ffi::OsString;
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Arg, Command, Error};
+use clap::{Arg, Command, Error, value_parser};
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::{CONFIG, Setting, Source, wrong};
+use crate::text::{self, Text};
 
 /// What the file sets for the command `name`: in its own table, and at the top. All else in the file
 /// is checked, too.
@@ -41,16 +41,12 @@ pub(super) fn read(
 
 fn text(path: &Path) -> Result<String, Error> {
     let shown = path.display();
-    let bytes = fs::read(path)
+    let Text { text, invalid_line } = text::read_file(path, MAX_BYTES)
         .map_err(|error| wrong(format!("cannot read the configuration file {shown}: {error}")))?;
-    if bytes.contains(&0) {
-        return Err(wrong(format!("{shown} is not UTF-8 but UTF-16 or binary: save it as UTF-8")));
+    if let Some(line) = invalid_line {
+        return Err(wrong(format!("{shown}:{line}: this is not UTF-8: save the file as UTF-8")));
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = error.as_bytes().iter().take(error.utf8_error().valid_up_to());
-        let line = valid.filter(|&&byte| byte == b'\n').count() + 1;
-        wrong(format!("{shown}:{line}: this is not UTF-8: save the file as UTF-8"))
-    })
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 struct File<'a> {
@@ -109,14 +105,28 @@ impl<'a> File<'a> {
     ) -> Result<Setting, Error> {
         let place = self.place(key);
         let arg = find(command, key).ok_or_else(|| unknown(&place, command, key.get_ref()))?;
-        let values = match value.get_ref() {
+        let values: Option<Vec<_>> = match value.get_ref() {
             DeValue::Array(list) => list.iter().map(|value| typed(value.get_ref())).collect(),
             value => typed(value).map(|value| vec![value]),
         };
         let values = values.ok_or_else(|| {
             wrong(format!("{place}: expected text, a whole number, true, false, or a list of them"))
         })?;
+        let is_path = arg.get_value_parser().type_id() == value_parser!(PathBuf).type_id()
+            || arg.get_id() == "share";
+        let locate =
+            |value: OsString| if is_path { self.locate(value.into()).into() } else { value };
+        let values = values.into_iter().map(locate).collect();
         Setting::new(command, arg, values, (source, place))
+    }
+
+    /// A relative path starts at the directory of this file if it, or else its directory, exists only
+    /// there. All others start at the working directory, on which services rely.
+    fn locate(&self, path: PathBuf) -> PathBuf {
+        let base = self.path.parent().unwrap_or(self.path);
+        let is_here = |part: &Path| part.as_os_str().is_empty() || part.exists();
+        let mut absent = path.ancestors().take(2).take_while(|part| !is_here(part));
+        if absent.any(|part| base.join(part).exists()) { base.join(&path) } else { path.clone() }
     }
 
     fn syntax_error(&self, error: &toml::de::Error) -> Error {
@@ -169,3 +179,6 @@ fn typed(value: &DeValue<'_>) -> Option<OsString> {
         _ => return None,
     })
 }
+
+/// Far more than all options take.
+const MAX_BYTES: usize = 1 << 20;

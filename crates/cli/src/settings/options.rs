@@ -132,7 +132,13 @@ pub(crate) struct MeshOptions {
     pub(crate) insecure: bool,
 
     /// Transport protocol, a part of the network's identity: tcp, or tls or ws as py2p and js2p use them
-    #[arg(long, env = "RS2P_TRANSPORT", value_name = "NAME", default_value = "tcp")]
+    #[arg(
+        long,
+        env = "RS2P_TRANSPORT",
+        value_name = "NAME",
+        default_value = "tcp",
+        ignore_case = true
+    )]
     pub(crate) transport: TransportName,
 
     /// Relay of the network for --transport iroh [default: the public ones of iroh's authors]

@@ -33,8 +33,11 @@ pub(super) fn check_kad<'a>(
             return refuse(&format!("--{id}"), REMOVE);
         }
         let Some(setting) = setting(id).filter(|it| !it.values.is_empty()) else { continue };
-        let is_unencrypted =
-            id == "transport" && setting.values.iter().all(|it| it == "tcp" || it == "ws");
+        let is_unencrypted = id == "transport"
+            && setting
+                .values
+                .iter()
+                .all(|it| it.eq_ignore_ascii_case("tcp") || it.eq_ignore_ascii_case("ws"));
         match setting.source {
             Source::Table => return refuse(&setting.origin, REMOVE),
             // The name of a network is no password, and files that several nodes share have one.

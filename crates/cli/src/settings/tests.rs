@@ -205,7 +205,7 @@ fn a_wrong_file_is_refused_with_line_reason_and_suggestion() {
         (b"a = 1\na = 2\n", "FILE:2: ", "duplicate key"),
         ("\nsubnet = “a”\n".as_bytes(), "FILE:2: ", "straight quotes"),
         (b"\nsubnet = 'caf\xe9'\n", "FILE:2: ", "not UTF-8"),
-        (b"\xff\xfea\0=\x001\0", "FILE is not UTF-8", "UTF-16"),
+        (b"\xff\xfea\0=\x001\0", "FILE:1: ", "unknown key `a`"),
         ("\nsubnet\u{a0}= 'a'\n".as_bytes(), "FILE:2: ", "plain spaces"),
         (b"subnet = { a = 1 }\n", "FILE:1: ", "unknown table"),
         (b"[mesh]\nsubnet = { a = 1 }\n", "FILE:2: ", "expected"),
@@ -223,6 +223,21 @@ fn a_wrong_file_is_refused_with_line_reason_and_suggestion() {
 #[test]
 fn a_byte_order_mark_and_lines_of_windows_do_no_harm() {
     assert!(options("mesh", &[], "\u{feff}subnet = 'a'\r\njson = true\r\n").contains("json: true"));
+}
+
+#[test]
+fn a_path_in_the_file_starts_at_the_file_unless_the_working_directory_has_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("node.toml");
+    std::fs::write(&file, "key = 'Cargo.toml'\nstore = 'kept/new.store'\n").unwrap();
+    std::fs::write(directory.path().join("Cargo.toml"), "").unwrap();
+    std::fs::create_dir(directory.path().join("kept")).unwrap();
+    let words = ["rs2p".into(), "sync".into(), "--config".into(), file.into_os_string()];
+    let crate::args::Command::Sync(options) = super::parse(words, |_| None).unwrap().command else {
+        panic!("another command");
+    };
+    assert_eq!(options.mesh.key, Some("Cargo.toml".into()));
+    assert_eq!(options.store.file, Some(directory.path().join("kept/new.store")));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_mesh::AnyEvent;
 use rs2p_store::StoreError;
-use rs2p_sync::{LockError, LockGuard, Replica, SyncEvent, SyncSocket, SyncStartError};
+use rs2p_sync::{LockError, LockGuard, Replica, SyncEvent, SyncSocket, SyncStartError, Watch};
 
 use tokio::sync::watch;
 
@@ -22,7 +22,7 @@ use crate::dictionary;
 use crate::failure::Failure;
 use crate::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::session::{
-    self, Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, Layer, Output,
+    self, Ahead, Call, Changes, CommandError, CommandSpec, Completes, ErrorKind, Layer, Output,
 };
 use crate::settings::{Lease, SyncOptions};
 
@@ -164,6 +164,11 @@ impl Layer for SyncNode {
 
     fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.socket.store_problems()
+    }
+
+    async fn watch(&self, prefix: &[u8]) -> Result<Changes, CommandError> {
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        Ok(Box::pin(futures_util::stream::unfold(self.socket.watch(prefix)?, next)))
     }
 
     async fn next_event(&self) -> Option<Output> {

@@ -5,8 +5,7 @@ use std::time::{Duration, SystemTime};
 use rs2p_base::{NodeId, Time};
 use rs2p_sync::SyncEvent;
 
-use crate::dictionary::value_text;
-use crate::session::{Output, Style, name};
+use crate::session::{Output, Style, deleted, name};
 use crate::{json, key};
 
 /// What an event of the dictionary is output as, if at all. People are not output of what they have just
@@ -23,7 +22,7 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
             if meta.owner.node_id() == Some(me) {
                 return Some(output);
             }
-            let text = cut(value_text(&value.to_value()));
+            let text = json::to_short_text(&value.to_value());
             Some(output.line([
                 (Style::Bold, key::to_word(key)),
                 (Style::Plain, format!(" = {text}")),
@@ -31,25 +30,11 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
                 name(&owner),
             ]))
         }
-        SyncEvent::Delete { key, .. } => Some(
-            Output::event("delete")
-                .field("key", key::to_json(key))
-                .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())]),
-        ),
+        SyncEvent::Delete { key, .. } => Some(deleted(key)),
         // People read it in the log.
         SyncEvent::Withheld { keys } => Some(Output::event("withheld").field("keys", *keys)),
         _ => None,
     }
-}
-
-/// So much of a value that nobody has asked for as does not drive everything else off the screen.
-fn cut(mut text: String) -> String {
-    if let Some((end, _)) = text.char_indices().nth(SHOWN) {
-        let length = text.len();
-        text.truncate(end);
-        text += &format!("… ({length} B)");
-    }
-    text
 }
 
 /// From `now` to `end`, in seconds begun.
@@ -66,9 +51,6 @@ pub(super) fn time(time: Time) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
     humantime::format_rfc3339_seconds(time).to_string()
 }
-
-/// Characters of a value that people are shown in passing.
-const SHOWN: usize = 300;
 
 /// The end of the year 9999, in seconds since 1970.
 const LAST_SECOND: u64 = 253_402_300_799;
@@ -89,8 +71,7 @@ mod tests {
 
     #[test]
     fn a_long_value_is_cut_between_characters() {
-        assert_eq!(cut("ä".repeat(SHOWN)), "ä".repeat(SHOWN));
-        let cut = cut("ä".repeat(SHOWN + 1));
-        assert!(cut.starts_with(&"ä".repeat(SHOWN)) && cut.ends_with("… (602 B)"), "{cut}");
+        let cut = json::to_short_text(&"ä".repeat(300).into());
+        assert_eq!(cut, format!("\"{}… (602 B)", "ä".repeat(299)));
     }
 }

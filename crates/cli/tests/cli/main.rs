@@ -33,3 +33,4 @@ mod sync;
 #[cfg(unix)]
 mod terminal;
 mod versions;
+mod watch;

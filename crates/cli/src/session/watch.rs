@@ -1,0 +1,116 @@
+//! The command `watch` of another process: sends it the changes of some keys, or all events.
+
+use std::sync::Arc;
+
+use futures_util::StreamExt as _;
+use rs2p_mesh::{Author, Change, WatchEvent};
+use tokio::sync::broadcast::error::RecvError;
+
+use super::error_kind::ErrorKind;
+use super::host::Host;
+use super::layer::{Changes, CommandError};
+use super::output::{Output, Style, name};
+use super::printer::Printer;
+use crate::dictionary::parse_key;
+use crate::{json, key};
+
+/// The option with which a watch begins with the current values.
+pub(crate) const CURRENT: &str = "--current";
+
+/// What a process has asked for.
+pub(super) enum Subscription {
+    Events(tokio::sync::broadcast::Receiver<Arc<Output>>),
+    Keys { prefix: Vec<u8>, changes: Changes, lists: bool },
+}
+
+impl Subscription {
+    /// Begins to collect what the arguments of `watch` ask for.
+    pub(super) async fn open(host: &Host, words: &[String]) -> Result<Self, CommandError> {
+        let (prefix, lists) = match words {
+            [] => return Ok(Self::Events(host.events())),
+            [prefix] => (prefix, false),
+            [prefix, option] if option == CURRENT => (prefix, true),
+            _ => {
+                let usage = format!("usage: watch [PREFIX [{CURRENT}]]");
+                return Err(CommandError::new(ErrorKind::Usage, usage));
+            }
+        };
+        let prefix = parse_key(prefix)?;
+        let changes = host.layer.watch(&prefix).await?;
+        Ok(Self::Keys { prefix, changes, lists })
+    }
+
+    /// Prints it, at the pace of the reader, until the reader or the node ends.
+    pub(super) async fn forward(self, host: Arc<Host>, printer: Printer) {
+        match self {
+            Self::Events(mut events) => loop {
+                let output = match events.recv().await {
+                    Ok(output) => (*output).clone(),
+                    Err(RecvError::Lagged(count)) => Output::missed(count),
+                    Err(RecvError::Closed) => return,
+                };
+                if !printer.print_paced(&output).await {
+                    return;
+                }
+            },
+            Self::Keys { prefix, mut changes, mut lists } => {
+                while let Some(event) = changes.next().await {
+                    // A node that has not reached its network yet is only caught up with itself.
+                    let is_caught_up = matches!(event, WatchEvent::CaughtUp { .. });
+                    if is_caught_up && host.is_cut_off() {
+                        continue;
+                    }
+                    if let Some(output) = render(event, &prefix, lists)
+                        && !printer.print_paced(&output).await
+                    {
+                        return;
+                    }
+                    lists &= !is_caught_up;
+                }
+            }
+        }
+    }
+}
+
+/// `lists`: whether the reader waits for the current values.
+fn render(event: WatchEvent, prefix: &[u8], lists: bool) -> Option<Output> {
+    Some(match event {
+        WatchEvent::Changed(change, author) => changed(&change, author),
+        WatchEvent::Current(change, author) if lists => {
+            changed(&change, author).field("current", true)
+        }
+        WatchEvent::CaughtUp { gap } if lists => {
+            let output = Output::event("caught_up").field("prefix", key::to_json(prefix));
+            match gap {
+                Some(gap) => output.field("incomplete", format!("keys may be missing: {gap}")),
+                None => output,
+            }
+        }
+        WatchEvent::Missed { reason } => Output::event("missed")
+            .field("count", 0)
+            .field("reason", &*reason)
+            .line([(Style::Bad, reason)]),
+        _ => return None,
+    })
+}
+
+fn changed(change: &Change, author: Option<Author>) -> Output {
+    let Some(value) = &change.value else { return deleted(&change.key) };
+    let output = Output::event("update")
+        .field("key", key::to_json(&change.key))
+        .field("value", json::from_value(value));
+    let mut line = vec![
+        (Style::Bold, key::to_word(&change.key)),
+        (Style::Plain, format!(" = {}", json::to_short_text(value))),
+    ];
+    let Some(Author { id, timestamp, .. }) = author else { return output.line(line) };
+    line.extend([(Style::Faint, "  by ".to_owned()), name(&id)]);
+    output.field("owner", id).field("timestamp", timestamp).line(line)
+}
+
+/// The event of a key that is gone.
+pub(crate) fn deleted(key: &[u8]) -> Output {
+    Output::event("delete")
+        .field("key", key::to_json(key))
+        .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())])
+}

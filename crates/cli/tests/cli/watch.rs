@@ -1,0 +1,102 @@
+//! `rs2p watch` with a slow reader, and across a restart of its node.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Stdio};
+use std::rc::Rc;
+use std::sync::mpsc;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::node::{DEADLINE, Node, wait_for};
+
+/// A watch whose output is only read as far as the test asks for it. Dropping it kills it.
+struct Watch(Child, mpsc::Receiver<String>);
+
+impl Watch {
+    fn start(node: &Node, args: &[&str]) -> Self {
+        let mut command = node.command(&[&["watch", "--json"], args].concat());
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let (sender, receiver) = mpsc::sync_channel(0);
+        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
+        Self(child, receiver)
+    }
+
+    fn next(&self) -> Value {
+        serde_json::from_str(&self.1.recv_timeout(DEADLINE).unwrap()).unwrap()
+    }
+
+    /// Keys and values up to the next event `caught_up`.
+    fn listed(&self) -> Value {
+        let events = std::iter::repeat_with(|| self.next());
+        let events = events.take_while(|event| event["event"] != "caught_up");
+        events.map(|event| json!([event["key"], event["value"]])).collect()
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn a_slow_reader_gets_the_last_value_of_every_key() {
+    let mut node = Node::start_sync(&["--memory"]);
+    node.ask("update k-gone 1 other 1");
+    let mut watch = Watch::start(&node, &["k", "--current"]);
+    assert_eq!(watch.listed(), json!([["k-gone", "1"]]));
+    // More than pipes and queues hold. The deletion is among the events that are dropped.
+    let mut keys: BTreeSet<_> = (0..6_000).map(|number| format!("k{number}")).collect();
+    for (round, chunk) in Vec::from_iter(&keys).chunks(500).enumerate() {
+        let pairs: Vec<_> = chunk.iter().map(|key| format!("{key} v")).collect();
+        assert_eq!(node.ask(&format!("update {}", pairs.join(" ")))["reply"], "update");
+        if round == 8 {
+            node.ask("del k-gone");
+        }
+    }
+    keys.insert("k-gone".to_owned());
+    while !keys.is_empty() {
+        let event = watch.next();
+        assert!(keys.remove(event["key"].as_str().unwrap()), "{event}");
+        assert_eq!(event["event"] == "delete", event["key"] == "k-gone");
+        assert!(event["event"] == "delete" || event["owner"] == node.id, "{event}");
+    }
+    node.quit();
+    assert_eq!(wait_for(&mut watch.0).code(), Some(3));
+}
+
+#[test]
+fn a_watch_that_reconnects_prints_what_has_changed_meanwhile() {
+    let directory = Rc::new(TempDir::new().unwrap());
+    let start = |name| {
+        let args = ["sync", "--name", name, "--store", "data"];
+        Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")])
+    };
+    let mut node = start("watched");
+    node.ask("update same 1 changed 1 deleted 1");
+    let watch = Watch::start(&node, &["--reconnect"]);
+    assert_eq!(watch.listed(), json!([]));
+    node.kill();
+
+    let mut unwatched = start("unwatched");
+    unwatched.ask("update changed 2 new 1");
+    unwatched.ask("del deleted");
+    unwatched.quit();
+
+    let mut node = start("watched");
+    assert_eq!(watch.listed(), json!([["changed", "2"], ["new", "1"], ["deleted", null]]));
+    node.ask("set later 1");
+    assert_eq!(watch.next()["key"], "later");
+}
+
+#[test]
+fn a_node_without_keys_refuses_a_watch() {
+    let node = Node::start(&["--memory"]);
+    let mut watch = Watch::start(&node, &[]);
+    assert!(watch.next()["error"].as_str().unwrap().contains("does not report changes"));
+    assert_eq!(wait_for(&mut watch.0).code(), Some(2));
+}
