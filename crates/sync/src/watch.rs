@@ -48,9 +48,19 @@ struct Pass {
 /// An event whose value is not decoded yet.
 #[derive(Debug)]
 enum Report {
-    Value { key: Bytes, value: RawValue, meta: Meta, is_change: bool },
+    Value { key: Bytes, value: RawValue, meta: Meta, cause: Cause },
     Gone(Bytes),
     CaughtUp(Option<Gap>),
+}
+
+/// Why a value is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// It is older than the watch.
+    Listed,
+    Changed,
+    /// It was written again.
+    Repeated,
 }
 
 impl SyncSocket {
@@ -114,15 +124,15 @@ impl Watch {
     }
 
     /// As [`recv`](Self::recv), but distinguishes the first values from changes, names their authors, and reports
-    /// when they are complete. It never returns [`WatchEvent::Missed`]. Cancel safe.
+    /// when they are complete. It includes writes that repeat a value, and never returns [`WatchEvent::Missed`]. Cancel safe.
     pub async fn recv_event(&mut self) -> Option<WatchEvent> {
-        poll_fn(|cx| self.poll_event(cx)).await
+        poll_fn(|cx| self.poll_report(cx)).await.map(Report::into_event)
     }
 
-    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+    fn poll_report(&mut self, cx: &mut Context<'_>) -> Poll<Option<Report>> {
         loop {
             if let Some(report) = self.ready.pop_front() {
-                return Poll::Ready(Some(report.into_event()));
+                return Poll::Ready(Some(report));
             }
             if self.pass.is_some() || self.has_lagged {
                 if self.compare_page().is_err() {
@@ -168,7 +178,11 @@ impl Watch {
 
     fn on_event(&mut self, event: Result<SyncEvent, RecvError>) {
         match event {
-            Ok(SyncEvent::Update { key, value, meta }) => self.compare(key, value, meta, true),
+            Ok(SyncEvent::Update { key, value, meta }) => {
+                let cause =
+                    if self.remember(&key, &value) { Cause::Changed } else { Cause::Repeated };
+                self.ready.push_back(Report::Value { key, value, meta, cause });
+            }
             Ok(SyncEvent::Delete { key, .. }) => {
                 let is_unlisted = |pass: &Pass| pass.is_first && pass.after.as_ref() < Some(&key);
                 if self.known.remove(&key).is_some() || self.pass.as_ref().is_some_and(is_unlisted)
@@ -200,21 +214,21 @@ impl Watch {
         let gone = self.known.extract_if(range, is_gone);
         self.ready.extend(gone.map(|(key, _)| Report::Gone(key)));
         // After a gap, any value can be a new one.
-        let is_change = !is_first || self.has_lagged;
+        let cause = if is_first && !self.has_lagged { Cause::Listed } else { Cause::Changed };
         for (key, value, meta) in page {
-            self.compare(key, value, meta, is_change);
+            if self.remember(&key, &value) {
+                self.ready.push_back(Report::Value { key, value, meta, cause });
+            }
         }
         self.pass = last.map(|last| Pass { after: Some(last), is_first });
         Ok(())
     }
 
-    /// Reports a value, unless it was the last one reported for its key.
-    fn compare(&mut self, key: Bytes, value: RawValue, meta: Meta, is_change: bool) {
-        let digest = content(&value);
+    /// Notes a value as reported; `false` if it was the last one of its key already.
+    fn remember(&mut self, key: &[u8], value: &RawValue) -> bool {
+        let digest = content(value);
         // A copy, because the key can be a part of a large message.
-        if self.known.insert(Bytes::copy_from_slice(&key), digest) != Some(digest) {
-            self.ready.push_back(Report::Value { key, value, meta, is_change });
-        }
+        self.known.insert(Bytes::copy_from_slice(key), digest) != Some(digest)
     }
 }
 
@@ -223,13 +237,15 @@ impl Stream for Watch {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Change>> {
         loop {
-            match ready!(self.poll_event(cx)) {
-                Some(WatchEvent::Current(change, _) | WatchEvent::Changed(change, _)) => {
-                    return Poll::Ready(Some(change));
+            let change = match ready!(self.poll_report(cx)) {
+                Some(Report::Value { cause: Cause::Repeated, .. } | Report::CaughtUp(_)) => {
+                    continue;
                 }
-                Some(_) => {}
+                Some(Report::Value { key, value, .. }) => Change::new(key, Some(value.to_value())),
+                Some(Report::Gone(key)) => Change::new(key, None),
                 None => return Poll::Ready(None),
-            }
+            };
+            return Poll::Ready(Some(change));
         }
     }
 }
@@ -237,8 +253,9 @@ impl Stream for Watch {
 impl Report {
     fn into_event(self) -> WatchEvent {
         match self {
-            Self::Value { key, value, meta, is_change } => {
-                let event = if is_change { WatchEvent::Changed } else { WatchEvent::Current };
+            Self::Value { key, value, meta, cause } => {
+                let event =
+                    if cause == Cause::Listed { WatchEvent::Current } else { WatchEvent::Changed };
                 let author = Author::new(meta.owner.to_string(), meta.timestamp);
                 event(Change::new(key, Some(value.to_value())), Some(author))
             }
