@@ -49,6 +49,8 @@ fn a_slow_reader_gets_the_last_value_of_every_key() {
     node.ask("update k-gone 1 other 1");
     let mut watch = Watch::start(&node, &["k", "--current"]);
     assert_eq!(watch.listed(), json!([["k-gone", "1"]]));
+    node.ask("set k-gone 1");
+    assert_eq!(watch.next()["value"], "1", "scripts use a repeated value as a signal");
     // More than pipes and queues hold. The deletion is among the events that are dropped.
     let mut keys: BTreeSet<_> = (0..6_000).map(|number| format!("k{number}")).collect();
     for (round, chunk) in Vec::from_iter(&keys).chunks(500).enumerate() {
