@@ -7,8 +7,20 @@ use crate::session::ErrorKind;
 
 /// Writes and flushes.
 pub(crate) fn write(data: impl AsRef<[u8]>) -> Result<(), Failure> {
+    flushed(data.as_ref()).map_err(|error| lost(&error))
+}
+
+/// As [`write()`], for output without an end, which its reader ends by closing it. Returns whether it is still read.
+pub(crate) fn stream(data: impl AsRef<[u8]>) -> Result<bool, Failure> {
+    match flushed(data.as_ref()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        written => written.map(|()| true).map_err(|error| lost(&error)),
+    }
+}
+
+fn flushed(data: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    out.write_all(data.as_ref()).and_then(|()| out.flush()).map_err(|error| lost(&error))
+    out.write_all(data).and_then(|()| out.flush())
 }
 
 /// The failure after a write to standard output has failed.

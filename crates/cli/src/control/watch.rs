@@ -46,7 +46,7 @@ pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Resu
     }
 }
 
-/// Prints what one connection reports. It only ends with a failure.
+/// Prints what one connection reports. It succeeds only when the reader has ended.
 async fn follow(
     target: &Target,
     node: &mut Connection,
@@ -66,7 +66,9 @@ async fn follow(
         };
         let gap = gap(&event);
         for output in view.apply(event) {
-            print(target, &output)?;
+            if !print(target, &output)? {
+                return Ok(());
+            }
         }
         if let Some(gap) = gap {
             return Err(Failure::command(ErrorKind::Incomplete, Some(&gap)));
@@ -101,8 +103,8 @@ fn text<'a>(output: &'a Output, field: &str) -> Option<&'a str> {
     output.get(field).and_then(Json::as_str)
 }
 
-fn print(target: &Target, output: &Output) -> Result<(), Failure> {
-    stdout::write(match (target.json, io::stdout().is_terminal()) {
+fn print(target: &Target, output: &Output) -> Result<bool, Failure> {
+    stdout::stream(match (target.json, io::stdout().is_terminal()) {
         (true, _) => output.to_json(),
         (false, true) => output.to_text(shows_colours(&io::stdout())),
         (false, false) => to_line(output),

@@ -51,6 +51,18 @@ fn output_that_cannot_be_written_is_a_failure() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_watch_ends_well_with_its_reader_but_not_on_a_full_disk() {
+    let mut node = Node::start_sync(&[]);
+    node.ask("set a 1");
+    let watch = || node.command(&["watch", "--current"]);
+    let (socket, _peer) = std::os::unix::net::UnixStream::pair().unwrap();
+    socket.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(feed(watch(), "", std::os::fd::OwnedFd::from(socket)), (Some(0), String::new()));
+    assert_eq!(feed(watch(), "", std::fs::File::create("/dev/full").unwrap()).0, Some(1));
+}
+
+#[test]
 fn a_script_ends_with_the_status_of_its_first_failed_command() {
     let node = Node::start_sync(&[]);
     for args in [&["attach"][..], &["sync", "--memory"]] {
