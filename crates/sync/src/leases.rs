@@ -9,7 +9,7 @@ use crate::fit::count_in_broadcast;
 use crate::key::{Key, position};
 use crate::messages::{LEASE, LEASE_BYTES, MAX_LEASES, NewLease, size_of_leases, write_leases};
 use crate::record::{Record, content};
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp, Write};
 use crate::write::{Writer, no_such_key, restarted};
 

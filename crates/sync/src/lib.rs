@@ -88,10 +88,10 @@ mod proof;
 mod record;
 mod remote;
 mod replica;
-mod shares;
 mod slots;
 #[cfg(feature = "plain")]
 mod socket;
+mod source;
 mod stamp;
 mod status;
 mod store;

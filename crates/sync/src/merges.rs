@@ -13,7 +13,7 @@ use crate::compare::Comparisons;
 use crate::context::{Cx, Timer, check_peers_read};
 use crate::key::{Key, position};
 use crate::record::Record;
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::Stamp;
 use crate::store::Store;
 use crate::write::Writer;

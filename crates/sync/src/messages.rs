@@ -12,7 +12,7 @@ use crate::fit::{is_readable, records_in_message};
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::{Expired, Record};
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::Stamp;
 
 // Sub-flags among the numbers that the protocol of py2p and js2p reserves.

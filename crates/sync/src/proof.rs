@@ -8,7 +8,7 @@ use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 use crate::messages::{RECORDS, Trailer, read_records, store_message};
 use crate::owner::Owners;
 use crate::record::Record;
-use crate::shares::Source;
+use crate::source::Source;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
 /// record that results from a delta or a new lease, since it depends on the value in the store.

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use rs2p_base::Signature;
 use rs2p_wire::{RawValue, Sha256};
 
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};
 
 /// The first 128 bits of a SHA-256.

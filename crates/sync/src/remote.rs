@@ -17,7 +17,7 @@ use crate::messages::{MAX_LEASES, NewLease, Trailer, read_leases, read_records};
 use crate::owner::Owner;
 use crate::proof::is_signed;
 use crate::record::{Record, content};
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::{NO_BASE, Stamp};
 use crate::store::{Store, Verdict};
 

@@ -28,7 +28,7 @@ use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
 use crate::migration;
 use crate::proof;
 use crate::remote::Remote;
-use crate::shares::Source;
+use crate::source::Source;
 use crate::status::SyncStatus;
 use crate::store::{AROUND_VALUE, Store};
 use crate::write::Writer;

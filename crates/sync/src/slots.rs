@@ -14,7 +14,7 @@ use rs2p_wire::RawValue;
 
 use crate::key::Key;
 use crate::record::{Expired, Hash, Record};
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::Stamp;
 
 /// The number of a slot. It stays the same until its key is removed.

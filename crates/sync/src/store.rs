@@ -21,7 +21,7 @@ use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
 use crate::proof::is_signed;
 use crate::record::Record;
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::{LEASE, RELEASED, Stamp, TERMS, Write, first_term, highest_term};
 use crate::status::SyncCounts;
 use crate::table::{Graves, Table};

@@ -18,7 +18,7 @@ use crate::messages::{size_of_records, write_records, write_store, write_trailer
 use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
 use crate::record::{Record, content};
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::{LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
 use crate::store::{Repetition, Store};
 

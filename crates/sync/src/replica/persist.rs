@@ -16,7 +16,7 @@ use crate::migration::term_of_format_1;
 use crate::owner::Owner;
 use crate::record::{Expired, Record};
 use crate::replica::Replica;
-use crate::shares::Source;
+use crate::source::Source;
 use crate::stamp::Stamp;
 
 /// What has changed since it was last asked for. Written to disk in one transaction, it is what

@@ -10,7 +10,7 @@ use crate::horizon::Horizon;
 use crate::key::{Key, position};
 use crate::merkle::Part;
 use crate::record::Record;
-use crate::shares::Source;
+use crate::source::Source;
 use crate::withheld::Withheld;
 
 impl Store {

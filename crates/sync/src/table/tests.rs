@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::merkle::Part;
 use crate::record::tests::record;
-use crate::shares::Source;
+use crate::source::Source;
 
 #[derive(Clone, Debug)]
 enum Step {
