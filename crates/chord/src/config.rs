@@ -44,6 +44,11 @@ pub struct ChordConfig {
     pub max_operations: usize,
 }
 
+/// Further options of a [`Chord`](crate::Chord). Begin with the [default](Default), and set fields.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ChordOptions {}
+
 /// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
 /// they have failed, or are running on the other side of a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -110,7 +110,7 @@ mod route;
 mod space;
 mod status;
 
-pub use config::{ChordConfig, Partition};
+pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Spot, Stretch};
 pub use error::{

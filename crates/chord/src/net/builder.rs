@@ -12,7 +12,7 @@ use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
 use rs2p_store::StoreError;
 use thiserror::Error;
 
-use crate::config::{ChordConfig, Partition};
+use crate::config::{ChordConfig, ChordOptions, Partition};
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::replica::RestoreError;
@@ -23,6 +23,7 @@ pub struct ChordBuilder {
     mesh: MeshBuilder,
     subnet: String,
     chord: ChordConfig,
+    options: ChordOptions,
     joins: Option<bool>,
     creates: Option<bool>,
     partition: Option<Partition>,
@@ -35,6 +36,7 @@ impl ChordBuilder {
             mesh: MeshSocket::builder(),
             subnet: "chord".to_owned(),
             chord: ChordConfig::default(),
+            options: ChordOptions::default(),
             joins: None,
             creates: None,
             partition: None,
@@ -86,6 +88,13 @@ impl ChordBuilder {
         self
     }
 
+    /// Further options of the DHT.
+    #[must_use]
+    pub fn chord_options(mut self, options: ChordOptions) -> Self {
+        self.options = options;
+        self
+    }
+
     /// Keeps the node's id and records in a file, which is created if necessary. The node
     /// acknowledges writes only when they are on its disk. A file of an earlier format is migrated.
     #[cfg(feature = "net")]
@@ -124,7 +133,8 @@ impl ChordBuilder {
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         Box::pin(async move {
             let mesh = self.mesh.subnet(self.subnet).shortcut();
-            Ok(ChordSocket::new(mesh.host(Chord::new(self.chord)).await.map_err(classify)?))
+            let chord = Chord::with_options(self.chord, self.options);
+            Ok(ChordSocket::new(mesh.host(chord).await.map_err(classify)?))
         })
     }
 }

@@ -9,7 +9,7 @@ use rs2p_mesh::{Context, MeshEvent, MeshInit, MeshNode, PeerInfo, Protocol, Rece
 use rs2p_wire::{MainFlag, SubFlag};
 
 use super::Node;
-use crate::config::{ChordConfig, Partition};
+use crate::config::{ChordConfig, ChordOptions, Partition};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::replica::REPLICA;
@@ -28,6 +28,7 @@ pub struct Chord {
     pub(super) node: Node,
     pub(super) signer: Option<Box<Identity>>,
     config: ChordConfig,
+    options: ChordOptions,
     incarnation: u64,
     rng: Xoshiro256PlusPlus,
     counts: ChordCounts,
@@ -46,10 +47,17 @@ impl Chord {
     /// A node without records.
     #[must_use]
     pub fn new(config: ChordConfig) -> Self {
+        Self::with_options(config, ChordOptions::default())
+    }
+
+    /// As [`new`](Self::new), with further options.
+    #[must_use]
+    pub fn with_options(config: ChordConfig, options: ChordOptions) -> Self {
         Self {
             node: Node::default(),
             signer: None,
             config,
+            options,
             incarnation: 0,
             rng: Xoshiro256PlusPlus::seed_from_u64(0),
             counts: ChordCounts::default(),
@@ -115,11 +123,22 @@ impl Chord {
         cx: &mut Context<'_, Self>,
         act: impl FnOnce(&mut Node, &mut Cx<'_>) -> R,
     ) -> R {
-        let Self { node, config, rng, counts, timers, events, .. } = self;
+        let Self { node, config, options, rng, counts, timers, events, .. } = self;
         let (now, id, incarnation) = (cx.now(), cx.id(), self.incarnation);
         act(
             node,
-            &mut Cx { now, id, incarnation, config, mesh: cx.mesh(), rng, counts, timers, events },
+            &mut Cx {
+                now,
+                id,
+                incarnation,
+                config,
+                options,
+                mesh: cx.mesh(),
+                rng,
+                counts,
+                timers,
+                events,
+            },
         )
     }
 }
