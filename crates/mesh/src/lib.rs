@@ -102,9 +102,9 @@ pub use net::socket::MeshSocket;
 #[cfg(feature = "plain")]
 pub use net::start_error::StartError;
 pub use node::{MeshNode, NodeEvent};
-#[doc(hidden)]
-pub use protocol::durable::Placement;
 pub use protocol::durable::{Changeset, Durability, Durable, Stored};
+#[doc(hidden)]
+pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;

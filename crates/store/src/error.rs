@@ -113,6 +113,13 @@ pub enum StoreError {
         /// The path of the file.
         path: PathBuf,
     },
+    /// The file of a node was overwritten or damaged while it was open, and the node's memory lacks some of its
+    /// entries. Nothing is read or written any more.
+    #[error("{} was overwritten or damaged while this node used it: restart the node", path.display())]
+    Lost {
+        /// The path of the file.
+        path: PathBuf,
+    },
     /// The disk is full, or the user's quota is exhausted.
     #[error("the disk or quota of {} is full: make room", path.display())]
     DiskFull {

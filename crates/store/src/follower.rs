@@ -16,6 +16,7 @@ use crate::changes::{Changes, TooLarge};
 use crate::error::StoreError;
 use crate::node_file::{MEMORY, PEERS, REVOCATIONS};
 use crate::persistent::{Alarm, Persistent, Unsaved};
+use crate::reads::{self, Paged};
 use crate::writer::Writer;
 
 /// Writes the changes of a running node to its file, in one transaction per batch.
@@ -33,6 +34,7 @@ pub struct Follower {
 
 struct Shared {
     node: Box<dyn Persistent>,
+    paged: Option<Arc<dyn Paged>>,
     writer: Writer,
     /// The identity and the network of the node, which a new file needs again.
     label: Changes,
@@ -91,12 +93,20 @@ impl Follower {
         known_peers: Option<Vec<u8>>,
         revocations: Bytes,
     ) -> Result<Self, Stopped> {
-        let wake = Arc::new(Notify::new());
-        let changes = node.watch(Alarm(wake.clone()))?;
+        let (wake, wake_reads) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let changes = node.watch(Alarm { changes: wake.clone(), reads: wake_reads.clone() })?;
+        let paged = node.paged();
+        if let Some(paged) = &paged {
+            paged.set_reader(writer.reader())?;
+            reads::room(writer.path()).map_or(Ok(()), |bytes| paged.on_room(bytes))?;
+            let path = writer.path().to_owned();
+            tokio::spawn(reads::run(Arc::downgrade(paged), wake_reads, writer.reader(), path));
+        }
         // What was noted before there was anybody to hear of it.
         wake.notify_one();
         let shared = Arc::new(Shared {
             node,
+            paged,
             writer,
             label,
             handed_over: Mutex::new(HandedOver {
@@ -239,6 +249,10 @@ impl Shared {
             } else {
                 self.node.take_batch()?
             };
+            // The node drops an entry from its memory only after this write.
+            if self.paged.as_ref().is_some_and(|paged| paged.is_partial()) {
+                self.writer.set_irreplaceable();
+            }
             self.write(&mut handed_over, changes, unsaved)?;
         }
         Ok(handed_over.number)

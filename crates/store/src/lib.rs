@@ -60,6 +60,8 @@ mod opening;
 mod persistent;
 #[cfg(feature = "follow")]
 mod purpose;
+#[cfg(feature = "follow")]
+mod reads;
 mod store;
 #[cfg(feature = "writer")]
 mod writer;
@@ -78,6 +80,9 @@ pub use persistent::{Alarm, Persistent, Unsaved};
 #[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use purpose::Purpose;
+#[cfg(feature = "follow")]
+#[doc(hidden)]
+pub use reads::{Paged, Reader};
 pub use store::Store;
 #[cfg(feature = "writer")]
 pub use writer::{Writer, WriterConfig};

@@ -25,6 +25,8 @@ pub struct NodeFile {
     store: Arc<Store>,
     /// The kind to which the file has to be migrated.
     new_kind: Option<String>,
+    /// See [`carry`](Self::carry).
+    carried: Vec<(Vec<u8>, Vec<u8>)>,
     /// The fingerprints of the node's key, and those that the file has.
     fingerprints: (Vec<u8>, Vec<u8>),
     /// [`id`](Self::id), as the file has it.
@@ -121,6 +123,13 @@ impl NodeFile {
         self.new_kind = kind;
     }
 
+    /// A migration copies the entries whose keys begin with `from`, which the node does not have in memory. Their new
+    /// keys begin with `to` instead.
+    #[doc(hidden)]
+    pub fn carry(&mut self, from: Vec<u8>, to: Vec<u8>) {
+        self.carried.push((from, to));
+    }
+
     /// Migrates the file if it is of an earlier kind, writes the node's identity and network, and
     /// then persists all changes. The node must record its changes from its start; those before
     /// this call are written, too. A failing disk is an error only if the file has to be migrated.
@@ -135,7 +144,8 @@ impl NodeFile {
         node: impl Persistent,
         identity: Identity,
     ) -> Result<Follower, FollowError> {
-        let Self { mut store, new_kind, fingerprints, saved_id, id, known_peers, .. } = self;
+        let Self { mut store, new_kind, carried, fingerprints, saved_id, id, known_peers, .. } =
+            self;
         let revocations = node.revocations()?.unwrap_or_else(|| self.revocations.clone());
         let has_changed = self.identity.as_ref().map(Identity::id) != Some(identity.id())
             || fingerprints.0 != fingerprints.1
@@ -147,7 +157,8 @@ impl NodeFile {
         label.set_meta(REVOCATIONS, revocations.clone());
         if let Some(kind) = new_kind {
             let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
-            let replaced = unblock(move || migration::replace(&store, &kind, &content)).await;
+            let replaced =
+                unblock(move || migration::replace(&store, &kind, &carried, &content)).await;
             store = Arc::new(replaced.map_err(Arc::new)?);
             tracing::info!(path = %store.path().display(), "migrated the store");
         }
@@ -178,6 +189,7 @@ impl NodeFile {
         let fingerprints = meta(FINGERPRINTS)?.unwrap_or_default();
         Ok(Self {
             new_kind: None,
+            carried: Vec::new(),
             fingerprints: (fingerprints.clone(), fingerprints),
             saved_id: id,
             is_streamed,

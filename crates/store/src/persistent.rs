@@ -6,6 +6,8 @@ use bytes::Bytes;
 use rs2p_base::net::Stopped;
 use tokio::sync::Notify;
 
+use crate::reads::Paged;
+
 /// Access to a running node, or to one protocol of it, whose state is to be stored.
 ///
 /// The state records which entries have changed, and a [`Follower`](crate::Follower) takes them in
@@ -67,6 +69,12 @@ pub trait Persistent: Send + Sync + 'static {
         Ok(())
     }
 
+    /// `None` if the node has all its entries in memory. It is called once.
+    #[doc(hidden)]
+    fn paged(&self) -> Option<Arc<dyn Paged>> {
+        None
+    }
+
     /// The peers through which the node rejoins after a restart, in the node's own encoding; `None`
     /// while there are none. A list that keeps changing is written once a minute.
     ///
@@ -89,18 +97,28 @@ pub trait Persistent: Send + Sync + 'static {
 /// Wakes a [`Follower`](crate::Follower). Dropping it also does, to signal that the node has
 /// stopped.
 #[derive(Debug)]
-pub struct Alarm(pub(crate) Arc<Notify>);
+pub struct Alarm {
+    pub(crate) changes: Arc<Notify>,
+    pub(crate) reads: Arc<Notify>,
+}
 
 impl Alarm {
     /// Signals a change.
     pub fn ring(&self) {
-        self.0.notify_one();
+        self.changes.notify_one();
+    }
+
+    /// Signals that the node wants to read entries.
+    #[doc(hidden)]
+    pub fn ring_reads(&self) {
+        self.reads.notify_one();
     }
 }
 
 impl Drop for Alarm {
     fn drop(&mut self) {
         self.ring();
+        self.ring_reads();
     }
 }
 

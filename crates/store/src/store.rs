@@ -36,6 +36,8 @@ pub struct Store {
     writing: Mutex<Writing>,
     /// Whether something that was durable may be missing.
     is_incomplete: AtomicBool,
+    /// Whether the file has entries that nobody could write anew.
+    is_irreplaceable: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -106,6 +108,7 @@ impl Store {
             open: RwLock::new(open),
             writing: Mutex::default(),
             is_incomplete: AtomicBool::new(false),
+            is_irreplaceable: AtomicBool::new(false),
         }
     }
 
@@ -269,7 +272,15 @@ impl Store {
     /// while it was open. Whoever knows everything writes it anew.
     #[cfg(feature = "follow")]
     pub(crate) fn take_incomplete(&self) -> bool {
-        self.is_incomplete.swap(false, Ordering::AcqRel)
+        !self.is_irreplaceable.load(Ordering::Acquire)
+            && self.is_incomplete.swap(false, Ordering::AcqRel)
+    }
+
+    /// Nobody knows everything any more. If the file loses data, all calls fail from then on: new entries among
+    /// those of another file would give a state that has never existed.
+    #[cfg(feature = "follow")]
+    pub(crate) fn set_irreplaceable(&self) {
+        self.is_irreplaceable.store(true, Ordering::Release);
     }
 
     /// Whether there is a file, with all that was durable.
@@ -311,7 +322,8 @@ impl Store {
             }
         };
         if !is_ours {
-            if let Some(open) = self.exclusive().take() {
+            let mut open = self.exclusive();
+            if let Some(open) = open.take() {
                 open.file.cut_off();
             }
             self.is_incomplete.store(true, Ordering::Release);
@@ -352,6 +364,11 @@ impl Store {
     fn opened(&self) -> Result<RwLockReadGuard<'_, Option<Open>>, StoreError> {
         loop {
             let open = self.shared();
+            if self.is_irreplaceable.load(Ordering::Acquire)
+                && self.is_incomplete.load(Ordering::Acquire)
+            {
+                return Err(StoreError::Lost { path: self.path.clone() });
+            }
             if database_of(&open).is_some() {
                 return Ok(open);
             }

@@ -182,14 +182,23 @@ impl Writer {
     ///
     /// The file cannot be read, or the writer is closed.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let state = self.shared.state();
-        let changed = state.waiting.entry(key).or_else(|| state.writing.entry(key));
-        if let Some(value) = changed {
-            return Ok(value.map(<[u8]>::to_vec));
-        }
-        let store = state.store.clone();
-        drop(state);
-        store.ok_or_else(|| StoreError::Stopped { path: self.shared.path.clone() })?.get(key)
+        self.shared.get(key)
+    }
+
+    /// As [`get`](Self::get), without keeping the file open.
+    #[cfg(feature = "follow")]
+    pub(crate) fn reader(&self) -> crate::reads::Reader {
+        let shared = std::panic::AssertUnwindSafe(Arc::clone(&self.shared));
+        Arc::new(move |key| {
+            let read = shared.get(key);
+            read.inspect_err(|error| tracing::debug!(%error, "a read has failed")).ok()?
+        })
+    }
+
+    /// See [`Store::set_irreplaceable`].
+    #[cfg(feature = "follow")]
+    pub(crate) fn set_irreplaceable(&self) {
+        self.shared.state().store.iter().for_each(|store| store.set_irreplaceable());
     }
 
     /// Waits until the changes of this number, and all before them, are on the disk. Cancel safe:
@@ -309,6 +318,17 @@ impl State {
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let state = self.state();
+        let changed = state.waiting.entry(key).or_else(|| state.writing.entry(key));
+        if let Some(value) = changed {
+            return Ok(value.map(<[u8]>::to_vec));
+        }
+        let store = state.store.clone();
+        drop(state);
+        store.ok_or_else(|| StoreError::Stopped { path: self.path.clone() })?.get(key)
     }
 
     #[expect(clippy::disallowed_methods, reason = "it waits for a disk, not for a protocol")]

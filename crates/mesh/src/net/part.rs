@@ -1,6 +1,8 @@
 //! A durable protocol of a node, whatever its type.
 
-use crate::protocol::durable::{Changeset, Durability, Placement};
+use bytes::Bytes;
+
+use crate::protocol::durable::{Changeset, Durability, FileEvent, Placement};
 use crate::protocol::{Context, Protocol};
 use crate::protocols::{AnyEvent, Protocols};
 
@@ -15,6 +17,10 @@ pub(crate) trait Part: Send + Sync {
     fn awaits_write(&self, all: &Protocols) -> bool;
     fn collect(&self, all: &mut Protocols, cx: &mut Cx<'_>, changes: &mut Changeset);
     fn on_written(&self, all: &mut Protocols, cx: &mut Cx<'_>, count: Option<u64>);
+    fn paged(&self) -> Option<&'static [u8]>;
+    fn signals_read(&self, event: &AnyEvent) -> bool;
+    fn take_reads(&self, all: &mut Protocols, cx: &mut Cx<'_>) -> Vec<Bytes>;
+    fn on_file(&self, all: &mut Protocols, cx: &mut Cx<'_>, event: FileEvent);
 }
 
 type Cx<'a> = Context<'a, Protocols>;
@@ -54,5 +60,21 @@ impl<P: Protocol> Part for Durability<P> {
 
     fn on_written(&self, all: &mut Protocols, cx: &mut Cx<'_>, count: Option<u64>) {
         all.with(cx, |protocol: &mut P, cx| (self.on_written)(protocol, cx, count));
+    }
+
+    fn paged(&self) -> Option<&'static [u8]> {
+        self.paged
+    }
+
+    fn signals_read(&self, event: &AnyEvent) -> bool {
+        event.of::<P>().is_some_and(self.signals_read)
+    }
+
+    fn take_reads(&self, all: &mut Protocols, cx: &mut Cx<'_>) -> Vec<Bytes> {
+        all.with(cx, |protocol: &mut P, _| (self.take_reads)(protocol)).unwrap_or_default()
+    }
+
+    fn on_file(&self, all: &mut Protocols, cx: &mut Cx<'_>, event: FileEvent) {
+        all.with(cx, |protocol: &mut P, cx| (self.on_file)(protocol, cx, event));
     }
 }

@@ -1,6 +1,8 @@
 //! Protocols whose state is kept in the file of their node.
 
 use std::error::Error;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -61,6 +63,11 @@ pub trait Durable: Protocol {
     #[doc(hidden)]
     const LOADS_IN_PARTS: bool = false;
 
+    /// For a protocol that leaves records in the file: the beginning of their keys. It has to
+    /// [load in parts](Self::LOADS_IN_PARTS). A migration keeps these records, although the protocol cannot put them.
+    #[doc(hidden)]
+    const PAGED: Option<&'static [u8]> = None;
+
     /// Restores the state. A node with a file calls it once before it starts, without records if the file has none.
     ///
     /// # Errors
@@ -92,6 +99,22 @@ pub trait Durable: Protocol {
     #[doc(hidden)]
     fn on_written(&mut self, _cx: &mut Context<'_, Self>, _count: Option<u64>) {}
 
+    /// Whether the node calls [`take_reads`](Self::take_reads) after this event.
+    #[doc(hidden)]
+    fn signals_read(_event: &Self::Event) -> bool {
+        false
+    }
+
+    /// The keys of [paged](Self::PAGED) records that the protocol wants to read.
+    #[doc(hidden)]
+    fn take_reads(&mut self) -> Vec<Bytes> {
+        Vec::new()
+    }
+
+    /// Receives news of the file, if the protocol is [paged](Self::PAGED).
+    #[doc(hidden)]
+    fn on_file(&mut self, _cx: &mut Context<'_, Self>, _event: FileEvent) {}
+
     /// The kind of a file that holds this protocol alone, followed by the kinds that it migrates. Empty if the
     /// protocol always uses a shared file.
     #[doc(hidden)]
@@ -108,6 +131,10 @@ pub trait Durable: Protocol {
 pub struct Durability<P: Protocol> {
     pub(crate) format: u8,
     pub(crate) loads_in_parts: bool,
+    pub(crate) paged: Option<&'static [u8]>,
+    pub(crate) signals_read: fn(&P::Event) -> bool,
+    pub(crate) take_reads: fn(&mut P) -> Vec<Bytes>,
+    pub(crate) on_file: fn(&mut P, &mut Context<'_, P>, FileEvent),
     pub(crate) load: fn(&mut P, Stored) -> Result<(), LoadError>,
     pub(crate) collect: fn(&mut P, &mut Changeset),
     pub(crate) signals_change: fn(&P::Event) -> bool,
@@ -126,6 +153,10 @@ impl<P: Durable> Durability<P> {
         Self {
             format: P::FORMAT,
             loads_in_parts: P::LOADS_IN_PARTS,
+            paged: P::PAGED,
+            signals_read: P::signals_read,
+            take_reads: P::take_reads,
+            on_file: P::on_file,
             load: P::load,
             collect: P::collect,
             signals_change: P::signals_change,
@@ -159,6 +190,21 @@ pub struct Stored {
     pub has_lost_id: bool,
 }
 
+/// What the file reports to a protocol that leaves records in it.
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum FileEvent {
+    /// The file is open, and this function reads its records.
+    Opened(Reader),
+    /// A requested record; `None` if it is missing, or the disk fails.
+    Read(Bytes, Option<Vec<u8>>),
+    /// The file could grow to so many bytes.
+    Room(u64),
+}
+
+/// Blocks while it reads.
+type Reader = Arc<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync + RefUnwindSafe>;
+
 /// Changes of one protocol that are written together.
 #[derive(Clone, Debug, Default)]
 pub struct Changeset {
@@ -166,6 +212,9 @@ pub struct Changeset {
     /// Whether records may be held back: see `Persistent::take_batch` of `rs2p-store`.
     #[doc(hidden)]
     pub is_batch: bool,
+    /// Whether the protocol could not put all its records, once these are written.
+    #[doc(hidden)]
+    pub is_partial: bool,
     /// Keys and their records; `None` removes a key.
     #[doc(hidden)]
     pub records: Vec<(Bytes, Option<Vec<u8>>)>,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rs2p_base::net::Node;
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_store::{FollowError, NodeFile, Purpose, StoreError};
@@ -58,11 +59,9 @@ impl Opened {
         for earlier in kinds.iter().flatten().chain([&shared_kind]).chain(without_records) {
             purpose = purpose.migrates(earlier);
         }
-        if let ([part], [kinds]) = (&parts[..], &kinds[..])
-            && part.loads_in_parts()
-        {
-            purpose = purpose.streams(kinds.clone());
-        }
+        let streamed = parts.iter().zip(&kinds).filter(|(part, _)| part.loads_in_parts());
+        let streamed = streamed.flat_map(|(_, kinds)| kinds).chain([&shared_kind]);
+        purpose = purpose.streams(streamed.cloned().collect());
         let file = dropped::open(&path, purpose).await?;
         let is_shared = *kind == shared_kind || file.kind() == shared_kind;
         let parts = parts.into_iter().zip(kinds).collect();
@@ -75,20 +74,51 @@ impl Opened {
         protocols: &mut [Box<dyn Pending>],
         has_lost_id: bool,
     ) -> Result<(), StartError> {
-        let stored =
-            if self.file.kind() == self.shared_kind { self.split()? } else { self.take_whole() };
-        let durable = protocols.iter_mut().filter(|protocol| protocol.part().is_some());
-        for ((protocol, (part, _)), stored) in durable.zip(&self.parts).zip(stored) {
-            let mut loaded = Ok(());
-            // Only the file of a single protocol is streamed.
-            self.file.stream(|records| {
-                if loaded.is_ok() {
-                    let format = stored.format;
-                    loaded = protocol.load(Stored { format, records, memory: None, has_lost_id });
+        let is_shared = self.file.kind() == self.shared_kind;
+        let mut stored = if is_shared { self.read_sections()? } else { self.take_whole() };
+        let mut protocols: Vec<_> = protocols.iter_mut().filter(|it| it.part().is_some()).collect();
+        let Self { file, parts, dormant, .. } = self;
+        let mut load = |index: usize, stored| {
+            let loaded = protocols[index].load(Stored { has_lost_id, ..stored });
+            loaded.map_err(|source| StartError::Restore { protocol: parts[index].0.name(), source })
+        };
+        let alone = parts.iter().position(|(_, kinds)| kinds.iter().any(|it| it == file.kind()));
+        let owner = |key: &Bytes| match alone {
+            Some(index) => Some((index, key.clone())),
+            None => (parts.iter().enumerate())
+                .find_map(|(index, (part, _))| Some((index, layout::own_key(part.name(), key)?))),
+        };
+        let mut loaded = Ok(());
+        file.stream(|records| {
+            if loaded.is_err() {
+                return;
+            }
+            for (key, record) in records {
+                match (owner(&key), &mut *dormant) {
+                    (Some((index, key)), _) => stored[index].records.push((key, record)),
+                    (None, Some(dormant)) => dormant.records.push((key, record)),
+                    (None, None) => {}
                 }
-            })?;
-            let loaded = loaded.and_then(|()| protocol.load(Stored { has_lost_id, ..stored }));
-            loaded.map_err(|source| StartError::Restore { protocol: part.name(), source })?;
+            }
+            loaded = stored.iter_mut().enumerate().try_for_each(|(index, stored)| {
+                if !parts[index].0.loads_in_parts() || stored.records.is_empty() {
+                    return Ok(());
+                }
+                let (format, records) = (stored.format, std::mem::take(&mut stored.records));
+                load(index, Stored { format, records, ..Stored::default() })
+            });
+        })?;
+        loaded?;
+        stored.into_iter().enumerate().try_for_each(|(index, stored)| load(index, stored))?;
+        for (index, (part, _)) in parts.iter().enumerate() {
+            let Some(own) = part.paged().filter(|_| is_shared || alone == Some(index)) else {
+                continue;
+            };
+            let prefix = |is_shared| match is_shared {
+                true => layout::join_key(part.name(), own).to_vec(),
+                false => own.to_vec(),
+            };
+            file.carry(prefix(is_shared), prefix(dormant.is_some()));
         }
         Ok(())
     }
@@ -124,8 +154,8 @@ impl Opened {
         self.parts.iter().map(take).collect()
     }
 
-    /// Divides a shared file among the protocols. What none of them claims stays dormant.
-    fn split(&mut self) -> Result<Vec<Stored>, StartError> {
+    /// Reads the directory of a shared file. What no protocol claims stays dormant.
+    fn read_sections(&mut self) -> Result<Vec<Stored>, StartError> {
         let sections = layout::decode(self.file.memory.as_deref().unwrap_or_default());
         let mut sections = sections.ok_or_else(|| StoreError::WentBad {
             path: self.path.clone(),
@@ -141,15 +171,6 @@ impl Opened {
             }
             all.push(stored);
         }
-        let mut records = Vec::new();
-        for (key, record) in std::mem::take(&mut self.file.records) {
-            let mut parts = self.parts.iter().zip(&mut all);
-            match parts.find_map(|((part, _), it)| Some((layout::own_key(part.name(), &key)?, it)))
-            {
-                Some((key, stored)) => stored.records.push((key, record)),
-                None => records.push((key, record)),
-            }
-        }
         for Section { name, .. } in &sections {
             let path = self.path.display();
             tracing::warn!(
@@ -157,7 +178,7 @@ impl Opened {
             );
         }
         self.file.migrate_to(is_outdated.then(|| self.shared_kind.clone()));
-        self.dormant = Some(Dormant { sections, records });
+        self.dormant = Some(Dormant { sections, records: Vec::new() });
         Ok(all)
     }
 

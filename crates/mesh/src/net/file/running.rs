@@ -1,18 +1,18 @@
 //! Collects the changes of all durable protocols of a running node.
 
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use rs2p_base::net::{Node, Stopped, StreamConfig};
-use rs2p_store::{Alarm, Persistent, TooLarge, Unsaved};
+use rs2p_store::{Alarm, Paged, Persistent, Reader, TooLarge, Unsaved};
 
 use super::layout::{self, Section};
 use crate::event::MeshEvent;
 use crate::known_peers::KnownPeer;
 use crate::net::part::Part;
 use crate::node::{MeshNode, NodeEvent};
-use crate::protocol::durable::Changeset;
+use crate::protocol::durable::{Changeset, FileEvent};
 use crate::protocols::{AnyEvent, Protocols};
 use crate::revocations::Revocations;
 
@@ -21,6 +21,8 @@ pub(super) struct Parts {
     parts: Vec<Tracked>,
     /// `None` unless the file has the shared format.
     dormant: Option<Dormant>,
+    /// See [`Changeset::is_partial`].
+    is_partial: AtomicBool,
 }
 
 struct Tracked {
@@ -50,7 +52,7 @@ impl Parts {
             awaited: AtomicU64::new(0),
             refused: Mutex::new(None),
         };
-        Self { parts: parts.into_iter().map(track).collect(), dormant }
+        Self { parts: parts.into_iter().map(track).collect(), dormant, is_partial: false.into() }
     }
 
     pub(super) fn position(&self, protocol: &str) -> Option<usize> {
@@ -69,6 +71,14 @@ impl Parts {
         match *self.parts[part].refused.lock().unwrap_or_else(PoisonError::into_inner) {
             Some((refused, too_large)) if count <= refused => Err(too_large),
             _ => Ok(()),
+        }
+    }
+
+    /// The key in the file for a key of a protocol.
+    fn file_key(&self, part: &dyn Part, key: &[u8]) -> Bytes {
+        match self.dormant {
+            Some(_) => layout::join_key(part.name(), key),
+            None => Bytes::copy_from_slice(key),
         }
     }
 
@@ -107,6 +117,7 @@ impl Parts {
 }
 
 /// A node whose file follows it.
+#[derive(Clone)]
 pub(super) struct Running {
     pub(super) node: Node<MeshNode<Protocols>>,
     pub(super) parts: Arc<Parts>,
@@ -126,6 +137,7 @@ impl Running {
                     part.collect(protocols, cx, &mut changes);
                     let count = part.changes(protocols);
                     collected.store(count, SeqCst);
+                    self.parts.is_partial.fetch_or(changes.is_partial, SeqCst);
                     total += count;
                     all.push(changes);
                 }
@@ -135,7 +147,70 @@ impl Running {
     }
 }
 
+impl Running {
+    fn paged_parts(&self) -> impl Iterator<Item = &dyn Part> {
+        self.parts().map(|it| &*it.part).filter(|part| part.paged().is_some())
+    }
+
+    /// Passes events to the paged protocols.
+    fn report<I>(&self, mut events: impl FnMut(&dyn Part) -> I) -> Result<(), Stopped>
+    where
+        I: IntoIterator<Item = FileEvent>,
+    {
+        self.node.call(|node, now| {
+            node.with(now, |protocols, cx| {
+                for part in self.paged_parts() {
+                    events(part).into_iter().for_each(|event| part.on_file(protocols, cx, event));
+                }
+            });
+        })
+    }
+}
+
+impl Paged for Running {
+    fn is_partial(&self) -> bool {
+        self.parts.is_partial.load(SeqCst)
+    }
+
+    fn take_reads(&self) -> Result<Vec<Bytes>, Stopped> {
+        let mut keys = Vec::new();
+        self.node.call(|node, now| {
+            node.with(now, |protocols, cx| {
+                for part in self.paged_parts() {
+                    let own = part.take_reads(protocols, cx);
+                    keys.extend(own.iter().map(|key| self.parts.file_key(part, key)));
+                }
+            });
+        })?;
+        Ok(keys)
+    }
+
+    fn on_read(&self, mut entries: Vec<(Bytes, Option<Vec<u8>>)>) -> Result<(), Stopped> {
+        self.report(|part| {
+            let prefix = self.parts.file_key(part, &[]);
+            let own = entries.extract_if(.., |(key, _)| key.starts_with(&prefix));
+            own.map(|(key, it)| FileEvent::Read(key.slice(prefix.len()..), it)).collect::<Vec<_>>()
+        })
+    }
+
+    fn on_room(&self, bytes: u64) -> Result<(), Stopped> {
+        self.report(|_| [FileEvent::Room(bytes)])
+    }
+
+    fn set_reader(&self, reader: Reader) -> Result<(), Stopped> {
+        self.report(|part| {
+            let (reader, prefix) = (reader.clone(), self.parts.file_key(part, &[]).to_vec());
+            [FileEvent::Opened(Arc::new(move |key| reader(&[&prefix, key].concat())))]
+        })
+    }
+}
+
 impl Persistent for Running {
+    fn paged(&self) -> Option<Arc<dyn Paged>> {
+        self.paged_parts().next()?;
+        Some(Arc::new(self.clone()))
+    }
+
     fn change_count(&self) -> Result<u64, Stopped> {
         self.node.read(|node| self.parts().map(|it| it.part.changes(node)).sum())
     }
@@ -160,6 +235,11 @@ impl Persistent for Running {
             };
             if is_change {
                 alarm.ring();
+            }
+            if let NodeEvent::Protocol(event) = event
+                && parts.parts.iter().any(|it| it.part.signals_read(event))
+            {
+                alarm.ring_reads();
             }
             None::<()>
         };
