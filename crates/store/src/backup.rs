@@ -1,9 +1,11 @@
 //! A copy of a store, which gets its name only when it is complete.
 
 use std::fs::{self, OpenOptions};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::path::Path;
 
+use crate::changes::Changes;
 use crate::database::Database;
 use crate::error::StoreError;
 use crate::opening;
@@ -16,7 +18,10 @@ pub(crate) fn write(path: &Path, kind: &str, original: &Database) -> Result<u64,
     let partial = opening::free_partial_name(path)?;
     // The file stays locked until it has its name.
     let (_file, database) = opening::create_copy(&partial, kind, original)?;
-    let closed = database.close().map_err(|error| StoreError::database(path, error));
+    let mut mark = Changes::new();
+    mark.set_meta(BACKUP, RandomState::new().hash_one(path).max(1).to_be_bytes());
+    let closed = database.write(&mark).and_then(|()| database.close());
+    let closed = closed.map_err(|error| StoreError::database(path, error));
     let named = closed.and_then(|()| {
         rename_without_replacing(&partial, path).map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => StoreError::AlreadyExists { path: path.to_owned() },
@@ -43,6 +48,9 @@ fn rename_without_replacing(from: &Path, to: &Path) -> io::Result<()> {
     OpenOptions::new().write(true).create_new(true).open(to)?;
     fs::rename(from, to).inspect_err(|_| drop(fs::remove_file(to)))
 }
+
+/// The name beside the entries of a random number, by which a backup differs from its original.
+pub(crate) const BACKUP: &str = "backup";
 
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use rs2p_base::net::Stopped;
 use rs2p_base::{Identity, NodeId};
 
+use crate::backup::BACKUP;
 use crate::changes::Changes;
 use crate::error::StoreError;
 use crate::follower::{FollowError, Follower};
@@ -46,6 +47,9 @@ pub struct NodeFile {
     pub known_peers: Option<Vec<u8>>,
     /// See [`Persistent::revocations`]; empty if there are none.
     pub revocations: Bytes,
+    /// A random number that each backup gets anew; 0 in a file that never was one. A node that saves
+    /// it among its records notices that it has been restored.
+    pub backup: u64,
 }
 
 impl NodeFile {
@@ -155,6 +159,9 @@ impl NodeFile {
         label.set_meta(SECRET, identity.to_secret()).set_meta(FINGERPRINTS, fingerprints.0);
         label.set_meta(ID, id.map(|id| id.to_string()).unwrap_or_default());
         label.set_meta(REVOCATIONS, revocations.clone());
+        if self.backup != 0 {
+            label.set_meta(BACKUP, self.backup.to_be_bytes());
+        }
         if let Some(kind) = new_kind {
             let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
             let replaced =
@@ -199,6 +206,7 @@ impl NodeFile {
             id,
             known_peers: meta(PEERS)?,
             revocations: meta(REVOCATIONS)?.unwrap_or_default().into(),
+            backup: meta(BACKUP)?.and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes),
             store: Arc::new(store),
         })
     }

@@ -188,6 +188,9 @@ pub struct Stored {
     /// Whether the node cannot keep the id that a file of format 1 has.
     #[doc(hidden)]
     pub has_lost_id: bool,
+    /// Differs between a file and each of its backups.
+    #[doc(hidden)]
+    pub backup: u64,
 }
 
 /// What the file reports to a protocol that leaves records in it.
