@@ -100,7 +100,7 @@ impl StoreFile {
 
     /// Its length, and as much of its beginning as there is of `most` bytes.
     pub(crate) fn beginning(&self, most: usize) -> io::Result<(u64, Vec<u8>)> {
-        let mut beginning = Vec::new();
+        let mut beginning = Vec::with_capacity(most);
         let mut file = &self.file;
         file.seek(SeekFrom::Start(0))?;
         file.take(most as u64).read_to_end(&mut beginning)?;
