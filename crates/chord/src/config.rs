@@ -29,7 +29,8 @@ pub struct ChordConfig {
     /// back. Default one day.
     pub tombstone_age: Duration,
     /// Records from which the node rejects new keys. It holds up to twice as many to replace failed
-    /// replicas. A key has five records, each on every replica. Default 2,000,000.
+    /// replicas. Each replica and each [mirror](ChordOptions::mirrors) of a key is a record.
+    /// Default 2,000,000.
     pub max_records: usize,
     /// The same for the bytes of all keys and values. Default 512 MiB.
     pub max_bytes: usize,
@@ -45,9 +46,20 @@ pub struct ChordConfig {
 }
 
 /// Further options of a [`Chord`](crate::Chord). Begin with the [default](Default), and set fields.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct ChordOptions {}
+pub struct ChordOptions {
+    /// With [availability](Partition::Availability), whether four further positions have one copy of
+    /// each key. They restore it if all its replicas fail at once. Signed records, and networks with
+    /// legacy peers, always use these positions. Use the same on all nodes. Default `true`.
+    pub mirrors: bool,
+}
+
+impl Default for ChordOptions {
+    fn default() -> Self {
+        Self { mirrors: true }
+    }
+}
 
 /// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
 /// they have failed, or are running on the other side of a partition.

@@ -45,7 +45,7 @@ pub(crate) enum Timer {
     Replica,
     /// An owner checks its replicas, and the node looks for misplaced records.
     Heartbeat,
-    /// An owner sends the records that it has collected for mirrors.
+    /// A member relays losses, and checks which mirrors have to be written or dropped.
     Mirrors,
     /// A leaving member offers its records again.
     Leave,

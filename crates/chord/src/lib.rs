@@ -101,6 +101,7 @@ mod error;
 mod event;
 mod legacy;
 mod limits;
+mod mirrors;
 #[cfg(feature = "plain")]
 mod net;
 mod node;

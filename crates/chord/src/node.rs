@@ -22,6 +22,7 @@ use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::error::Unavailable;
 use crate::legacy::{Effect, Legacy};
+use crate::mirrors::{LossMessage, Mirrors};
 use crate::replica::{REPLICA, Replica};
 use crate::ring::{Member, Neighbours, Peers, RING, Reach};
 use crate::route::{
@@ -37,6 +38,7 @@ struct Node {
     lifecycle: Lifecycle,
     client: Client,
     replica: Replica,
+    mirrors: Mirrors,
     legacy: Legacy,
     calls: Calls,
     fingers: Fingers,
@@ -63,9 +65,11 @@ impl Node {
             SubFlag::Other(RING) if is_direct => {
                 self.member.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
             }
-            SubFlag::Other(REPLICA) if is_direct => {
-                self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
-            }
+            SubFlag::Other(REPLICA) if is_direct => match LossMessage::read(packet) {
+                Some(losses) if self.member.ring().is_some() => self.mirrors.on_message(cx, losses),
+                Some(_) => {}
+                None => self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?),
+            },
             SubFlag::Other(_) => return None,
             SubFlag::Handshake if is_direct => {
                 self.peers.on_role(from, packet.text_bytes()? == b"0")
@@ -109,10 +113,13 @@ impl Node {
                 };
                 self.answer(cx, request.route, Answer::Found { neighbours });
             }
+            (NextHop::Local, op) if self.mirrors.delays(cx, &mut self.calls, &self.replica, op) => {
+                self.answer(cx, request.route, Answer::NotReady);
+            }
             (NextHop::Local, _) => {
                 let (legacy, _, view) = self.legacy();
                 if let Some((route, op)) = legacy.intercept(cx, view, request.route, request.op) {
-                    self.replica.serve(cx, &self.peers, &mut self.calls, route, op);
+                    self.replica.serve(cx, &self.peers, route, op);
                 }
             }
             (NextHop::None, _) if request.route.hops.len() == 1 => {
@@ -141,7 +148,9 @@ impl Node {
     }
 
     fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed) {
-        if let (Caller::Client | Caller::Replica, Ok(reply)) = (call.caller, &call.result) {
+        if let (Caller::Client | Caller::Replica | Caller::Mirrors, Ok(reply)) =
+            (call.caller, &call.result)
+        {
             self.fingers.add_shortcut(cx, &mut self.peers, reply);
         }
         match call.caller {
@@ -151,7 +160,8 @@ impl Node {
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
-            Caller::Replica => self.replica.on_completed(cx, &mut self.calls, call),
+            Caller::Replica => self.replica.on_completed(cx, &mut self.calls, &call),
+            Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
             Caller::Locator => Locator::on_completed(cx, &mut self.member, &mut self.peers, call),
         }
@@ -166,9 +176,7 @@ impl Node {
                 self.on_completed(cx, call);
             } else if let Some(effect) = self.legacy.poll_effect() {
                 match effect {
-                    Effect::Serve(route, op) => {
-                        self.replica.serve(cx, &self.peers, &mut self.calls, route, op)
-                    }
+                    Effect::Serve(route, op) => self.replica.serve(cx, &self.peers, route, op),
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
                     Effect::Complete(call) => self.client.on_completed(cx, &mut self.calls, *call),
                 }
@@ -186,6 +194,7 @@ impl Node {
                 );
                 let (member, has_legacy) = (&self.member, self.legacy.is_present());
                 self.replica.flush(cx, &mut self.peers, &mut self.calls, member, has_legacy);
+                self.mirrors.flush(cx, &mut self.calls, &mut self.replica, has_legacy);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
                     self.dispatch(cx, request, first);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
@@ -213,13 +222,13 @@ impl Node {
             Timer::Finger => fingers.refresh(cx, member, peers, calls),
             Timer::Requests => calls.on_timer(cx),
             Timer::Replica => replica.on_tick(cx, peers),
-            // The flush that follows sends them.
-            Timer::Mirrors => {}
+            Timer::Mirrors => self.mirrors.on_tick(cx, peers, replica),
             Timer::Leave => replica.hand_off(),
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Heartbeat => {
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
+                self.mirrors.on_heartbeat(cx, replica);
                 peers.release_unused(cx);
                 fingers.prune_shortcuts(peers);
                 cx.wake_around(Timer::Heartbeat, cx.config.stabilise());

@@ -5,7 +5,7 @@
 //! | `server`, `owner`, `execute` | operations under a lease, and their replication |
 //! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
-//! | `transfer`, `handoff`, `mirrors`, `offers`, `losses`, `tombstones` | records that move, or expire |
+//! | `transfer`, `handoff`, `tombstones` | records that move, or expire |
 //! | `persist`, `migration` | records on disk |
 //!
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
@@ -14,11 +14,8 @@ mod acceptor;
 mod claim;
 mod execute;
 mod handoff;
-mod losses;
 mod message;
 mod migration;
-mod mirrors;
-mod offers;
 mod orphans;
 mod owner;
 mod persist;
@@ -39,7 +36,6 @@ use rs2p_base::{NodeId, Time};
 use self::acceptor::{Acceptor, Preparation};
 use self::claim::{Claim, Progress};
 use self::handoff::Handoff;
-use self::losses::Loss;
 pub(crate) use self::message::REPLICA;
 use self::message::{Outbox, ReplicaMessage, Report};
 use self::orphans::Orphans;
@@ -49,6 +45,7 @@ pub(crate) use self::persist::GROUPS;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 use self::planner::Planner;
 use self::promises::{Group, Promises};
+pub(crate) use self::server::Notice;
 use self::server::Server;
 pub(crate) use self::store::Store;
 use self::transfer::Transfers;
@@ -57,7 +54,7 @@ use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::ring::{Member, Peers, Reach};
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Contact, Lease, Range, ceiling};
+use crate::space::{Contact, Lease, Range, Record, Slot, ceiling};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -99,10 +96,7 @@ impl Replica {
 
     /// Whether no range depends on this node.
     pub(crate) fn is_dispensable(&self, now: Time) -> bool {
-        self.store.len() == 0
-            && self.kept().is_empty()
-            && !self.acceptor.expects_proposal(now)
-            && !self.server.mirrors.offers.is_busy()
+        self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
     }
 
     /// The peer that reaches the owner of a point in this node's range, if this node does not.
@@ -132,16 +126,9 @@ impl Replica {
     }
 
     /// Executes an operation that has reached this node. See [`poll_answer`](Self::poll_answer).
-    pub(crate) fn serve(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        calls: &mut Calls,
-        route: Route,
-        op: Op,
-    ) {
+    pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, peers: &Peers, route: Route, op: Op) {
         let other = self.planner.owner_of(op.point());
-        if let Err(route) = self.server.serve(cx, peers, calls, &mut self.store, route, op) {
+        if let Err(route) = self.server.serve(cx, peers, &mut self.store, route, op) {
             self.server
                 .answers
                 .push_back((route, other.map_or(Answer::NotReady, |to| Answer::Moved { to })));
@@ -152,6 +139,20 @@ impl Replica {
 
     pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
         self.server.answers.pop_front()
+    }
+
+    pub(crate) fn poll_notice(&mut self) -> Option<Notice> {
+        self.server.notices.pop_front()
+    }
+
+    /// Stores a record from another slot of its key. Returns whether it was new.
+    pub(crate) fn absorb(&mut self, cx: &mut Cx<'_>, slot: Slot, record: Record) -> bool {
+        self.server.absorb(cx, &mut self.store, slot, record) == Ok(true)
+    }
+
+    /// Drops a [spare](Record::is_spare) record of this node.
+    pub(crate) fn discard(&mut self, slot: Slot) {
+        self.store.remove(slot);
     }
 
     pub(crate) fn on_message(
@@ -220,7 +221,10 @@ impl Replica {
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since } => {
-                out.push_back((from, transfer::list_changes(store, number, range, since)))
+                // Single copies move to a new owner, but not to its replicas.
+                let has_spares = from == range.from || server.has_legacy_peers;
+                let changes = transfer::list_changes(store, number, range, since, has_spares);
+                out.push_back((from, changes))
             }
             ReplicaMessage::FetchRecords { number, slots } => {
                 let is_owed = server.owner().is_some_and(|it| it.lease.range.contains(from));
@@ -245,22 +249,15 @@ impl Replica {
                     self.needs_review = true;
                 }
             }
-            ReplicaMessage::Lost { losses } => {
-                if is_member && cx.config.partition == Partition::Availability {
-                    server.mirrors.on_lost(cx, losses);
-                }
-            }
         }
     }
 
-    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
+    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: &Completed) {
         if let Op::Supersede { .. } = call.op {
-            self.on_superseded(cx, calls, &call);
-        } else if self.handoff.awaits(call.number) {
-            let kept = self.kept();
-            self.handoff.on_completed(cx, &mut self.store, &self.acceptor.promises, &kept, &call);
+            self.on_superseded(cx, calls, call);
         } else {
-            self.server.on_completed(cx, &mut self.store, call);
+            let kept = self.kept();
+            self.handoff.on_completed(cx, &mut self.store, &self.acceptor.promises, &kept, call);
         }
     }
 
@@ -279,7 +276,7 @@ impl Replica {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
-        for (replica, ticks) in self.server.on_tick(cx, &mut self.outbox, &self.store) {
+        for (replica, ticks) in self.server.on_tick(cx, &mut self.outbox) {
             peers.expect_reply(cx, replica);
             if ticks >= LAGGING && peers.reach(replica) == Reach::Live {
                 self.planner.avoid(cx, replica);
@@ -289,10 +286,6 @@ impl Replica {
         self.needs_review |= self.claim.is_some() || self.planner.is_pausing();
         self.claim.iter_mut().for_each(|claim| claim.on_tick());
         self.planner.on_tick();
-        if self.server.mirrors.lost.has_news() {
-            let lost = ReplicaMessage::Lost { losses: self.server.mirrors.lost.take_news() };
-            peers.gossip_targets(cx).into_iter().for_each(|id| cx.send(id, REPLICA, &lost));
-        }
         self.transfers.on_tick(&mut self.outbox, self.claim.is_some().then_some(cx.id));
     }
 
@@ -317,11 +310,9 @@ impl Replica {
     ) {
         let assigned = member.range();
         self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
+        self.server.has_legacy_peers = has_legacy_peers;
         loop {
-            // Legacy peers read the mirrors, and a handoff can remove the records that they need.
-            self.server.mirrors.offers.is_awaited =
-                has_legacy_peers || assigned.is_none() || self.handoff.can_offer();
-            self.server.flush(cx, &mut self.outbox, peers, &self.store, calls);
+            self.server.flush(cx, &mut self.outbox);
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, message)) => cx.send(to, REPLICA, &message),
@@ -448,14 +439,11 @@ impl Replica {
         self.outbox.extend(reports.0.iter().map(|(id, _)| (*id, commit.clone())));
         let parts = reports.parts(claim.range);
         let inherited = parts.iter().filter(|part| !reports.has_owners(part));
-        self.server.mirrors.on_lease(inherited.map(|part| part.range));
-        let lost = parts.iter().filter(|part| !reports.has_survivors(part)).map(|part| part.range);
-        if let Some(range) = lost.reduce(|first, last| Range { from: first.from, to: last.to })
-            && cx.config.partition == Partition::Availability
-        {
-            let losses = Loss::of(cx, range);
-            self.server.mirrors.on_lost(cx, losses);
-        }
+        let lost = parts.iter().filter(|part| !reports.has_survivors(part));
+        self.server.notices.push_back(Notice::Leased {
+            inherited: inherited.map(|part| part.range).collect(),
+            lost: lost.map(|part| part.range).collect(),
+        });
         self.begin_lease(cx, claim.range, claim.group.clone(), claim.head);
     }
 
@@ -492,7 +480,7 @@ impl Replica {
     }
 
     /// The ranges whose records belong on this node.
-    fn kept(&self) -> Vec<Range> {
+    pub(crate) fn kept(&self) -> Vec<Range> {
         let own = [
             self.assigned,
             self.lease().map(|it| it.range),

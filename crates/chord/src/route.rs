@@ -6,9 +6,11 @@ mod fingers;
 mod hop;
 mod locator;
 mod message;
+mod window;
 
 pub(crate) use calls::{Caller, Calls, Completed};
 pub(crate) use fingers::Fingers;
 pub(crate) use hop::{NextHop, forward, next_hop, send_reply};
 pub(crate) use locator::Locator;
 pub(crate) use message::{Answer, Change, Op, REPLY, REQUEST, Reply, Request, Route};
+pub(crate) use window::Window;

@@ -85,6 +85,7 @@ const CHORD: Layers = &[
     &["deprecated"],
     &["net"],
     &["node"],
+    &["mirrors"],
     &["client", "replica", "legacy"],
     &["route"],
     &["ring"],

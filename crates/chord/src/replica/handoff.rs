@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::promises::Promises;
 use super::store::Store;
 use crate::context::Cx;
-use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
+use crate::route::{Answer, Caller, Calls, Completed, Op, Reply, Window};
 use crate::space::{Range, Slot, ZERO};
 
 #[derive(Debug, Default)]
@@ -20,31 +20,6 @@ pub(super) struct Handoff {
     offers: BTreeMap<u64, u64>,
     bytes: usize,
     window: Window,
-}
-
-/// How much may be in progress. It follows the delay of the replies, as in RFC 6817: offers that queue
-/// up on a slow link would make claims time out, and be repeated until no reply is in time.
-#[derive(Debug, Default)]
-struct Window {
-    /// Offers beyond the minimum.
-    extra: usize,
-    fastest: Option<Duration>,
-}
-
-impl Window {
-    fn has_room(&self, offers: usize, bytes: usize) -> bool {
-        let limit = MIN_OFFERS + self.extra;
-        offers < limit && bytes < limit * BYTES_PER_OFFER
-    }
-
-    fn on_completed(&mut self, took: Duration) {
-        let fastest = *self.fastest.insert(took.min(self.fastest.unwrap_or(MAX_BASE_DELAY)));
-        self.extra = if took < fastest + TARGET_DELAY {
-            (self.extra + 1).min(MAX_OFFERS - MIN_OFFERS)
-        } else {
-            self.extra.saturating_sub(1)
-        };
-    }
 }
 
 impl Handoff {
@@ -58,11 +33,7 @@ impl Handoff {
     /// For a leaving node. It has little time, and a range that is not ready must not delay the others.
     pub(super) fn begin_with_full_window(&mut self) {
         self.begin();
-        self.window.extra = MAX_OFFERS - MIN_OFFERS;
-    }
-
-    pub(super) fn awaits(&self, call: u64) -> bool {
-        self.offers.contains_key(&call)
+        self.window.open();
     }
 
     pub(super) fn can_offer(&self) -> bool {
@@ -127,9 +98,4 @@ impl Handoff {
     }
 }
 
-const MIN_OFFERS: usize = 32;
-const MAX_OFFERS: usize = 256;
-const BYTES_PER_OFFER: usize = 4 << 10;
-const MAX_BASE_DELAY: Duration = Duration::from_secs(1);
-const TARGET_DELAY: Duration = Duration::from_millis(400);
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,7 +2,6 @@
 
 use rs2p_base::NodeId;
 
-use super::losses::Loss;
 use super::promises::{Group, Promise};
 use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
 
@@ -89,10 +88,6 @@ pub(crate) enum ReplicaMessage {
         records: Vec<(Slot, Record)>,
         count: u64,
     },
-    /// All replicas of these ranges have failed, so their records have to come from the mirrors.
-    Lost {
-        losses: Vec<Loss>,
-    },
 }
 
 /// What a node knows about a range.
@@ -138,7 +133,6 @@ wire_enum!(ReplicaMessage {
     10 => Changes { number, changes, until, is_last },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
-    13 => Lost { losses },
 });
 wire_struct!(Report { incarnation, head, occupant, promises });
 wire_struct!(Batch { records, purged });

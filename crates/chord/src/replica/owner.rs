@@ -58,7 +58,6 @@ pub(super) struct Waiting {
     pub(super) point: NodeId,
     pub(super) route: Route,
     pub(super) answer: Answer,
-    pub(super) is_urgent: bool,
 }
 
 impl Owner {
@@ -133,7 +132,7 @@ impl Owner {
                 Answer::Listed { keys, .. } => size_of_val(&keys[..]),
                 _ => 0,
             });
-            round.is_urgent |= waiting.is_urgent;
+            round.is_urgent = true;
             round.waiting.push(waiting);
         }
     }
@@ -244,14 +243,11 @@ impl Owner {
                 }
             }
             let saved = round.saved.count_ones();
-            for Waiting { point, route, mut answer, .. } in mem::take(&mut round.waiting) {
+            for Waiting { point, route, mut answer } in mem::take(&mut round.waiting) {
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
                         answer = Answer::Refused { reason: Refusal::Unsaved };
-                    }
-                    Answer::Mirrored { refusals, .. } if saved < majority => {
-                        refusals.fill(Some(Refusal::Unsaved));
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
                     _ => {}

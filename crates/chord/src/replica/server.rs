@@ -1,12 +1,12 @@
 //! Serves operations while this node has a lease.
 
-use std::cmp::max_by_key;
+use std::collections::VecDeque;
 
+use bytes::Bytes;
 use rs2p_base::NodeId;
 
 use super::execute;
 use super::message::{Ack, Outbox};
-use super::mirrors::Mirrors;
 use super::owner::{Answers, Owner, Waiting};
 use super::store::Store;
 use super::tombstones::Tombstones;
@@ -15,15 +15,26 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
 use crate::ring::Peers;
-use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Permission, Range, Record, Signed, Slot, Version, ceiling, distance};
+use crate::route::{Answer, Op, Route};
+use crate::space::{Permission, Range, Record, Signed, Slot, Version, ceiling};
 
 #[derive(Debug, Default)]
 pub(super) struct Server {
     owner: Option<Owner>,
-    pub(super) mirrors: Mirrors,
     tombstones: Tombstones,
     pub(super) answers: Answers,
+    pub(super) notices: VecDeque<Notice>,
+    /// Without them, [spare](Record::is_spare) records are not replicated.
+    pub(super) has_legacy_peers: bool,
+}
+
+/// Something that concerns the other slots of keys.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    /// A home of this node has a new record, other than by a write of a legacy peer.
+    Written { home: Slot, key: Bytes, replaces_legacy: bool },
+    /// This node has a new lease. The owners of some parts have failed, or all of their replicas.
+    Leased { inherited: Vec<Range>, lost: Vec<Range> },
 }
 
 impl Server {
@@ -32,10 +43,7 @@ impl Server {
     }
 
     pub(super) fn needs_ticks(&self) -> bool {
-        self.mirrors.lost.has_news()
-            || self
-                .owner()
-                .is_some_and(|owner| owner.has_sent_rounds() || self.mirrors.is_scanning())
+        self.owner().is_some_and(Owner::has_sent_rounds)
     }
 
     /// Begins to serve. The replicas have the changes of the store up to `head`.
@@ -43,7 +51,8 @@ impl Server {
         let range = owner.lease.range;
         for (_, slot) in store.changes_after(head).filter(|(_, slot)| range.contains(slot.point()))
         {
-            store.get(slot).into_iter().for_each(|record| owner.replicate(slot, record.clone()));
+            let record = store.get(slot).filter(|it| self.has_legacy_peers || !it.is_spare(slot));
+            record.into_iter().for_each(|record| owner.replicate(slot, record.clone()));
         }
         owner.renew();
         self.owner = Some(owner);
@@ -67,27 +76,19 @@ impl Server {
         &mut self,
         cx: &mut Cx<'_>,
         peers: &Peers,
-        calls: &mut Calls,
         store: &mut Store,
         route: Route,
         op: Op,
     ) -> Result<(), Route> {
         let Some(owner) = &self.owner else { return Err(route) };
-        let (mut point, lease) = (op.point(), owner.lease);
+        let (point, lease) = (op.point(), owner.lease);
         let permission = lease.may_answer(point, cx.now, cx.config.partition);
         // A node that was alone first merges with the ring that it has just met.
         let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
         if permission == Permission::Denied || owner.is_busy() || is_merging {
             return Err(route);
         }
-        if let Op::Get { slot, key: Some(key) } | Op::Write { slot, key: Some(key), .. } = &op
-            && slot.is_home()
-            && self.mirrors.is_recovering(cx, calls, *slot, key)
-        {
-            return Err(route);
-        }
         cx.counts.served += 1;
-        let mut is_urgent = op.is_urgent() || route.is_retry;
         let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
         let (slot, answer) = match op {
             Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
@@ -118,43 +119,27 @@ impl Server {
                 }
                 (Some(slot), answer)
             }
+            Op::Offer { slot, record } if record.is_spare(slot) && !self.has_legacy_peers => {
+                let is_replica = route.hops.first() == Some(&cx.id);
+                let answer = accepted(self.accept(cx, store, slot, record), is_replica);
+                self.answers.push_back((route, answer));
+                return Ok(());
+            }
+            // The owner may have it as a single copy, which `write` replicates.
+            Op::Offer { slot, record } if record.is_spare(slot) => {
+                (Some(slot), accepted(self.write(cx, store, slot, record), is_replica))
+            }
             Op::Offer { slot, record } => {
-                let answer = match self.accept(cx, store, slot, record) {
-                    Ok(()) => Answer::Accepted { is_replica },
-                    Err(reason) => Answer::Refused { reason },
-                };
-                (Some(slot), answer)
+                (Some(slot), accepted(self.accept(cx, store, slot, record), is_replica))
             }
             Op::Supersede { .. } if is_replica => (None, Answer::Accepted { is_replica }),
             Op::Supersede { epoch, .. } => {
                 let Some(answer) = self.supersede(cx, store, epoch) else { return Err(route) };
                 (None, answer)
             }
-            Op::Mirror { records, .. } => {
-                let (count, mut refusals) = (records.len(), Vec::new());
-                for (slot, record) in records.into_iter().take(Op::MAX_MIRRORED) {
-                    if lease.may_answer(slot.point(), cx.now, cx.config.partition) != permission
-                        || self.owner().is_some_and(Owner::is_busy)
-                    {
-                        break;
-                    }
-                    // A lease shrinks from its end, so the answer holds while it has the farthest point.
-                    point = max_by_key(point, slot.point(), |it| distance(lease.range.from, *it));
-                    refusals.push(self.accept(cx, store, slot, record).err());
-                }
-                // The other records are stored nowhere until the sender has this answer.
-                is_urgent |= refusals.len() < count;
-                (None, Answer::Mirrored { range: lease.range, refusals })
-            }
         };
         let Some(owner) = &mut self.owner else { return Err(route) };
-        owner.answer(
-            cx.now,
-            &mut self.answers,
-            permission,
-            slot,
-            Waiting { point, route, answer, is_urgent },
-        );
+        owner.answer(cx.now, &mut self.answers, permission, slot, Waiting { point, route, answer });
         Ok(())
     }
 
@@ -168,15 +153,19 @@ impl Server {
     ) -> Result<bool, Refusal> {
         // Legacy peers write the mirrors themselves, and may have written them again by now.
         let needs_mirrors = slot.is_home() && !record.is_legacy_write(store.get(slot));
+        let replaces_legacy = store.get(slot).is_some_and(|held| !held.is_native());
+        let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
         let is_new = store.merge(cx, slot, record.clone())?;
         if is_new
+            && !is_single
             && let Some(owner) =
                 self.owner.as_mut().filter(|it| it.lease.range.contains(slot.point()))
         {
             if needs_mirrors {
                 // It comes from the other side of a partition, and later writes have to be above it.
                 owner.is_outdated |= record.version.epoch > owner.lease.epoch;
-                record.key.iter().for_each(|key| self.mirrors.on_written(slot, key));
+                let written = |key| Notice::Written { home: slot, key, replaces_legacy };
+                self.notices.extend(record.key.clone().map(written));
             }
             owner.replicate(slot, record);
         }
@@ -277,35 +266,13 @@ impl Server {
         true
     }
 
-    /// A request to a mirror has ended.
-    pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, store: &mut Store, call: Completed) {
-        let record = match (call.op, call.result.map(|reply| reply.answer)) {
-            (Op::Mirror { records, .. }, answer) => {
-                return self.mirrors.offers.on_completed(call.number, &records, answer.ok());
-            }
-            (_, Ok(Answer::Record { record })) => Some(record),
-            _ => None,
-        };
-        let home = self.mirrors.on_fetched(call.number, record.as_ref().map(Option::is_some));
-        if let Some((home, record)) = home.zip(record.flatten()) {
-            cx.counts.transferred += u64::from(self.absorb(cx, store, home, record) == Ok(true));
-        }
-    }
-
     /// See [`Owner::on_tick`].
-    pub(super) fn on_tick(
-        &mut self,
-        cx: &Cx<'_>,
-        out: &mut Outbox,
-        store: &Store,
-    ) -> Vec<(NodeId, u32)> {
+    pub(super) fn on_tick(&mut self, cx: &Cx<'_>, out: &mut Outbox) -> Vec<(NodeId, u32)> {
         let Some(owner) = &mut self.owner else { return Vec::new() };
-        self.mirrors.on_tick(store, owner.lease.range);
         owner.on_tick(cx, out, &mut self.answers)
     }
 
     pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, store: &Store) {
-        self.mirrors.on_heartbeat(cx.now);
         let Some(owner) = self.owner.as_mut().filter(|owner| !owner.is_busy()) else { return };
         let age = cx.config.tombstone_age.div_duration_f64(cx.config.stabilise()) as u64;
         for (slot, version) in self.tombstones.on_heartbeat(store, owner.lease.range, age) {
@@ -314,15 +281,11 @@ impl Server {
         owner.renew();
     }
 
-    pub(super) fn flush(
-        &mut self,
-        cx: &mut Cx<'_>,
-        out: &mut Outbox,
-        peers: &Peers,
-        store: &Store,
-        calls: &mut Calls,
-    ) {
+    pub(super) fn flush(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
         self.owner.iter_mut().for_each(|owner| owner.flush(cx, out));
-        self.mirrors.offers.flush(cx, peers, store, calls);
     }
+}
+
+fn accepted(result: Result<(), Refusal>, is_replica: bool) -> Answer {
+    result.map_or_else(|reason| Answer::Refused { reason }, |()| Answer::Accepted { is_replica })
 }

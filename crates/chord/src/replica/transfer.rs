@@ -174,15 +174,22 @@ impl Transfer {
     }
 }
 
-/// Answers `ListChanges`.
-pub(super) fn list_changes(store: &Store, number: u64, range: Range, since: u64) -> ReplicaMessage {
+/// Answers `ListChanges`, with or without [spare](crate::space::Record::is_spare) records.
+pub(super) fn list_changes(
+    store: &Store,
+    number: u64,
+    range: Range,
+    since: u64,
+    has_spares: bool,
+) -> ReplicaMessage {
     let mut changes = Vec::new();
     for (scanned, (change, slot)) in store.changes_after(since).enumerate() {
         if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
             return ReplicaMessage::Changes { number, changes, until: change - 1, is_last: false };
         }
         if range.contains(slot.point()) {
-            changes.extend(store.get(slot).map(|record| (slot, record.rank())));
+            let record = store.get(slot).filter(|it| has_spares || !it.is_spare(slot));
+            changes.extend(record.map(|record| (slot, record.rank())));
         }
     }
     ReplicaMessage::Changes { number, changes, until: store.head(), is_last: true }

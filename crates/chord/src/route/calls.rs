@@ -29,6 +29,7 @@ pub(crate) enum Caller {
     Fingers,
     Client,
     Replica,
+    Mirrors,
     Legacy,
 }
 
@@ -108,8 +109,7 @@ impl Calls {
         let first = is_detour.then(|| peers.members().choose(cx.rng)).flatten();
         let route = Route { number, is_retry: call.timeouts > 0, hops: vec![cx.id] };
         let request = Request { route, to: call.moved_to, op: call.op.clone() };
-        let is_urgent = request.op.is_urgent() || request.route.is_retry;
-        self.retry_after(cx, number, if is_urgent { REPLY_TIMEOUT } else { DEFERRED_TIMEOUT });
+        self.retry_after(cx, number, REPLY_TIMEOUT);
         Some((request, first))
     }
 
@@ -202,6 +202,4 @@ impl Calls {
 }
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
-/// A little more than the default time between two heartbeats.
-const DEFERRED_TIMEOUT: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);

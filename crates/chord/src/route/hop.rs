@@ -41,12 +41,9 @@ pub(crate) fn next_hop(me: NodeId, member: &Member, peers: &Peers, request: &Req
 /// Sends a request to a peer. Returns `false` if the link has no room for it.
 pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &Request) -> bool {
     // The first attempt may still be in the queue. Copies of many records would congest a slow link.
+    // Writers offer single records without an epoch, and wait for them.
     let is_bulk = request.route.is_retry
-        && match &request.op {
-            // Writers offer single records without an epoch, and wait for them.
-            Op::Offer { record, .. } => record.version.epoch > 0,
-            op => matches!(op, Op::Mirror { .. }),
-        };
+        && matches!(&request.op, Op::Offer { record, .. } if record.version.epoch > 0);
     let has_room = cx.has_room(to) && !(is_bulk && cx.queued(to) >= BACKLOG);
     if request.route.is_retry || !has_room {
         peers.expect_reply(cx, to);

@@ -6,7 +6,7 @@ use rs2p_wire::RawValue;
 
 use crate::error::Refusal;
 use crate::ring::Neighbours;
-use crate::space::{Contact, Range, Record, Slot, Version, WriteId, ZERO, wire_enum, wire_struct};
+use crate::space::{Contact, Record, Slot, Version, WriteId, wire_enum, wire_struct};
 
 /// The sub-flag of a [`Request`].
 pub(crate) const REQUEST: u64 = 0x2c;
@@ -62,7 +62,8 @@ pub(crate) enum Op {
     List {
         from: NodeId,
     },
-    /// Stores a record unless the slot has a higher one. The reply waits for the replicas.
+    /// Stores a record unless the slot has a higher one. The reply waits for the replicas, if the
+    /// record has any.
     Offer {
         slot: Slot,
         record: Record,
@@ -80,12 +81,6 @@ pub(crate) enum Op {
     Flush {
         slot: Slot,
         version: Version,
-    },
-    /// Offers records to the owner of the first, which takes them up to the end of its range. Unless
-    /// it `is_urgent`, the replicas receive them with the next write or heartbeat, which saves messages.
-    Mirror {
-        records: Vec<(Slot, Record)>,
-        is_urgent: bool,
     },
     /// The sender is in another group for the point. The owner has to obtain an epoch above that one.
     Supersede {
@@ -155,11 +150,6 @@ pub(crate) enum Answer {
     Record {
         record: Option<Record>,
     },
-    /// The `range` of the owner, and a result for each record that it has taken.
-    Mirrored {
-        range: Range,
-        refusals: Vec<Option<Refusal>>,
-    },
     /// The owner has a higher epoch up to `end`.
     Superseded {
         end: NodeId,
@@ -167,14 +157,6 @@ pub(crate) enum Answer {
 }
 
 impl Op {
-    /// Records that an owner takes from one [`Mirror`](Self::Mirror).
-    pub(crate) const MAX_MIRRORED: usize = 64;
-
-    /// Otherwise its reply can take until the next heartbeat of the owner.
-    pub(crate) fn is_urgent(&self) -> bool {
-        !matches!(self, Self::Mirror { is_urgent: false, .. })
-    }
-
     /// The point whose owner executes it.
     pub(crate) fn point(&self) -> NodeId {
         match self {
@@ -187,7 +169,6 @@ impl Op {
             | Self::Offer { slot, .. }
             | Self::Flush { slot, .. }
             | Self::Fetch { slot } => slot.point(),
-            Self::Mirror { records, .. } => records.first().map_or(ZERO, |(slot, _)| slot.point()),
         }
     }
 }
@@ -216,7 +197,6 @@ wire_enum!(Op {
     5 => Fetch { slot },
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
-    8 => Mirror { records, is_urgent },
     9 => Supersede { point, epoch },
 });
 wire_enum!(Change {
@@ -237,7 +217,6 @@ wire_enum!(Answer {
     8 => Listed { keys, next },
     9 => Accepted { is_replica },
     10 => Record { record },
-    11 => Mirrored { range, refusals },
     12 => Superseded { end },
 });
 wire_enum!(Refusal {

@@ -5,6 +5,7 @@ use rs2p_base::Time;
 use rs2p_wire::RawValue;
 
 use super::signed::Signed;
+use super::slot::Slot;
 use super::wire::wire_struct;
 use super::writers::Writers;
 
@@ -47,6 +48,19 @@ impl Record {
             || before.is_some_and(|it| {
                 (it.version, it.tie.saturating_add(1)) == (self.version, self.tie)
             })
+    }
+
+    /// Whether its last write is known to come from an rs2p node. Those of legacy peers raise the tie.
+    pub(crate) fn is_native(&self) -> bool {
+        self.version.counter > 0 && self.writers.has_set_tie(self.tie)
+    }
+
+    /// Whether it is only the copy of a home's record. What a legacy peer or the author of a signed
+    /// record has written to a mirror is not: the home may lack it.
+    pub(crate) fn is_spare(&self, slot: Slot) -> bool {
+        !slot.is_home()
+            && self.is_native()
+            && self.key.as_ref().is_some_and(|key| !Signed::is_key(key))
     }
 
     pub(crate) fn rank(&self) -> Rank {

@@ -86,6 +86,11 @@ impl Writers {
         self.0.iter().all(|last| last.counter <= counter)
     }
 
+    /// Whether the tie of a record is that of one of its writers.
+    pub(crate) fn has_set_tie(&self, tie: u64) -> bool {
+        self.0.iter().any(|last| last.writer >> 32 == tie)
+    }
+
     fn index_of(&self, writer: u64) -> usize {
         self.0.iter().position(|last| last.writer == writer).unwrap_or(self.0.len())
     }

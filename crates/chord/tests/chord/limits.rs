@@ -77,10 +77,11 @@ fn a_large_value_in_a_reply_is_not_decoded() {
 
 #[test]
 fn a_full_replica_stops_new_keys_until_deletions_make_room() {
-    let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    let [_, without_mirrors] = crate::network::both_modes();
+    let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..without_mirrors };
     for small in [
-        ChordConfig { max_records: 50, ..roomy.clone() },
-        ChordConfig { max_bytes: 300, ..roomy.clone() },
+        ChordConfig { max_records: 10, ..roomy.clone() },
+        ChordConfig { max_bytes: 60, ..roomy.clone() },
     ] {
         let mut net = Net::settled(2, 1, &roomy);
         let writer = net.ring()[0];

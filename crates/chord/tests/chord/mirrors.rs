@@ -1,11 +1,153 @@
-//! How records reach their mirrors.
+//! How many copies a value has, and how records reach their mirrors.
 
 use rs2p_base::LinkId;
-use rs2p_chord::{ChordConfig, Table};
-use rs2p_wire::Value;
+use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, MemoryStorage, Table, distance};
+use rs2p_mesh::MeshInit;
+use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, NIL, REPLICA, RING, binary, encoded, id, list, record, slot};
-use crate::network::SECOND;
+use crate::bench::{Bench, REPLICA, RING, encoded, id, list, slot};
+use crate::network::{Net, SECOND, both_modes};
+
+const KEYS: u64 = 30;
+
+/// Checks that each key is on so many nodes in its home and in each mirror, beginning with the owner.
+#[track_caller]
+fn expect_copies(net: &Net, home: usize, mirror: usize) {
+    for key in (0..KEYS).map(|number| format!("key {number}")) {
+        let latest = net.holders(Table::HOME, &key).remove(0).1;
+        for table in Table::ALL {
+            let (mut members, point) = (net.members(), table.position(key.as_bytes()).point());
+            members.sort_by_key(|(id, _)| distance(*id, point));
+            members.truncate(if table == Table::HOME { home } else { mirror });
+            members.sort_unstable();
+            let expected: Vec<_> =
+                members.iter().map(|(_, node)| (*node, latest.clone())).collect();
+            assert_eq!(net.holders(table, &key), expected, "{key} in {table}");
+        }
+    }
+}
+
+fn filled(seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    let mut net = Net::settled(6, seed, config);
+    let ring = net.ring();
+    net.write_all(ring[0], KEYS, 0);
+    net.run_for(SECOND);
+    (net, ring)
+}
+
+/// A client reports that the network has legacy peers for the next minute.
+fn announce_legacy_peers(net: &mut Net, config: &ChordConfig) {
+    let client = net.join(&ChordConfig { joins: false, ..config.clone() });
+    net.run_for(2 * SECOND);
+    net.call(client, |_, cx| {
+        let now = cx.now();
+        let mut writer = cx.mesh().begin_broadcast(now.as_secs(), 2, 0);
+        writer.unsigned(SubFlag::Notify.into());
+        writer.unsigned(60);
+        cx.mesh().finish_broadcast(now, writer, |_, _| true).unwrap();
+    });
+}
+
+#[test]
+fn with_consistency_a_value_has_its_replicas_and_no_mirrors() {
+    let (mut net, ring) = filled(1, &both_modes()[1]);
+    expect_copies(&net, 3, 0);
+    net.sim.crash(ring[2], Crash::Host);
+    for _ in 0..20 {
+        net.run_for(SECOND);
+        let mut records = net.ring().into_iter().flat_map(|node| net.chord(node).records());
+        assert!(records.all(|(slot, _)| slot.is_home()));
+    }
+    expect_copies(&net, 3, 0);
+}
+
+#[test]
+fn an_option_turns_mirrors_off_with_availability() {
+    let (mut net, mut options) = (Net::new(2), ChordOptions::default());
+    options.mirrors = false;
+    for _ in 0..5 {
+        net.sim.add(|init| {
+            let chord = Chord::with_options(ChordConfig::default(), options.clone());
+            ChordNode::new(MeshInit::new("chord", init.address, init.seed).seeds(init.first), chord)
+        });
+    }
+    net.wait_for_ring();
+    net.run_for(30 * SECOND);
+    net.write_all(net.ring()[0], KEYS, 0);
+    net.run_for(SECOND);
+    expect_copies(&net, 3, 0);
+}
+
+#[test]
+fn a_mirror_is_one_copy_that_follows_its_range() {
+    let config = ChordConfig::default();
+    let (mut net, ring) = filled(3, &config);
+    expect_copies(&net, 3, 1);
+    for _ in 0..3 {
+        net.join(&config);
+    }
+    net.run_for(45 * SECOND);
+    expect_copies(&net, 3, 1);
+    assert_eq!(net.unjoin(ring[1]), 0);
+    net.run_for(30 * SECOND);
+    expect_copies(&net, 3, 1);
+}
+
+#[test]
+fn a_mirror_is_written_again_after_its_holder_has_failed() {
+    let config = ChordConfig::default();
+    let (mut net, ring) = filled(4, &config);
+    net.sim.crash(ring[1], Crash::Host);
+    net.run_for(20 * SECOND);
+    expect_copies(&net, 3, 1);
+
+    let old = net.snapshot(ring[3]);
+    for (base, disk) in [(100, old), (200, MemoryStorage::default())] {
+        net.write_all(ring[0], KEYS, base);
+        net.run_for(SECOND);
+        net.sim.crash(ring[3], Crash::Process);
+        net.restart(ring[3], &config, &disk);
+        net.run_for(45 * SECOND);
+        expect_copies(&net, 3, 1);
+    }
+}
+
+#[test]
+fn earlier_keys_have_all_copies_while_the_network_has_legacy_peers() {
+    for (config, mirrors) in both_modes().into_iter().zip([1, 0]) {
+        let (mut net, ring) = filled(5, &config);
+        announce_legacy_peers(&mut net, &config);
+        net.run_for(3 * SECOND);
+        expect_copies(&net, 3, 3);
+        net.write_all(ring[0], KEYS, 100);
+        net.sim.crash(ring[2], Crash::Host);
+        net.run_for(30 * SECOND);
+        expect_copies(&net, 3, 3);
+        net.run_for(80 * SECOND);
+        expect_copies(&net, 3, mirrors);
+        net.read_all(&[ring[0]], KEYS, 100);
+    }
+}
+
+#[test]
+fn members_drop_the_copies_in_their_stores_that_serve_nothing() {
+    for (config, mirrors) in both_modes().into_iter().zip([1, 0]) {
+        let (mut net, ring) = filled(6, &config);
+        // This gives each value 15 copies, as in the stores of earlier releases.
+        announce_legacy_peers(&mut net, &config);
+        net.run_for(3 * SECOND);
+        expect_copies(&net, 3, 3);
+        let disks: Vec<_> = ring.iter().map(|node| net.snapshot(*node)).collect();
+        for node in net.sim.nodes().collect::<Vec<_>>() {
+            net.sim.crash(node, Crash::Process);
+        }
+        ring.iter().zip(&disks).for_each(|(node, disk)| net.restart(*node, &config, disk));
+        net.run_for(60 * SECOND);
+        expect_copies(&net, 3, mirrors);
+        net.read_all(&[ring[0]], KEYS, 0);
+    }
+}
 
 /// The node and a peer, which own half of the ring each.
 struct Pair {
@@ -20,130 +162,59 @@ impl Pair {
     }
 
     /// Writes keys whose home is the node. Returns the number of their mirrors at the peer.
-    fn write(&mut self, count: usize, value: &Value) -> usize {
+    fn write(&mut self, count: usize) -> usize {
         let mut mirrors = 0;
-        for key in keys(Table::HOME, 100, 228).take(count) {
-            self.bench.set(&key, value.clone());
+        for key in keys(Table::HOME).take(count) {
+            self.bench.set(&key, 1);
             self.bench.agree(self.peer);
-            mirrors += Table::ALL.iter().filter(|table| lies_in(**table, &key, 228, 100)).count();
+            mirrors += Table::ALL.iter().filter(|table| !is_at_node(**table, &key)).count();
         }
         mirrors
     }
 
-    /// The peer answers each request, given the number of its records. Returns these numbers.
-    fn serve(&mut self, seconds: u32, answer: impl Fn(usize) -> Value) -> Vec<usize> {
-        let (Self { bench, peer }, mut counts) = (self, Vec::new());
+    /// The peer gives this answer to all offers. Returns their number.
+    fn serve(&mut self, seconds: u32, answer: &Value) -> usize {
+        let (Self { bench, peer }, mut count) = (self, 0);
         for _ in 0..10 * seconds {
-            for request in bench.requests(*peer, 8) {
-                let count = request[2][1].as_array().unwrap().len();
-                bench.reply(*peer, &request, answer(count));
-                counts.push(count);
+            for request in bench.requests(*peer, 4) {
+                bench.reply(*peer, &request, answer.clone());
+                count += 1;
             }
             bench.run_for(SECOND / 10);
             bench.send(*peer, RING, list![1, true]);
             bench.agree(*peer);
         }
-        counts
-    }
-
-    fn total(&mut self, seconds: u32, answer: impl Fn(usize) -> Value) -> usize {
-        self.serve(seconds, answer).iter().sum()
-    }
-
-    /// The peer sends more records than the node takes, which makes their round urgent. Returns the results.
-    fn receive(&mut self, records: Vec<Value>) -> Value {
-        assert_eq!(self.bench.ask(self.peer, list![8, records, false]), NIL);
-        self.bench.agree(self.peer);
-        self.bench.answer(self.peer)[2].clone()
+        count
     }
 }
 
-fn lies_in(table: Table, key: &str, from: u8, to: u8) -> bool {
-    rs2p_chord::between(id(from), table.position(key.as_bytes()).point(), id(to))
+fn is_at_node(table: Table, key: &str) -> bool {
+    rs2p_chord::between(id(100), table.position(key.as_bytes()).point(), id(228))
 }
 
-fn keys(table: Table, from: u8, to: u8) -> impl Iterator<Item = String> {
-    (0..10_000).map(|it| it.to_string()).filter(move |key| lies_in(table, key, from, to))
-}
-
-/// Records for mirrors between two nodes.
-fn records(from: u8, to: u8, count: usize) -> Vec<Value> {
-    let keys = keys(Table::Sha1, from, to).take(count);
-    keys.map(|key| list![slot(Table::Sha1, &key), record(&key, 1, 1, encoded(1))]).collect()
-}
-
-fn mirrored(results: Vec<Value>) -> Value {
-    list![11, list![binary(id(228)), binary(id(100))], results]
-}
-
-fn accept(count: usize) -> Value {
-    mirrored(vec![NIL; count])
+fn keys(table: Table) -> impl Iterator<Item = String> {
+    (0..10_000).map(|it| it.to_string()).filter(move |key| is_at_node(table, key))
 }
 
 #[test]
-fn a_busy_owner_sends_the_records_for_a_range_together() {
-    for (value, largest) in [(Value::from(1), 64), ("x".repeat(10_000).into(), 3)] {
-        let mut pair = Pair::new();
-        let mirrors = pair.write(100, &value);
-        let counts = pair.serve(2, accept);
-        assert_eq!((counts.iter().sum(), counts.iter().max()), (mirrors, Some(&largest)));
-    }
-}
-
-#[test]
-fn records_that_an_owner_has_not_taken_are_sent_again() {
-    let mut pair = Pair::new();
-    let mirrors = pair.write(40, &1.into());
-    let counts = pair.serve(20, |_| accept(1));
-    assert!(counts.len() == mirrors && counts.iter().any(|count| *count > 1), "{counts:?}");
-}
-
-#[test]
-fn an_owner_that_reports_the_whole_ring_receives_only_its_own_records() {
-    let mut pair = Pair::new();
-    for value in 0..5 {
-        let mirrors = pair.write(100, &value.into());
-        let lie = |count| list![11, vec![binary(id(228)); 2], vec![NIL; count]];
-        assert_eq!(pair.total(1, lie), mirrors);
-    }
+fn an_owner_accepts_a_mirror_without_a_round() {
+    let (Pair { mut bench, peer }, key) = (Pair::new(), keys(Table::Sha1).next().unwrap());
+    let writers = list![list![7_u64 << 32, 1, 1, true]];
+    let record = list![list![1, 1], key.as_bytes(), encoded(1), 7, writers];
+    assert_eq!(bench.ask(peer, list![4, slot(Table::Sha1, &key), record]), list![9, false]);
+    assert!(bench.chord().record(Table::Sha1, &key).is_some());
+    assert_eq!(bench.take(peer, REPLICA), []);
 }
 
 #[test]
 fn mirrors_that_were_full_catch_up_and_cost_little_until_then() {
-    let full = |count| mirrored(vec![list![0]; count]);
-    // Answers without a result count as refusals.
-    for refuse in [full, |_| accept(0), |_| list![2]] {
+    // Answers that make no sense count as refusals.
+    for refusal in [list![7, list![0]], list![2]] {
         let mut pair = Pair::new();
-        let mirrors = pair.write(40, &1.into());
-        assert!(pair.total(2, refuse) >= mirrors);
-        assert!((12..=24).contains(&pair.total(20, refuse)));
-        assert_eq!(pair.total(15, accept), mirrors);
-        assert_eq!(pair.total(15, accept), 0);
-    }
-}
-
-#[test]
-fn an_owner_takes_a_limited_number_of_records_and_only_for_its_range() {
-    let mut pair = Pair::new();
-    let mut mixed = [records(100, 150, 2), records(228, 100, 1), records(150, 228, 1)].concat();
-    mixed[0] = list![mixed[0][0].clone(), record("another key", 1, 1, NIL)];
-    assert_eq!(pair.receive(mixed), list![list![2], NIL]);
-    assert_eq!(pair.bench.chord().records().count(), 1);
-    assert_eq!(pair.receive(records(150, 228, 70)), vec![NIL; 64].into());
-    assert_eq!(pair.bench.chord().records().count(), 65);
-}
-
-#[test]
-fn records_are_not_accepted_if_a_replica_lacks_one_of_them() {
-    // The replica has granted the middle record's part of the range to another node, or cannot save.
-    for (end, is_saved) in [(150, true), (228, false)] {
-        let Pair { mut bench, peer } = Pair::new();
-        let records = [records(100, 120, 1), records(150, 228, 1), records(120, 150, 1)].concat();
-        bench.ask(peer, list![8, records, true]);
-        let round = bench.take(peer, REPLICA).pop().unwrap();
-        let stored = list![0, binary(id(end)), is_saved, false];
-        bench.send(peer, REPLICA, list![8, round[1].clone(), round[3].clone(), stored]);
-        let unsaved = list![11, list![binary(id(100)), binary(id(228))], vec![list![3]; 3]];
-        assert_eq!(bench.answer(peer), if is_saved { list![3] } else { unsaved });
+        let mirrors = pair.write(40);
+        assert!(pair.serve(2, &refusal) >= mirrors);
+        assert!((12..=24).contains(&pair.serve(20, &refusal)));
+        assert_eq!(pair.serve(15, &list![9, false]), mirrors);
+        assert_eq!(pair.serve(15, &list![9, false]), 0);
     }
 }

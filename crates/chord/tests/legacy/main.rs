@@ -7,4 +7,5 @@ mod client;
 mod keys;
 mod limits;
 mod member;
+mod mirrors;
 mod recorded;

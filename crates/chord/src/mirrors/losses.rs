@@ -1,7 +1,7 @@
-//! Ranges that have lost all replicas. Every member has to hear of them: any may have their mirrors.
+//! Ranges that have lost records. Every member has to learn of them: any may have other copies.
 //!
-//! When 30 % of the members fail, there is one such range for every 50 members. So losses are small,
-//! and travel together: a member sends a few messages per tick, however large the ring is.
+//! When 30 % of the members fail, a range has lost all replicas for every 50 members. So losses are
+//! small, and travel together: a member sends a few messages per tick, however large the ring is.
 
 use std::time::Duration;
 
@@ -10,18 +10,35 @@ use rs2p_base::{NodeId, Time};
 use rs2p_wire::{Element, MessageWriter};
 
 use crate::context::Cx;
-use crate::space::{Range, Wire};
+use crate::space::{Range, Wire, wire_enum};
 
-/// The losses of the last minute.
+/// Shares its sub-flag with the messages of replicas. It has no reply.
+#[derive(Clone, Debug)]
+pub(crate) enum LossMessage {
+    /// All replicas of these ranges have failed, so their records have to come from the mirrors.
+    Lost { losses: Vec<Loss> },
+    /// The owners of these ranges have failed, so their mirrors have to come from the homes.
+    Vacated { losses: Vec<Loss> },
+}
+
+wire_enum!(LossMessage {
+    13 => Lost { losses },
+    23 => Vacated { losses },
+});
+
+/// The losses of the last minute, up to a limit.
 #[derive(Debug, Default)]
-pub(super) struct Losses {
+pub(super) struct Losses<const LIMIT: usize> {
     /// In order, each with the second in which it arrived.
     known: Vec<(Loss, u32)>,
     /// Those that have not been relayed.
     news: Vec<Loss>,
-    /// The union of the known ones, as disjoint intervals in order.
-    covered: Vec<(u32, u32)>,
+    cover: Cover,
 }
+
+/// The union of some losses, as disjoint intervals in order.
+#[derive(Debug, Default)]
+pub(super) struct Cover(Vec<(u32, u32)>);
 
 /// The points whose first 32 bits are in `first..=last`. That is slightly more than was lost, which
 /// is harmless.
@@ -46,24 +63,26 @@ impl Loss {
     }
 }
 
-impl Losses {
+impl<const LIMIT: usize> Losses<LIMIT> {
     pub(super) fn is_empty(&self) -> bool {
         self.known.is_empty()
     }
 
     pub(super) fn contains(&self, point: NodeId) -> bool {
-        let point = prefix(point);
-        let index = self.covered.partition_point(|(_, last)| *last < point);
-        self.covered.get(index).is_some_and(|(first, _)| *first <= point)
+        self.cover.contains(point)
     }
 
-    /// Returns whether any is new.
-    pub(super) fn insert(&mut self, cx: &mut Cx<'_>, mut losses: Vec<Loss>) -> bool {
+    pub(super) fn cover(&self) -> &Cover {
+        &self.cover
+    }
+
+    /// Returns those that are new.
+    pub(super) fn insert(&mut self, cx: &mut Cx<'_>, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         losses.dedup();
         let is_new = |loss: &Loss| self.known.binary_search_by_key(loss, |(it, _)| *it).is_err();
         losses.retain(is_new);
-        let room = MAX_KNOWN.saturating_sub(self.known.len());
+        let room = LIMIT.saturating_sub(self.known.len());
         if losses.len() > room {
             cx.counts.dropped += (losses.len() - room) as u64;
             losses.truncate(room);
@@ -73,15 +92,15 @@ impl Losses {
             );
         }
         if losses.is_empty() {
-            return false;
+            return losses;
         }
         self.known.reserve_exact(losses.len());
         self.known.extend(losses.iter().map(|loss| (*loss, second(cx.now))));
         // Merges sorted runs.
         self.known.sort();
-        self.news.append(&mut losses);
-        self.cover();
-        true
+        self.news.extend(&losses);
+        self.cover.extend(losses.iter().copied());
+        losses
     }
 
     pub(super) fn has_news(&self) -> bool {
@@ -89,21 +108,36 @@ impl Losses {
     }
 
     /// The losses for the next message.
-    pub(super) fn take_news(&mut self) -> Vec<Loss> {
+    pub(super) fn take_news(&mut self) -> Option<Vec<Loss>> {
         let later = self.news.split_off(self.news.len().min(PER_MESSAGE));
-        std::mem::replace(&mut self.news, later)
+        Some(std::mem::replace(&mut self.news, later)).filter(|news| !news.is_empty())
     }
 
     pub(super) fn expire(&mut self, now: Time) {
         self.known
             .retain(|(_, since)| u64::from(second(now).wrapping_sub(*since)) < KEPT.as_secs());
         self.known.shrink_to_fit();
-        self.cover();
+        self.cover = Cover::default();
+        self.cover.extend(self.known.iter().map(|(loss, _)| *loss));
+    }
+}
+
+impl Cover {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    fn cover(&mut self) {
-        self.covered = self.known.iter().map(|(loss, _)| (loss.first, loss.last)).collect();
-        self.covered.dedup_by(|(first, last), (_, end)| {
+    pub(super) fn contains(&self, point: NodeId) -> bool {
+        let point = prefix(point);
+        let index = self.0.partition_point(|(_, last)| *last < point);
+        self.0.get(index).is_some_and(|(first, _)| *first <= point)
+    }
+
+    pub(super) fn extend(&mut self, losses: impl IntoIterator<Item = Loss>) {
+        self.0.extend(losses.into_iter().map(|loss| (loss.first, loss.last)));
+        // Merges sorted runs.
+        self.0.sort();
+        self.0.dedup_by(|(first, last), (_, end)| {
             let overlaps = first <= end;
             if overlaps {
                 *end = (*end).max(*last);
@@ -140,7 +174,6 @@ fn second(time: Time) -> u32 {
 }
 
 const KEPT: Duration = Duration::from_secs(60);
-const MAX_KNOWN: usize = 8_192;
 const PER_MESSAGE: usize = 1_024;
 
 #[cfg(test)]
@@ -155,7 +188,7 @@ mod tests {
             spans in prop::collection::btree_set((0..40u32, 0..12u32, 0..100u32), 0..12),
         ) {
             let known = spans.iter().map(|&(first, more, at)| (Loss { first, last: first + more, nonce: 0 }, at));
-            let mut losses = Losses { known: known.collect(), ..Losses::default() };
+            let mut losses = Losses::<12> { known: known.collect(), ..Losses::default() };
             losses.expire(Time::from_secs(100));
             for point in 0..60 {
                 let is_lost = spans.iter().any(|&(first, more, at)| at > 40 && (first..=first + more).contains(&point));

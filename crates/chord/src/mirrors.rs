@@ -1,0 +1,251 @@
+//! Copies of a key in its four other slots. They restore a range of which all replicas have failed,
+//! legacy peers read them, and they protect signed records from a hostile owner.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | `offers` | sends records to the owners of other slots |
+//! | `losses` | which ranges have lost their mirrors, or all of their records |
+//! | `scan` | finds the records that those ranges need |
+//! | `recoveries` | fetches the mirrors of a key whose home was lost |
+//! | `filling` | delays legacy peers until the mirrors of earlier keys exist |
+//! | `sweep` | drops, moves or replicates the copies of this node, as the [`Mode`] requires |
+//!
+//! Leases and rounds do not depend on this module. It sends no messages while nothing changes.
+
+mod filling;
+mod losses;
+mod offers;
+mod recoveries;
+mod scan;
+mod sweep;
+
+use std::mem;
+use std::time::Duration;
+
+use self::filling::Filling;
+pub(crate) use self::losses::LossMessage;
+use self::losses::{Loss, Losses};
+use self::offers::Offers;
+use self::recoveries::Recoveries;
+use self::scan::Scan;
+use self::sweep::Sweep;
+use crate::config::Partition;
+use crate::context::{Cx, Timer};
+use crate::replica::{Notice, REPLICA, Replica};
+use crate::ring::Peers;
+use crate::route::{Answer, Calls, Completed, Op};
+use crate::space::{Range, Signed, Slot};
+
+#[derive(Debug, Default)]
+pub(crate) struct Mirrors {
+    has_legacy_peers: bool,
+    offers: Offers,
+    /// Ranges that have lost all replicas.
+    lost: Losses<8_192>,
+    /// Ranges whose owner has failed, and with it their single copies.
+    vacated: Losses<1_024>,
+    scan: Scan,
+    recoveries: Recoveries,
+    filling: Option<Filling>,
+    sweep: Sweep,
+}
+
+/// How [spare](crate::space::Record::is_spare) records are kept. All others are always replicated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    Off,
+    /// Only the owner of the slot has the record.
+    Single,
+    /// Legacy peers read the slot, so it has to survive its owner.
+    Replicated,
+}
+
+impl Mode {
+    fn has_mirrors(self, key: &[u8]) -> bool {
+        self != Self::Off || Signed::is_key(key)
+    }
+}
+
+impl Mirrors {
+    /// Whether an operation has to wait, because another slot of its key may have a later record.
+    pub(crate) fn delays(
+        &mut self,
+        cx: &Cx<'_>,
+        calls: &mut Calls,
+        replica: &Replica,
+        op: &Op,
+    ) -> bool {
+        let is_owned = |slot: &Slot| owned(replica).is_some_and(|it| it.contains(slot.point()));
+        if let Op::Get { slot, key: Some(key) } | Op::Write { slot, key: Some(key), .. } = op
+            && slot.is_home()
+            && self.lost.contains(slot.point())
+            && is_owned(slot)
+            && self.mode(cx).has_mirrors(key)
+            && self.recoveries.is_running(cx, calls, *slot, key)
+        {
+            return true;
+        }
+        let filling = self.filling.as_mut();
+        filling.is_some_and(|it| it.delays(cx.now, replica.store(), &mut self.offers, op))
+    }
+
+    pub(crate) fn on_message(&mut self, cx: &mut Cx<'_>, message: LossMessage) {
+        match message {
+            LossMessage::Lost { losses } if cx.config.partition == Partition::Availability => {
+                if !self.lost.insert(cx, losses).is_empty() {
+                    self.scan.request();
+                }
+            }
+            LossMessage::Vacated { losses } if self.mode(cx) != Mode::Off => {
+                self.scan.add_vacated(self.vacated.insert(cx, losses));
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, replica: &mut Replica, call: Completed) {
+        if let Op::Offer { slot, ref record } = call.op {
+            let is_misplaced = !self.has_legacy_peers
+                && owned(replica).is_none_or(|range| !range.contains(slot.point()))
+                && replica
+                    .store()
+                    .get(slot)
+                    .is_some_and(|held| held.is_spare(slot) && held.rank() <= record.rank());
+            let answer = call.result.as_ref().map(|reply| &reply.answer);
+            if is_misplaced && matches!(answer, Ok(Answer::Accepted { is_replica: false })) {
+                replica.discard(slot);
+                cx.counts.moved += 1;
+            }
+            self.offers.on_completed(cx, &call, is_misplaced);
+        } else if let Some((home, record)) =
+            self.recoveries.on_completed(call.number, call.result.ok().map(|reply| reply.answer))
+        {
+            cx.counts.transferred += u64::from(replica.absorb(cx, home, record));
+        }
+    }
+
+    pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
+        let lost = self.lost.take_news().map(|losses| LossMessage::Lost { losses });
+        let vacated = self.vacated.take_news().map(|losses| LossMessage::Vacated { losses });
+        for message in lost.into_iter().chain(vacated) {
+            peers.gossip_targets(cx).into_iter().for_each(|id| cx.send(id, REPLICA, &message));
+        }
+        if let Some(range) = owned(replica).filter(|_| self.offers.has_room()) {
+            let mode = self.mode(cx);
+            self.scan.advance(mode, replica.store(), range, self.lost.cover(), &mut self.offers);
+            self.sweep.advance(mode, replica, range, &mut self.offers);
+        }
+    }
+
+    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>, replica: &Replica) {
+        self.offers.on_heartbeat();
+        self.vacated.expire(cx.now);
+        if !self.scan.is_running() {
+            self.lost.expire(cx.now);
+        }
+        if self.lost.is_empty() {
+            self.recoveries.forget();
+            if self.vacated.is_empty() {
+                self.scan.reset_backoff();
+            }
+        }
+        let is_sending = self.scan.is_due() || !self.offers.is_idle();
+        self.filling.take_if(|filling| filling.has_ended(cx.now, is_sending));
+        if let Some(lease) = replica.lease().filter(|_| !self.has_legacy_peers) {
+            self.sweep.extend(lease, replica.store().head());
+        }
+    }
+
+    /// Does what follows from the calls before, and from those of the replica.
+    pub(crate) fn flush(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        replica: &mut Replica,
+        has_legacy_peers: bool,
+    ) {
+        if has_legacy_peers != self.has_legacy_peers {
+            self.on_mode_changed(cx, replica, has_legacy_peers);
+        }
+        while let Some(notice) = replica.poll_notice() {
+            self.on_notice(cx, notice);
+        }
+        self.offers.flush(cx, calls, replica.store());
+        let has_work = self.scan.is_due() || self.sweep.is_due();
+        if self.lost.has_news() || self.vacated.has_news() || has_work && owned(replica).is_some() {
+            cx.wake(Timer::Mirrors, TICK);
+        }
+    }
+
+    fn on_notice(&mut self, cx: &mut Cx<'_>, notice: Notice) {
+        match notice {
+            // Mirrors that a legacy peer has written stay in every mode, until they are replaced.
+            Notice::Written { home, key, replaces_legacy } => {
+                if replaces_legacy || self.mode(cx).has_mirrors(&key) {
+                    home.siblings(&key).for_each(|mirror| self.offers.push(mirror, home));
+                }
+            }
+            Notice::Leased { inherited, lost } => {
+                if !self.lost.is_empty() {
+                    self.scan.request();
+                }
+                if let Some(range) = span(&lost) {
+                    let losses = Loss::of(cx, range);
+                    self.on_message(cx, LossMessage::Lost { losses });
+                }
+                if let Some(range) = span(&inherited).filter(|_| self.mode(cx) == Mode::Single) {
+                    self.vacate(cx, range);
+                }
+                // Their owner may have failed before it had updated all mirrors.
+                inherited.into_iter().for_each(|range| self.scan.add_homes(range));
+            }
+        }
+    }
+
+    fn on_mode_changed(&mut self, cx: &mut Cx<'_>, replica: &Replica, has_legacy_peers: bool) {
+        let was_off = self.mode(cx) == Mode::Off;
+        self.has_legacy_peers = has_legacy_peers;
+        self.filling = was_off.then(|| Filling::new(cx.now));
+        let needs_replicas = has_legacy_peers && replica.replicas().len() > 1;
+        let until = if needs_replicas { replica.store().head() } else { 0 };
+        let has_dropped = mem::replace(&mut self.sweep, Sweep::up_to(until)).has_dropped();
+        if was_off {
+            self.scan.add_homes(Range::WHOLE);
+            self.scan.reset_backoff();
+            cx.wake(Timer::Mirrors, Duration::ZERO);
+        }
+        // Other members may have known of legacy peers all the time, and then fill nothing.
+        if let Some(range) = owned(replica).filter(|_| has_dropped) {
+            self.vacate(cx, range);
+        }
+    }
+
+    /// Asks all members for the mirrors in a range.
+    fn vacate(&mut self, cx: &mut Cx<'_>, range: Range) {
+        let losses = Loss::of(cx, range);
+        self.on_message(cx, LossMessage::Vacated { losses });
+    }
+
+    fn mode(&self, cx: &Cx<'_>) -> Mode {
+        if self.has_legacy_peers {
+            Mode::Replicated
+        } else if cx.options.mirrors && cx.config.partition == Partition::Availability {
+            Mode::Single
+        } else {
+            Mode::Off
+        }
+    }
+}
+
+fn owned(replica: &Replica) -> Option<Range> {
+    replica.lease().map(|lease| lease.range)
+}
+
+/// From the first of some clockwise ranges to the last.
+fn span(ranges: &[Range]) -> Option<Range> {
+    Some(Range { from: ranges.first()?.from, to: ranges.last()?.to })
+}
+
+const TICK: Duration = Duration::from_millis(250);
+/// Records that a scan or a sweep checks per tick.
+const MAX_CHECKED: usize = 4_096;

@@ -1,0 +1,131 @@
+//! Sends records to other slots until their owners have accepted them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::replica::Store;
+use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
+use crate::space::Slot;
+
+/// Slots that need a record, and the slot of this node that has it.
+type Queue = BTreeMap<Slot, Slot>;
+
+#[derive(Debug, Default)]
+pub(super) struct Offers {
+    queue: Queue,
+    /// The queue is served round the ring, and continues here.
+    cursor: Option<Slot>,
+    /// Offers for which a legacy peer waits.
+    awaited: Queue,
+    /// Offers that were refused or have timed out: those whose turn it is, and later ones.
+    refused: [Queue; 2],
+    /// Requests in progress with the source of each, and the bytes of their records.
+    running: BTreeMap<u64, Slot>,
+    bytes: usize,
+    window: Window,
+}
+
+impl Offers {
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.running.is_empty()
+    }
+
+    /// Whether scans may add offers. Writes always do.
+    pub(super) fn has_room(&self) -> bool {
+        self.queue.len() < MAX_QUEUED
+    }
+
+    /// A slot needs the record that this node has in `source`. That of a home is the latest.
+    pub(super) fn push(&mut self, slot: Slot, source: Slot) {
+        let queued = self.queue.entry(slot).or_insert(source);
+        if source.is_home() {
+            *queued = source;
+        }
+    }
+
+    /// As [`push`](Self::push), ahead of the queue.
+    pub(super) fn push_front(&mut self, slot: Slot, home: Slot) {
+        self.awaited.insert(slot, home);
+    }
+
+    /// Starts requests, as many as may be in progress.
+    pub(super) fn flush(&mut self, cx: &Cx<'_>, calls: &mut Calls, store: &Store) {
+        while self.window.has_room(self.running.len(), self.bytes)
+            && let Some((slot, source)) = self.awaited.pop_first().or_else(|| self.pop())
+        {
+            let Some(record) = store.get(source).cloned() else {
+                self.on_done(slot);
+                continue;
+            };
+            self.bytes += record.size();
+            let op = Op::Offer { slot, record };
+            self.running.insert(calls.start(cx, Caller::Mirrors, op, TIMEOUT), source);
+        }
+    }
+
+    /// `is_misplaced`: this node has a copy in the slot, which it wants to drop.
+    pub(super) fn on_completed(&mut self, cx: &Cx<'_>, call: &Completed, is_misplaced: bool) {
+        let (Some(source), Op::Offer { slot, record }) =
+            (self.running.remove(&call.number), &call.op)
+        else {
+            return;
+        };
+        self.bytes -= record.size();
+        // The answers of this node itself say nothing about its links.
+        if !call.result.as_ref().is_ok_and(|reply| reply.route.hops.len() == 1) {
+            self.window.on_completed(TIMEOUT.saturating_sub(call.deadline.since(cx.now)));
+        }
+        match call.result.as_ref().map(|reply| &reply.answer) {
+            // An owner can assume legacy peers for a little longer than its replicas.
+            Ok(Answer::Accepted { is_replica }) if !(*is_replica && is_misplaced) => {
+                self.on_done(*slot)
+            }
+            Ok(Answer::Refused { reason: Refusal::Invalid | Refusal::TooLarge }) => {
+                self.on_done(*slot)
+            }
+            // A full, faulty or absent owner must not hold back the offers to others.
+            _ => {
+                self.refused[1].insert(*slot, source);
+            }
+        }
+    }
+
+    pub(super) fn on_heartbeat(&mut self) {
+        if self.refused[0].is_empty() {
+            self.refused.swap(0, 1);
+        }
+        self.retry_refused();
+        if self.is_idle() {
+            self.window = Window::default();
+        }
+    }
+
+    fn pop(&mut self) -> Option<(Slot, Slot)> {
+        let next = self.cursor.and_then(|cursor| self.queue.range(cursor..).next());
+        let slot = *next.or_else(|| self.queue.first_key_value())?.0;
+        self.cursor = Some(slot);
+        self.queue.remove_entry(&slot)
+    }
+
+    /// A slot needs no further offer. If that was a repetition, others will probably succeed too.
+    fn on_done(&mut self, slot: Slot) {
+        if self.refused[1].remove(&slot).is_some() {
+            self.retry_refused();
+        }
+    }
+
+    fn retry_refused(&mut self) {
+        for _ in 0..RETRIES {
+            let Some((slot, source)) = self.refused[0].pop_first() else { return };
+            self.push(slot, source);
+            self.refused[1].insert(slot, source);
+        }
+    }
+}
+
+const MAX_QUEUED: usize = 16_384;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Refused offers that are repeated per heartbeat, until one is accepted.
+const RETRIES: usize = 4;

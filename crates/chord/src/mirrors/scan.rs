@@ -1,0 +1,98 @@
+//! Checks the records of this node's range for other slots that need them.
+
+use super::losses::{Cover, Loss};
+use super::offers::Offers;
+use super::{MAX_CHECKED, Mode};
+use crate::replica::Store;
+use crate::space::{Range, Slot};
+
+#[derive(Debug, Default)]
+pub(super) struct Scan {
+    /// The range of the current pass, the last slot that it has checked, and what it looks for.
+    pass: Option<(Range, Option<Slot>, Wanted)>,
+    next: Option<Wanted>,
+    /// Passes in a row, and the ticks until the next may begin. Any node can announce losses.
+    passes: u32,
+    pause: u32,
+}
+
+/// What a pass offers, in addition to the records for lost ranges.
+#[derive(Debug, Default)]
+struct Wanted {
+    /// All mirrors of the homes in these ranges.
+    homes: Vec<Range>,
+    /// The mirrors at these points.
+    vacated: Cover,
+}
+
+impl Scan {
+    pub(super) fn is_running(&self) -> bool {
+        self.pass.is_some()
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.pass.is_some() || self.next.is_some()
+    }
+
+    pub(super) fn request(&mut self) {
+        self.next.get_or_insert_default();
+    }
+
+    pub(super) fn add_homes(&mut self, range: Range) {
+        let homes = &mut self.next.get_or_insert_default().homes;
+        if !homes.contains(&range) {
+            homes.push(range);
+        }
+    }
+
+    pub(super) fn add_vacated(&mut self, losses: Vec<Loss>) {
+        if !losses.is_empty() {
+            self.next.get_or_insert_default().vacated.extend(losses);
+        }
+    }
+
+    pub(super) fn reset_backoff(&mut self) {
+        (self.passes, self.pause) = (0, 0);
+    }
+
+    /// Does the work of one tick.
+    pub(super) fn advance(
+        &mut self,
+        mode: Mode,
+        store: &Store,
+        owned: Range,
+        lost: &Cover,
+        offers: &mut Offers,
+    ) {
+        self.pause = self.pause.saturating_sub(1);
+        if self.pass.is_none()
+            && self.pause == 0
+            && let Some(wanted) = self.next.take()
+        {
+            self.passes = self.passes.saturating_add(1);
+            self.pause = self.passes.saturating_mul(4).min(MAX_PAUSE);
+            self.pass = Some((owned, None, wanted));
+        }
+        let Some((range, after, wanted)) = self.pass.take() else { return };
+        let mut last = None;
+        for (checked, (slot, record)) in (1..=MAX_CHECKED).zip(store.iter(range, after)) {
+            last = (checked == MAX_CHECKED).then_some(slot);
+            let key = record.key.as_ref().filter(|_| slot.is_home() || !lost.is_empty());
+            let Some(key) = key.filter(|key| !slot.is_home() || mode.has_mirrors(key)) else {
+                continue;
+            };
+            let needs_all =
+                slot.is_home() && wanted.homes.iter().any(|it| it.contains(slot.point()));
+            for other in slot.siblings(key) {
+                let is_vacated = slot.is_home() && wanted.vacated.contains(other.point());
+                if needs_all || is_vacated || lost.contains(other.point()) {
+                    offers.push(other, slot);
+                }
+            }
+        }
+        self.pass = last.map(|last| (range, Some(last), wanted));
+    }
+}
+
+/// In ticks.
+const MAX_PAUSE: u32 = 160;

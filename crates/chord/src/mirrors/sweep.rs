@@ -1,0 +1,73 @@
+//! Brings the spare records of this node in line with the [`Mode`]. They can be out of line after a
+//! change of the mode or of the range, and in the store of an earlier release.
+
+use super::offers::Offers;
+use super::{MAX_CHECKED, Mode};
+use crate::replica::Replica;
+use crate::space::{Lease, Range};
+
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    /// The range and the epoch of this node's lease when the checks began.
+    lease: Option<(Range, u64)>,
+    /// The changes of the store up to the cursor are checked, and the others up to `until` are due.
+    cursor: u64,
+    until: u64,
+    has_dropped: bool,
+}
+
+impl Sweep {
+    pub(super) fn up_to(until: u64) -> Self {
+        Self { until, ..Self::default() }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.cursor < self.until
+    }
+
+    pub(super) fn has_dropped(&self) -> bool {
+        self.has_dropped
+    }
+
+    /// Checks the changes up to `head` as well, and all earlier ones again if the lease is new.
+    pub(super) fn extend(&mut self, Lease { range, epoch, .. }: Lease, head: u64) {
+        if self.lease.replace((range, epoch)) != Some((range, epoch)) {
+            self.cursor = 0;
+        }
+        self.until = head;
+    }
+
+    /// Does the work of one tick.
+    pub(super) fn advance(
+        &mut self,
+        mode: Mode,
+        replica: &mut Replica,
+        owned: Range,
+        offers: &mut Offers,
+    ) {
+        let (store, kept) = (replica.store(), replica.kept());
+        let due = store.changes_after(self.cursor).take_while(|(change, _)| *change <= self.until);
+        let due: Vec<_> = due.take(MAX_CHECKED).collect();
+        self.cursor = due.get(MAX_CHECKED - 1).map_or(self.until, |(change, _)| *change);
+        for (_, slot) in due.into_iter().filter(|(_, slot)| !slot.is_home()) {
+            let is_affected = match mode {
+                Mode::Off => true,
+                // The replica itself hands off all records outside the ranges that it keeps.
+                Mode::Single => {
+                    !owned.contains(slot.point()) && kept.iter().any(|it| it.contains(slot.point()))
+                }
+                Mode::Replicated => owned.contains(slot.point()),
+            };
+            if !is_affected || !replica.store().get(slot).is_some_and(|it| it.is_spare(slot)) {
+                continue;
+            }
+            if mode == Mode::Off {
+                replica.discard(slot);
+                self.has_dropped = true;
+            } else {
+                // Another owner takes it over. This node, as the owner, replicates it.
+                offers.push(slot, slot);
+            }
+        }
+    }
+}
