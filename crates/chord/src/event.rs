@@ -68,6 +68,15 @@ pub enum ChordEvent {
     /// Acknowledgements wait until the node's records are on the disk: see
     /// [`Chord::acknowledge_saved`](crate::Chord::acknowledge_saved). The driver should save them.
     Unsaved,
+    /// The answer to [`Chord::ask_for_place`](crate::Chord::ask_for_place).
+    Place {
+        /// The request.
+        request: RequestId,
+        /// A new member with an id in this range balances the ring.
+        range: Range,
+        /// If the peer knows only a part of the ring: a member to ask instead.
+        other: Option<rs2p_base::Endpoint>,
+    },
 }
 
 /// A majority of the replicas has stored a write.
@@ -102,6 +111,7 @@ impl ChordEvent {
             Self::Read { request, .. }
             | Self::Written { request, .. }
             | Self::Listed { request, .. }
+            | Self::Place { request, .. }
             | Self::Explained { request, .. } => Some(*request),
             Self::Left { request, .. } => *request,
             Self::Add { .. }

@@ -4,6 +4,7 @@ mod bootstrap;
 mod builder;
 #[cfg(feature = "net")]
 mod disk;
+mod place;
 mod ready;
 mod socket;
 mod transfer;

@@ -24,6 +24,10 @@ impl Transport for Tcp {
         "Plaintext"
     }
 
+    fn is_shareable(&self) -> bool {
+        true
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         /// Peers that may wait to be accepted.
         const BACKLOG: u32 = 1_024;

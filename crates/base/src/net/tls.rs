@@ -69,6 +69,10 @@ impl Transport for Tls {
         "SSL"
     }
 
+    fn is_shareable(&self) -> bool {
+        self.transport.is_shareable()
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(TlsListener { listener, acceptor: self.acceptor.clone() }))

@@ -40,6 +40,11 @@ pub trait Transport: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Whether several nodes can use it, because it keeps nothing from [`start`](Self::start). Default `false`.
+    fn is_shareable(&self) -> bool {
+        false
+    }
+
     /// The address at which peers reach the node, if it differs from the listening address.
     fn advertised(&self) -> Option<Endpoint> {
         None
@@ -78,6 +83,10 @@ impl Transport for Arc<dyn Transport> {
 
     async fn start(&self, identity: &Identity) -> io::Result<()> {
         (**self).start(identity).await
+    }
+
+    fn is_shareable(&self) -> bool {
+        (**self).is_shareable()
     }
 
     fn advertised(&self) -> Option<Endpoint> {

@@ -77,6 +77,10 @@ impl Transport for WebSocket {
         if self.transport.encryption() == "SSL" { "wss" } else { "ws" }
     }
 
+    fn is_shareable(&self) -> bool {
+        self.transport.is_shareable()
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(WebSocketListener { listener, settings: self.clone() }))

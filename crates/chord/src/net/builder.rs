@@ -7,12 +7,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rs2p_base::Endpoint;
 use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
 #[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use thiserror::Error;
 
 use crate::config::{ChordConfig, ChordOptions, Partition};
+use crate::net::place;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::replica::RestoreError;
@@ -28,6 +30,7 @@ pub struct ChordBuilder {
     creates: Option<bool>,
     partition: Option<Partition>,
     timeout: Option<Duration>,
+    advisers: Option<Vec<Endpoint>>,
 }
 
 impl ChordBuilder {
@@ -41,6 +44,7 @@ impl ChordBuilder {
             creates: None,
             partition: None,
             timeout: None,
+            advisers: None,
         }
     }
 
@@ -88,6 +92,15 @@ impl ChordBuilder {
         self
     }
 
+    /// The nodes that a new member asks for its place in the ring, so that members get equal shares. It then
+    /// generates an id there. Without an answer, the id is random. A given or stored id always stays.
+    /// Default: the seeds, if the node [joins](Self::joins) when it starts.
+    #[must_use]
+    pub fn ask_for_place(mut self, nodes: impl IntoIterator<Item = Endpoint>) -> Self {
+        self.advisers = Some(nodes.into_iter().collect());
+        self
+    }
+
     /// Further options of the DHT.
     #[must_use]
     pub fn chord_options(mut self, options: ChordOptions) -> Self {
@@ -132,7 +145,16 @@ impl ChordBuilder {
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         Box::pin(async move {
-            let mesh = self.mesh.subnet(self.subnet).shortcut();
+            let mut mesh = self.mesh.subnet(self.subnet).shortcut();
+            if self.chord.joins || self.advisers.is_some() {
+                let config =
+                    ChordConfig { joins: false, creates: Some(false), ..self.chord.clone() };
+                let client = Chord::with_options(config, self.options.clone());
+                mesh = mesh.choose_identity(Box::new(|visitor, seeds, address| {
+                    let seeds = self.advisers.unwrap_or(seeds);
+                    Box::pin(place::identity(visitor, client, seeds, address))
+                }));
+            }
             let chord = Chord::with_options(self.chord, self.options);
             Ok(ChordSocket::new(mesh.host(chord).await.map_err(classify)?))
         })

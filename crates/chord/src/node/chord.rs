@@ -108,6 +108,12 @@ impl Chord {
         }
     }
 
+    /// Asks a peer which id a new member should have. [`ChordEvent::Place`] has the answer; there is none if the
+    /// peer is silent, or after a later call. `ChordBuilder` does this for a node that has no id yet.
+    pub fn ask_for_place(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) -> RequestId {
+        self.enter(cx, |node, cx| node.member.places.ask(cx, peer))
+    }
+
     /// Suspends or resumes periodic maintenance, to measure lookups without it as the Chord paper
     /// does. Failures that a request runs into are still handled.
     pub fn pause_upkeep(&mut self, cx: &mut Context<'_, Self>, pauses: bool) {

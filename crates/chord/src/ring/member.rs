@@ -7,6 +7,7 @@ use rs2p_wire::SubFlag;
 
 use super::message::{Neighbours, RING, RingMessage};
 use super::peers::{Peers, Reach};
+use super::places::Places;
 use super::rules::{Ring, Step, View, between};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
@@ -22,6 +23,7 @@ pub(crate) struct Member {
     asked: Option<(NodeId, Time)>,
     /// The time until the next stabilisation. It grows while nothing changes.
     backoff: Duration,
+    pub(crate) places: Places,
 }
 
 #[derive(Debug, Default)]
@@ -126,6 +128,11 @@ impl Member {
             RingMessage::Pong { is_member } => peers.on_role(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
             RingMessage::Notify => self.on_notify(cx, peers, from),
+            RingMessage::GetPlace => {
+                let ring = if let State::Member(ring) = &self.state { Some(ring) } else { None };
+                self.places.offer(cx, peers, ring, from);
+            }
+            RingMessage::Place { range, other } => self.places.on_place(cx, from, range, other),
             RingMessage::Changed => {
                 if self.ring().and_then(Ring::successor) == Some(from) {
                     cx.wake(Timer::Stabilise, SOONEST / 4);

@@ -1,6 +1,8 @@
 //! The messages of ring maintenance and failure detection.
 
-use crate::space::{Contact, wire_enum, wire_struct};
+use rs2p_base::Endpoint;
+
+use crate::space::{Contact, Range, wire_enum, wire_struct};
 
 /// The sub-flag of a [`RingMessage`].
 pub(crate) const RING: u64 = 0x2e;
@@ -20,6 +22,13 @@ pub(crate) enum RingMessage {
     Notify,
     /// The sender's successors have changed, so its predecessor should ask again.
     Changed,
+    /// Asks where a new member should be.
+    GetPlace,
+    Place {
+        range: Range,
+        /// A random member, if the sender knows only a part of the ring.
+        other: Option<Endpoint>,
+    },
 }
 
 /// The neighbours of a member, with their addresses.
@@ -37,5 +46,7 @@ wire_enum!(RingMessage {
     3 => View { neighbours },
     4 => Notify {},
     5 => Changed {},
+    10 => GetPlace {},
+    11 => Place { range, other },
 });
 wire_struct!(Neighbours { predecessor, successors });

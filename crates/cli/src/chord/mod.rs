@@ -54,6 +54,9 @@ impl ChordNode {
         let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
         let mut builder =
             builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
+        if !no_join {
+            builder = builder.ask_for_place(mesh.connect.iter().cloned());
+        }
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(mesh.adopt_store);
         }

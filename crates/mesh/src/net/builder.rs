@@ -1,6 +1,7 @@
 //! The builder that configures and starts a mesh node.
 
 mod bind;
+mod newcomer;
 #[cfg(feature = "store")]
 mod resume;
 
@@ -49,6 +50,7 @@ pub struct MeshBuilder {
     adopts_store: Option<bool>,
     identity: Option<Identity>,
     id: Option<NodeId>,
+    chooser: Option<newcomer::Chooser>,
     signed: Option<bool>,
     #[cfg(feature = "lan")]
     lan: Option<bool>,
@@ -343,6 +345,7 @@ impl MeshBuilder {
             adopts_store: self.adopts_store.or(base.adopts_store),
             identity: self.identity.or(base.identity),
             id: self.id.or(base.id),
+            chooser: self.chooser.or(base.chooser),
             signed: self.signed.or(base.signed),
             #[cfg(feature = "lan")]
             lan: self.lan.or(base.lan),

@@ -50,6 +50,7 @@ impl MeshBuilder {
             } else {
                 self.subnet_name().to_owned()
             };
+            self.run_chooser(&subnet).await;
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
             config.link.limits = self.limits.unwrap_or(config.link.limits);

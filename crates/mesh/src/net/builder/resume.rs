@@ -31,7 +31,7 @@ impl MeshBuilder {
         let file = &mut opened.file;
         self.keep_revocations(&file.revocations, adopts)?;
         let has_lost_id = file.id.take_if(|id| !self.keep_id(*id)).is_some();
-        self.settle_identity(file.identity.clone())?;
+        self.identity = self.identity.take().or_else(|| file.identity.clone());
         // The node can do without a list of another version.
         let known_peers = file.known_peers.as_deref().map(KnownPeer::decode);
         startup.known_peers = known_peers.and_then(Result::ok).unwrap_or_default();

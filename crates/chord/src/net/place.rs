@@ -1,0 +1,83 @@
+//! Gives a new member an id at a good place of the ring.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use rs2p_base::{Endpoint, Identity};
+use rs2p_mesh::{Handle, MeshBuilder};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+use crate::event::ChordEvent;
+use crate::node::Chord;
+use crate::ring::even_place;
+use crate::space::{Range, distance};
+
+/// Asks the seeds through `client`, a temporary node. `None` if there is nothing to go by.
+pub(super) async fn identity(
+    visitor: MeshBuilder,
+    client: Chord,
+    mut seeds: Vec<Endpoint>,
+    address: Option<Endpoint>,
+) -> Option<Identity> {
+    // Nodes with the same seeds ask the same one, which knows what it has offered to the others.
+    seeds.sort_by_cached_key(ToString::to_string);
+    seeds.dedup();
+    let index = seeds.iter().position(|seed| Some(seed) == address.as_ref());
+    let even = index.map(|index| even_place(index, seeds.len()));
+    seeds.retain(|seed| Some(seed) != address.as_ref());
+    if seeds.is_empty() {
+        return None;
+    }
+    let visitor = visitor.host(client).await.ok()?;
+    let offered = timeout(ALL_SEEDS, ask_first(&visitor, seeds)).await;
+    visitor.mesh().close().await;
+    search(offered.ok().flatten().or(even)?).await
+}
+
+async fn ask_first(visitor: &Handle<Chord>, seeds: Vec<Endpoint>) -> Option<Range> {
+    for seed in seeds {
+        let Some((range, other)) = ask(visitor, seed).await else { continue };
+        let Some(other) = other else { return Some(range) };
+        // Otherwise, all new members of a large ring would be near the seed.
+        return Some(ask(visitor, other).await.map_or(range, |(range, _)| range));
+    }
+    None
+}
+
+async fn ask(visitor: &Handle<Chord>, node: Endpoint) -> Option<(Range, Option<Endpoint>)> {
+    let answer = async {
+        let peer = visitor.mesh().connect(node).await.ok()?;
+        let ask = |chord: &mut Chord, cx: &mut rs2p_mesh::Context<'_, Chord>| {
+            Ok::<_, Infallible>(chord.ask_for_place(cx, peer))
+        };
+        match visitor.request(ask).await.ok()? {
+            Ok(ChordEvent::Place { range, other, .. }) => Some((range, other)),
+            _ => None,
+        }
+    };
+    timeout(ONE_SEED, answer).await.ok()?
+}
+
+/// Tries random keys until the id of one lies in the range, or else takes the nearest after its beginning.
+async fn search(range: Range) -> Option<Identity> {
+    let mut best = Identity::generate().ok()?;
+    for attempt in 0..MAX_KEYS {
+        if range.contains(best.id()) {
+            break;
+        }
+        let other = Identity::generate().ok()?;
+        if distance(range.from, other.id()) < distance(range.from, best.id()) {
+            best = other;
+        }
+        if attempt % 32 == 0 {
+            yield_now().await;
+        }
+    }
+    Some(best)
+}
+
+const ONE_SEED: Duration = Duration::from_secs(2);
+const ALL_SEEDS: Duration = Duration::from_secs(5);
+/// A ring of n members needs about 32 n.
+const MAX_KEYS: u32 = 20_000;

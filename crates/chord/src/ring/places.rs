@@ -1,0 +1,167 @@
+//! Places for new members. With random ids, the fullest of 16 members holds about twice the mean.
+//!
+//! A new node asks an existing one before it has an id. The answer is the middle of a large range. It is only
+//! advice: any id works.
+
+use std::time::Duration;
+
+use rs2p_base::{NodeId, RequestId, Time, VecMap};
+
+use super::message::{RING, RingMessage};
+use super::peers::Peers;
+use super::rules::Ring;
+use crate::context::Cx;
+use crate::event::ChordEvent;
+use crate::space::Range;
+
+#[derive(Debug, Default)]
+pub(crate) struct Places {
+    /// What was offered recently, by the node that asked. Nodes that start together get different places.
+    offered: VecMap<NodeId, (Range, Time)>,
+    /// The peer that this node has asked.
+    asked: Option<(NodeId, RequestId)>,
+}
+
+impl Places {
+    /// Ends with [`ChordEvent::Place`] if the peer answers. It replaces an earlier question.
+    pub(crate) fn ask(&mut self, cx: &mut Cx<'_>, peer: NodeId) -> RequestId {
+        let request = cx.mesh.request_id();
+        self.asked = Some((peer, request));
+        cx.send(peer, RING, &RingMessage::GetPlace);
+        request
+    }
+
+    pub(super) fn on_place(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: NodeId,
+        range: Range,
+        other: Option<rs2p_base::Endpoint>,
+    ) {
+        if let Some((_, request)) = self.asked.take_if(|(peer, _)| *peer == from) {
+            cx.events.push(ChordEvent::Place { request, range, other });
+        }
+    }
+
+    /// Answers from what this node knows, also before it is a member: the first nodes of a ring start together.
+    pub(super) fn offer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        ring: Option<&Ring<NodeId>>,
+        to: NodeId,
+    ) {
+        let successors = ring.map_or(&[][..], Ring::successors);
+        let predecessor = ring.and_then(Ring::predecessor);
+        let neighbours =
+            successors.iter().copied().chain(predecessor).filter(|id| !peers.is_gone(*id));
+        let is_client = ring.is_none() && peers.members().next().is_some();
+        let mut ids: Vec<_> = neighbours.chain(peers.members()).collect();
+        ids.extend((!is_client).then_some(cx.id));
+        self.offered.retain(|asker, (range, at)| {
+            *asker != to
+                && cx.now.since(*at) < RESERVED_FOR
+                && !ids.iter().any(|id| range.contains(*id))
+        });
+        let mut points: Vec<_> = ids.into_iter().map(top).collect();
+        points.extend(self.offered.values().map(|(range, _)| middle(*range)));
+        // In a large ring, this node knows the members without gaps only up to its last successor.
+        let is_whole = successors.len() < cx.config.successors()
+            || predecessor.is_some_and(|id| successors.contains(&id));
+        let end = successors.last().filter(|_| !is_whole).map(|last| top(*last));
+        let range = choose(top(cx.id), end, points, cx.config.replicas());
+        if self.offered.len() < MAX_RESERVED {
+            self.offered.insert(to, (range, cx.now));
+        }
+        let other = end.and_then(|_| peers.gossip_targets(cx).into_iter().next());
+        let other = other.and_then(|id| peers.contact(id)).map(|contact| contact.address);
+        cx.send(to, RING, &RingMessage::Place { range, other });
+    }
+}
+
+/// The place of one among `count` nodes that divide the ring evenly.
+#[cfg(feature = "plain")]
+pub(crate) fn even_place(index: usize, count: usize) -> Range {
+    let width = u64::MAX / count.max(1) as u64;
+    around(width.wrapping_mul(index as u64), width)
+}
+
+/// The middle of the gap between `points` whose division relieves the fullest members. Only gaps from `start` up to
+/// `end` count, or all without an `end`.
+fn choose(start: u64, end: Option<u64>, mut points: Vec<u64>, replicas: usize) -> Range {
+    points.sort_unstable_by_key(|point| point.wrapping_sub(start));
+    points.dedup();
+    points
+        .retain(|point| end.is_none_or(|end| point.wrapping_sub(start) <= end.wrapping_sub(start)));
+    let nexts = points.iter().skip(1).chain(points.first().filter(|_| end.is_none()));
+    let gap = |(from, to): (&u64, &u64)| (*from, to.wrapping_sub(*from).wrapping_sub(1));
+    let gaps: Vec<_> = points.iter().zip(nexts).map(gap).collect();
+    // A member holds `replicas` ranges in a row, so of two equal gaps, the one among larger ones comes first.
+    let weight = |index: &usize| {
+        let width = |offset: usize| u128::from(gaps[(index + offset) % gaps.len()].1);
+        let beside = |step: usize| width(step) + width(gaps.len() - step % gaps.len());
+        width(0) * 4 * replicas as u128 + (1..replicas).map(beside).sum::<u128>()
+    };
+    let (from, width) = (0..gaps.len()).max_by_key(weight).map_or((start, u64::MAX), |it| gaps[it]);
+    around(from.wrapping_add(width / 2), width)
+}
+
+/// The ids that are close enough to a point in a gap of this width.
+fn around(point: u64, width: u64) -> Range {
+    let slack = (width / 64).max(1);
+    let id = |top| NodeId::from_words([top, 0, 0, 0, 0, 0]);
+    Range { from: id(point.wrapping_sub(slack)), to: id(point.wrapping_add(slack)) }
+}
+
+fn middle(range: Range) -> u64 {
+    top(range.from).wrapping_add(top(range.to).wrapping_sub(top(range.from)) / 2)
+}
+
+/// The first 64 bits of a point, which are exact enough here.
+fn top(id: NodeId) -> u64 {
+    id.to_words()[0]
+}
+
+const RESERVED_FOR: Duration = Duration::from_secs(60);
+const MAX_RESERVED: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// What the fullest member holds, divided by the mean.
+    fn imbalance(points: &[u64], replicas: usize) -> f64 {
+        let mut points = points.to_vec();
+        points.sort_unstable();
+        let held = |at: usize| points[(at + replicas) % points.len()].wrapping_sub(points[at]);
+        let most = (0..points.len()).map(held).max().unwrap();
+        most as f64 / u64::MAX as f64 * points.len() as f64 / replicas as f64
+    }
+
+    proptest! {
+        #[test]
+        fn no_member_holds_half_more_than_the_mean(
+            first in any::<u64>(),
+            luck in prop::collection::vec(any::<u64>(), 16),
+            replicas in 1..=5_usize,
+        ) {
+            let mut points = vec![first];
+            for luck in luck {
+                let Range { from, to } = choose(first, None, points.clone(), replicas);
+                points.push(top(from).wrapping_add(luck % top(to).wrapping_sub(top(from))));
+                let is_promised = [8, 16].contains(&points.len()) || replicas == 3;
+                if is_promised && points.len() > replicas {
+                    prop_assert!(imbalance(&points, replicas) <= 1.5, "{points:x?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_unknown_part_of_a_large_ring_is_no_gap() {
+        let points = vec![1_000, 2_000, 8_000, 9_000, u64::MAX / 2];
+        assert_eq!(middle(choose(1_000, Some(9_000), points, 3)), 4_999);
+    }
+}

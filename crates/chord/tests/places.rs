@@ -1,0 +1,51 @@
+//! New members on real sockets take places that divide the ring evenly.
+#![cfg(feature = "net")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+use futures_util::future::join_all;
+use rs2p_base::{Identity, NetworkKey};
+use rs2p_chord::{ChordBuilder, ChordSocket};
+
+/// The share of the fullest member, with three replicas, divided by the mean.
+fn imbalance(members: &[ChordSocket]) -> f64 {
+    let mut points: Vec<_> = members.iter().map(|member| member.id().to_words()[0]).collect();
+    points.sort_unstable();
+    let held = |at: usize| points[(at + 3) % points.len()].wrapping_sub(points[at]);
+    let most = (0..points.len()).map(held).max().unwrap();
+    most as f64 / u64::MAX as f64 * points.len() as f64 / 3.0
+}
+
+fn beside(seed: &ChordSocket, key: &NetworkKey) -> ChordBuilder {
+    ChordSocket::builder().key(key.clone()).seeds([seed.address().unwrap()])
+}
+
+#[tokio::test]
+async fn members_that_start_in_turn_or_together_share_the_ring_evenly() {
+    let key = NetworkKey::generate().unwrap();
+    let mut members = vec![ChordSocket::builder().key(key.clone()).start().await.unwrap()];
+    for _ in 1..8 {
+        members.push(beside(&members[0], &key).start().await.unwrap());
+    }
+    assert!(imbalance(&members) < 1.15, "{}", imbalance(&members));
+    for _ in 0..2 {
+        let together = (0..4).map(|_| beside(&members[0], &key).start());
+        let started = join_all(together).await;
+        members.extend(started.into_iter().map(Result::unwrap));
+    }
+    assert!(imbalance(&members) < 1.5, "{}", imbalance(&members));
+}
+
+#[tokio::test]
+async fn a_given_or_stored_identity_stays() {
+    let key = NetworkKey::generate().unwrap();
+    let first = ChordSocket::builder().key(key.clone()).start().await.unwrap();
+    let identity = Identity::from_secret([7; 32]);
+    let given = beside(&first, &key).identity(identity.clone()).start().await.unwrap();
+    assert_eq!(given.id(), identity.id());
+
+    let directory = tempfile::tempdir().unwrap();
+    let stored = || beside(&first, &key).store(directory.path().join("member")).start();
+    let before = stored().await.unwrap();
+    before.close().await.unwrap();
+    assert_eq!(stored().await.unwrap().id(), before.id());
+}

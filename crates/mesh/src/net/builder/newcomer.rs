@@ -1,0 +1,55 @@
+//! Lets a protocol look at the network before a new node gets its id.
+
+use std::pin::Pin;
+
+use rs2p_base::{Endpoint, Identity};
+
+use super::MeshBuilder;
+
+/// Gets the builder of a visitor, the seeds, and the address of the new node. The visitor is a temporary node of
+/// the same network, which only dials. `None` leaves the identity to chance.
+pub(super) type Chooser = Box<
+    dyn FnOnce(
+            MeshBuilder,
+            Vec<Endpoint>,
+            Option<Endpoint>,
+        ) -> Pin<Box<dyn Future<Output = Option<Identity>> + Send>>
+        + Send
+        + Sync,
+>;
+
+impl MeshBuilder {
+    /// Sets how a node that listens gets its identity, if it was given none and its file has none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn choose_identity(mut self, choose: Chooser) -> Self {
+        self.chooser = Some(choose);
+        self
+    }
+
+    pub(super) async fn run_chooser(&mut self, subnet: &str) {
+        let is_open = self.identity.is_none() && self.id.is_none() && self.listen != Some(None);
+        let can_visit = self.transport.as_ref().is_none_or(|it| it.is_shareable());
+        let Some(choose) = self.chooser.take().filter(|_| is_open && can_visit) else { return };
+        let mut mesh = self.mesh.clone().unwrap_or_default();
+        let mut seeds = std::mem::take(&mut mesh.seeds);
+        seeds.extend_from_slice(&self.seeds);
+        let visitor = Self {
+            listen: Some(None),
+            subnet: Some(subnet.to_owned()),
+            transport: self.transport.clone(),
+            #[cfg(feature = "net")]
+            key: self.key.clone(),
+            #[cfg(feature = "net")]
+            revoked: self.revoked.clone(),
+            signed: self.signed,
+            limits: self.limits,
+            mesh: Some(mesh),
+            net: self.net.clone(),
+            is_shortcut: self.is_shortcut,
+            ..Self::default()
+        };
+        let address = self.advertise.clone().or_else(|| self.listen.clone().flatten());
+        self.identity = choose(visitor, seeds, address).await;
+    }
+}
