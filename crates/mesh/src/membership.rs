@@ -140,6 +140,8 @@ struct Opening {
     node: Option<NodeId>,
     /// Whether the peer is known to be an rs2p node.
     is_strict: bool,
+    /// Whether it repeats earlier dials that have failed, and so promises no peer.
+    is_redial: bool,
     /// Calls that wait for it.
     calls: Vec<Call>,
 }

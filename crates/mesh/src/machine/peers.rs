@@ -37,6 +37,15 @@ impl Mesh {
         request
     }
 
+    /// Like [`connect`](Self::connect), for an address that has stopped answering. It dials even if a
+    /// link or another dial leads there, because these can hang long after the machine has restarted.
+    /// It respects bans, and its failure is not listed among the node's errors.
+    pub fn redial(&mut self, now: Time, to: Endpoint) -> RequestId {
+        let request = self.membership.redial(&mut self.cx, now, to);
+        self.drain(now);
+        request
+    }
+
     /// Adds a seed: see [`MeshConfig::seeds`](crate::MeshConfig::seeds).
     pub fn add_seed(&mut self, now: Time, address: Endpoint) {
         self.membership.add_seed(&mut self.cx, now, address);

@@ -37,6 +37,24 @@ impl Membership {
         request
     }
 
+    /// Dials an address, although a link or another dial may lead there.
+    pub(crate) fn redial(&mut self, cx: &mut Cx, now: Time, to: Endpoint) -> RequestId {
+        let request = cx.request_id();
+        let calls = vec![Call { request, node: None }];
+        if self.gate.may_dial(now, self.book.get(&to).and_then(|entry| entry.id), &to) {
+            let dial = self.dial(cx, to, None, calls);
+            self.opening.get_mut(&dial).into_iter().for_each(|opening| opening.is_redial = true);
+        } else {
+            self.connect_done(cx, calls, &Err(ConnectError::Closed(CloseReason::Refused)));
+        }
+        request
+    }
+
+    /// The dials that are expected to lead to peers.
+    fn promising_dials(&self) -> usize {
+        self.opening.values().filter(|opening| !opening.is_redial).count()
+    }
+
     fn begin_connect(&mut self, cx: &mut Cx, to: Endpoint, call: Call) {
         if let Some(reason) = self.exclusion_of(cx, call.node) {
             return self.connect_done(cx, vec![call], &Err(ConnectError::Closed(reason)));
@@ -69,7 +87,7 @@ impl Membership {
         let is_candidate = |(address, entry): (_, &Entry)| {
             entry.is_seed() || (!entry.has_failed() && is_dialled(address, entry))
         };
-        !self.opening.is_empty()
+        self.promising_dials() > 0
             || (self.peers.is_empty()
                 && self.book.others(cx.local().advertised()).any(is_candidate))
     }
@@ -131,7 +149,7 @@ impl Membership {
         };
         // A legacy node has a new id each time that it starts, so its id says nothing.
         let is_strict = kind == Some(PeerKind::Rs2p);
-        self.opening.insert(dial, Opening { to, node, is_strict, calls });
+        self.opening.insert(dial, Opening { to, node, is_strict, is_redial: false, calls });
         dial
     }
 
@@ -290,7 +308,7 @@ impl Membership {
     }
 
     pub(super) fn lacks_links(&self, cx: &Cx) -> bool {
-        self.peers.outgoing() + self.opening.len() < cx.bounds.max_outgoing + self.rewire.extra
+        self.peers.outgoing() + self.promising_dials() < cx.bounds.max_outgoing + self.rewire.extra
     }
 
     /// Whether a link leads to this address: this node has dialled it, or a legacy peer announces it from the

@@ -249,9 +249,14 @@ impl Membership {
                 self.forget_link(cx, now, link, origin, peer.map(|peer| peer.id), reason);
             }
             LinkEvent::DialFailed { dial, error } => {
-                cx.problems.note(now, &error);
+                let is_redial = self.opening.get(&dial).is_some_and(|opening| opening.is_redial);
+                if !is_redial {
+                    cx.problems.note(now, &error);
+                }
                 let Some(opening) = self.opening.remove(&dial) else { return };
-                self.book.failed(now, &opening.to, self.peers.is_empty(), &mut cx.rng);
+                if !is_redial {
+                    self.book.failed(now, &opening.to, self.peers.is_empty(), &mut cx.rng);
+                }
                 if error.kind == ErrorKind::ConnectionRefused {
                     self.on_nobody_at(cx, &opening.to);
                     self.forget_incompatible(None, Some(&opening.to));

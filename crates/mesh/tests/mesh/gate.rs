@@ -185,3 +185,15 @@ fn an_rs2p_peer_that_sends_what_is_no_message_is_disconnected_and_a_legacy_peer_
         assert_eq!(net.peer_numbers(1), expected);
     }
 }
+
+#[test]
+fn a_redial_reaches_any_node_but_lifts_no_ban() {
+    let mut net = Net::nodes([1, 2, 3]);
+    net.call(1, |mesh, now| mesh.ban(now, ip(3), MINUTE));
+    for number in [2, 3] {
+        net.call(1, |mesh, now| mesh.redial(now, address(number)));
+    }
+    assert!(!net.mesh(1).expects_peers());
+    net.run_for(1_000);
+    assert_eq!(net.peer_numbers(1), [2]);
+}
