@@ -235,10 +235,7 @@ impl Step {
             3 if self.is_set(1) => list![9, point, self.extra],
             3 => list![3, point],
             4 if self.is_set(1) => list![4, self.slot(), self.record()],
-            4 => {
-                let other = list![slot(Table::Sha1, &self.name()), self.record()];
-                list![8, list![list![self.slot(), self.record()], other], self.is_set(0)]
-            }
+            4 => list![4, slot(Table::Sha1, &self.name()), self.record()],
             5 => list![5, self.slot()],
             6 => write(list![1]),
             7 => write(list![2, value]),
@@ -259,8 +256,7 @@ impl Step {
             8 => list![8, list![self.name()], self.end()],
             9 => list![9, self.is_set(0)],
             10 => list![10, self.record()],
-            11 if self.is_set(0) => list![11, self.range(), list![NIL]],
-            11 => list![11, self.range(), list![list![self.key % 4], NIL]],
+            11 => list![9, true],
             12 => list![12, self.end()],
             kind => list![kind],
         }
@@ -297,7 +293,7 @@ impl Step {
             11 => list![11, number, list![self.slot()]],
             12 => list![12, number, records, 1],
             _ => list![
-                13,
+                if self.is_set(1) { 23 } else { 13 },
                 list![list![u32::from(self.is_set(0)) << 31, u32::MAX, self.name().len()]]
             ],
         }

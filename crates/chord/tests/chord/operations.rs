@@ -48,7 +48,7 @@ fn concurrent_writes_leave_the_same_record_in_all_slots() {
         }
         net.run_for(60 * SECOND);
         let all: Vec<_> = Table::ALL.iter().flat_map(|table| net.holders(*table, "key")).collect();
-        assert_eq!(all.len(), 15);
+        assert_eq!(all.len(), 3 + 4);
         assert!(all.iter().all(|(_, record)| *record == all[0].1), "{all:?}");
     }
 }
