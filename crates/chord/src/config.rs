@@ -32,7 +32,8 @@ pub struct ChordConfig {
     /// replicas. Each replica and each [mirror](ChordOptions::mirrors) of a key is a record.
     /// Default 2,000,000.
     pub max_records: usize,
-    /// The same for the bytes of all keys and values. Default 512 MiB.
+    /// The same for the bytes of all keys and values. Default 512 MiB; with a store, it
+    /// [follows the free disk](ChordOptions::follows_disk).
     pub max_bytes: usize,
     /// The longest key, in bytes. Default 1,024.
     pub max_key: usize,
@@ -53,11 +54,17 @@ pub struct ChordOptions {
     /// each key. They restore it if all its replicas fail at once. Signed records, and networks with
     /// legacy peers, always use these positions. Use the same on all nodes. Default `true`.
     pub mirrors: bool,
+    /// Whether a node with a store may fill 40 % of the room on its disk, its own file included. It applies only while
+    /// [`ChordConfig::max_bytes`] has its default. Default `true`.
+    pub follows_disk: bool,
+    /// The memory in which a node with a store keeps the values that it has used last, in bytes. It reads other values
+    /// of 256 bytes or more from its file. Any size works, also 0. Default 32 MiB.
+    pub cache_bytes: usize,
 }
 
 impl Default for ChordOptions {
     fn default() -> Self {
-        Self { mirrors: true }
+        Self { mirrors: true, follows_disk: true, cache_bytes: 32 << 20 }
     }
 }
 

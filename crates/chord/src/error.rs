@@ -140,8 +140,11 @@ pub enum Unavailable {
 #[non_exhaustive]
 pub enum Refusal {
     /// A replica has reached [`max_records`](crate::ChordConfig::max_records) or
-    /// [`max_bytes`](crate::ChordConfig::max_bytes).
-    #[error("a replica of the key is full: add members, or raise max_records and max_bytes")]
+    /// [`max_bytes`](crate::ChordConfig::max_bytes), or its disk is full.
+    #[error(
+        "a replica of the key is full: add members, make room on its disk, or raise --max-bytes and \
+         --max-records (in Rust: max_bytes and max_records)"
+    )]
     Full,
     /// The key or the resulting value exceeds a limit of the owner.
     #[error("the key or the value exceeds max_key or max_value of its owner")]

@@ -68,6 +68,9 @@ pub enum ChordEvent {
     /// Acknowledgements wait until the node's records are on the disk: see
     /// [`Chord::acknowledge_saved`](crate::Chord::acknowledge_saved). The driver should save them.
     Unsaved,
+    /// The node needs values from its disk. The driver should call
+    /// [`Chord::take_reads`](crate::Chord::take_reads).
+    Unread,
     /// The answer to [`Chord::ask_for_place`](crate::Chord::ask_for_place).
     Place {
         /// The request.
@@ -118,6 +121,7 @@ impl ChordEvent {
             | Self::Delete { .. }
             | Self::Joined
             | Self::Leased { .. }
+            | Self::Unread
             | Self::Unsaved => None,
         }
     }

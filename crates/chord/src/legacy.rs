@@ -37,7 +37,7 @@ use self::links::Links;
 use self::message::Message;
 use self::presence::Presence;
 use self::reconciler::Reconciler;
-pub(crate) use self::view::{Effect, Records, View};
+pub(crate) use self::view::{Effect, View};
 use self::view::{Effects, Io};
 use crate::context::Cx;
 use crate::route::{Answer, Calls, Change, Completed, Op, Reply, Request, Route};

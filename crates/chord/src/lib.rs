@@ -92,7 +92,7 @@
 //! store. `docs/tutorial/chord.md` is the tutorial, and `docs/protocol/chord.md` describes the
 //! messages.
 
-// Dependencies: net → node → { client, replica, legacy } → route → ring → space.
+// Dependencies: net → node → { client, replica, legacy } → route → { ring, storage } → space.
 mod client;
 mod config;
 mod context;
@@ -110,6 +110,7 @@ mod ring;
 mod route;
 mod space;
 mod status;
+mod storage;
 
 pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
@@ -124,14 +125,14 @@ pub use net::{
     Items, Keys, Page, Values,
 };
 pub use node::{Chord, ChordNode};
-pub use replica::RestoreError;
-#[doc(hidden)]
-pub use replica::{MemoryStorage, Storage, StorageChanges};
 pub use ring::{Ring, Step, View, between};
 pub use space::{Contact, Lease, Position, Range, Signed, Table, distance};
 #[doc(hidden)]
 pub use space::{Record, Slot, Version};
 pub use status::{ChordCounts, ChordStatus, Membership};
+pub use storage::RestoreError;
+#[doc(hidden)]
+pub use storage::{MemoryStorage, Storage, StorageChanges};
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{

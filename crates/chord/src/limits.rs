@@ -11,7 +11,8 @@ pub(crate) const SIZE: PeerLimit = PeerLimit::new(
 pub(crate) const FULL: PeerLimit = PeerLimit::new(
     "chord.full",
     "refused a record, because this node or one of its replicas is full",
-    "add nodes, or delete keys (in Rust: `ChordConfig::max_records`, `ChordConfig::max_bytes`)",
+    "add nodes, delete keys, make room on the disk, or raise --max-records and --max-bytes (in \
+     Rust: `ChordConfig::max_records`, `ChordConfig::max_bytes`)",
 );
 
 pub(crate) const KEYS: PeerLimit = PeerLimit::new(

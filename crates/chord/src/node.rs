@@ -9,6 +9,7 @@
 mod chord;
 mod lifecycle;
 mod operations;
+mod records;
 mod view;
 
 use rs2p_base::{Capability, NodeId, Time};

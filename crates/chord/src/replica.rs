@@ -6,7 +6,7 @@
 //! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
 //! | `transfer`, `handoff`, `tombstones` | records that move, or expire |
-//! | `persist`, `migration` | records on disk |
+//! | `parked` | requests and messages that wait for the disk |
 //!
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
 
@@ -15,15 +15,13 @@ mod claim;
 mod execute;
 mod handoff;
 mod message;
-mod migration;
 mod orphans;
 mod owner;
-mod persist;
+mod parked;
 mod planner;
 mod promises;
 mod quorum;
 mod server;
-mod store;
 mod tombstones;
 mod transfer;
 
@@ -40,14 +38,11 @@ pub(crate) use self::message::REPLICA;
 use self::message::{Outbox, ReplicaMessage, Report};
 use self::orphans::Orphans;
 use self::owner::Owner;
-#[cfg(feature = "net")]
-pub(crate) use self::persist::GROUPS;
-pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
+use self::parked::{Admission, Parked};
 use self::planner::Planner;
 use self::promises::{Group, Promises};
 pub(crate) use self::server::Notice;
 use self::server::Server;
-pub(crate) use self::store::Store;
 use self::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
@@ -55,6 +50,7 @@ use crate::event::ChordEvent;
 use crate::ring::{Member, Peers, Reach};
 use crate::route::{Answer, Calls, Completed, Op, Route};
 use crate::space::{Contact, Lease, Range, Record, Slot, ceiling};
+use crate::storage::{self as store, GROUPS, RestoreError, StorageChanges, Store, find_state};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -69,8 +65,7 @@ pub(crate) struct Replica {
     transfers: Transfers,
     handoff: Handoff,
     outbox: Outbox,
-    /// Changes that bring the storage to the current format.
-    migration: StorageChanges,
+    parked: Parked,
     /// Whether something has happened on which a claim depends.
     needs_review: bool,
 }
@@ -78,6 +73,10 @@ pub(crate) struct Replica {
 impl Replica {
     pub(crate) fn store(&self) -> &Store {
         &self.store
+    }
+
+    pub(crate) fn store_mut(&mut self) -> &mut Store {
+        &mut self.store
     }
 
     pub(crate) fn lease(&self) -> Option<Lease> {
@@ -127,6 +126,14 @@ impl Replica {
 
     /// Executes an operation that has reached this node. See [`poll_answer`](Self::poll_answer).
     pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, peers: &Peers, route: Route, op: Op) {
+        let is_owned = self.lease().is_some_and(|lease| lease.range.contains(op.point()));
+        let (route, op) = match self.parked.admit_request(&self.store, is_owned, route, op) {
+            Admission::Serve(route, op) => (route, op),
+            Admission::Answer(route, answer) => {
+                return self.server.answers.push_back((route, answer));
+            }
+            Admission::Parked => return,
+        };
         let other = self.planner.owner_of(op.point());
         if let Err(route) = self.server.serve(cx, peers, &mut self.store, route, op) {
             self.server
@@ -162,6 +169,9 @@ impl Replica {
         from: NodeId,
         message: ReplicaMessage,
     ) {
+        let Some(message) = self.parked.admit_message(cx, &self.store, from, message) else {
+            return;
+        };
         let Self { store, acceptor, transfers, server, outbox: out, .. } = self;
         let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
         match message {
@@ -266,6 +276,7 @@ impl Replica {
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.parked.on_disconnected(peer);
         self.transfers.on_disconnected(peer);
         self.acceptor.on_disconnected(peer);
     }
@@ -293,6 +304,7 @@ impl Replica {
         if cx.config.partition == Partition::Availability {
             self.orphans(cx.id).report(cx, peers, calls);
         }
+        self.store.on_heartbeat();
         self.acceptor.on_heartbeat();
         self.server.on_heartbeat(cx, &self.store);
         self.handoff.begin();
@@ -308,11 +320,19 @@ impl Replica {
         member: &Member,
         has_legacy_peers: bool,
     ) {
+        if self.store.take_progress() {
+            for (from, message) in self.parked.take_messages(&self.store) {
+                self.on_message(cx, peers, from, message);
+            }
+            for (route, op) in self.parked.take_requests(&self.store) {
+                self.serve(cx, peers, route, op);
+            }
+        }
         let assigned = member.range();
         self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
         self.server.has_legacy_peers = has_legacy_peers;
         loop {
-            self.server.flush(cx, &mut self.outbox);
+            self.server.flush(cx, &mut self.outbox, &self.store);
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, message)) => cx.send(to, REPLICA, &message),
@@ -334,23 +354,23 @@ impl Replica {
         }
     }
 
-    pub(crate) fn restore(
-        &mut self,
-        entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
-    ) -> Result<(), RestoreError> {
-        self.migration = persist::restore(&mut self.store, &mut self.acceptor.promises, entries)?;
+    pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
+        let groups = find_state(entries, GROUPS)?;
+        self.store.restore(entries)?;
+        if let Some(groups) = groups {
+            self.acceptor.promises.restore(groups);
+            // They are saved already.
+            self.acceptor.promises.take_changed();
+        }
         Ok(())
     }
 
     pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
-        let mut changes = mem::take(&mut self.migration);
-        changes.extend(persist::take_changes(&mut self.store, &mut self.acceptor.promises, all));
-        changes
-    }
-
-    /// Tracks changes from now on.
-    pub(crate) fn keep_changes(&mut self) {
-        persist::take_changes(&mut self.store, &mut self.acceptor.promises, false);
+        self.store.keep_changes();
+        if self.acceptor.promises.take_changed() || all {
+            self.store.set_state(GROUPS, &self.acceptor.promises.report(Range::WHOLE));
+        }
+        self.store.take_changes(all)
     }
 
     pub(crate) fn use_disk(&mut self) {

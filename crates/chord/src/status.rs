@@ -33,8 +33,12 @@ pub struct ChordStatus {
     pub records: usize,
     /// How many of them are deletions.
     pub tombstones: usize,
-    /// Bytes of keys and values held.
+    /// Bytes of keys and values held. A value of 256 bytes or more counts once for all positions of its key.
     pub bytes: usize,
+    /// The `bytes` from which the node is full: see [`follows_disk`](crate::ChordOptions::follows_disk).
+    pub max_bytes: usize,
+    /// The memory that the [cache](crate::ChordOptions::cache_bytes) uses.
+    pub cached_bytes: usize,
     /// Operations of this node's user in progress.
     pub operations: usize,
     /// Counters since the start of the node.
@@ -85,6 +89,10 @@ pub struct ChordCounts {
     pub moved: u64,
     /// Records rejected as invalid, or for a limit.
     pub refused: u64,
+    /// Values requested from the disk.
+    pub disk_reads: u64,
+    /// Those of them that were missing or damaged, or that the disk could not read.
+    pub failed_reads: u64,
     /// Malformed messages.
     pub malformed: u64,
     /// How often a peer stopped answering.

@@ -88,7 +88,7 @@ const CHORD: Layers = &[
     &["mirrors"],
     &["client", "replica", "legacy"],
     &["route"],
-    &["ring"],
+    &["ring", "storage"],
     // Types that the layers above share.
     &["context"],
     &["event", "status"],

@@ -87,11 +87,11 @@ impl Check {
         cx: &mut Cx<'_>,
         io: &mut Io<'_>,
         slot: Slot,
+        held: Option<&Record>,
         peers: &[NodeId],
         prior: Prior,
         waiting: Vec<(Route, Op)>,
     ) -> Self {
-        let held = io.view.records.record(slot);
         let written = held.filter(|held| prior == Prior::Outdated && !held.is_tombstone());
         let written = written.filter(|_| peers.iter().all(|peer| cx.has_room(*peer)));
         let known = held.filter(|_| prior == Prior::Marked).and_then(marker);
@@ -151,8 +151,12 @@ impl Check {
     }
 
     /// Ends with the rank of the record that the peers have. Poll it again after its effects.
-    pub(super) fn poll(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>) -> Poll<Option<Rank>> {
-        let held = io.view.records.record(self.slot);
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Cx<'_>,
+        io: &mut Io<'_>,
+        held: Option<&Record>,
+    ) -> Poll<Option<Rank>> {
         while !self.copies.iter().any(|copy| copy.is_awaited && io.links.is_pending(copy.barrier)) {
             let content = match &mut self.phase {
                 Phase::Peeking => {

@@ -16,13 +16,16 @@ use super::view::{DONE, Effect, Effects, Io, View};
 use super::vote::Ballot;
 use crate::context::Cx;
 use crate::route::{Answer, Change, Op, Route};
-use crate::space::{Range, Rank, Record, Slot, distance};
+use crate::space::{Range, Rank, Slot, distance};
+use crate::storage::Held;
 
 #[derive(Debug, Default)]
 pub(super) struct Reconciler {
     slots: BTreeMap<Slot, Entry>,
     /// The slots whose checks may be able to continue.
     due: BTreeSet<Slot>,
+    /// Those whose values are not in memory. They are due at the next flush.
+    unloaded: BTreeSet<Slot>,
     /// A cache of the records that the peers have received, with their markers.
     synced: BTreeMap<Slot, Rank>,
     /// The cost of all requests that wait.
@@ -73,12 +76,12 @@ impl Reconciler {
         if !view.leased.is_some_and(|range| range.contains(slot.point())) {
             return Some((route, op));
         }
-        let held = view.records.record(slot);
-        let has_key = held.is_some_and(|held| held.key.is_some());
+        let held = view.records.get(slot);
+        let has_key = held.is_some_and(|held| held.key().is_some());
         let is_busy = self.slots.contains_key(&slot);
         let is_shared = is_busy || !self.peers(cx, links, view, slot).is_empty();
         let answer = match &op {
-            Op::Flush { version, .. } if held.is_none_or(|held| held.version < *version) => {
+            Op::Flush { version, .. } if held.is_none_or(|held| held.version() < *version) => {
                 Some(Answer::NotReady)
             }
             Op::Flush { .. } if !is_shared || self.is_synced(view, slot) => Some(DONE),
@@ -89,7 +92,10 @@ impl Reconciler {
             Op::Write { key: Some(_), change: Change::Set { .. }, .. } => return Some((route, op)),
             // A legacy peer can forward a store of this node back to it.
             Op::Write { change: Change::Set { value }, .. }
-                if !is_busy && is_same(Some(value), held.and_then(|it| it.value.as_ref())) =>
+                if !is_busy
+                    && view.records.load(slot).is_ok_and(|held| {
+                        is_same(Some(value), held.as_ref().and_then(|it| it.value.as_ref()))
+                    }) =>
             {
                 Some(DONE)
             }
@@ -141,6 +147,7 @@ impl Reconciler {
         changed: &BTreeSet<NodeId>,
         has_progress: bool,
     ) {
+        self.due.append(&mut self.unloaded);
         if has_progress || !changed.is_empty() {
             self.due.extend(self.slots.keys());
         }
@@ -176,23 +183,23 @@ impl Reconciler {
             Some(if self.is_last_member { range } else { Range { from, ..range } })
         });
         (self.range, self.scan) = (range, shared.map(|range| (range, None)));
-        self.cursor = shared.map(|_| io.view.records.last_change());
+        self.cursor = shared.map(|_| io.view.records.head());
         self.synced.clear();
         self.slots.values_mut().for_each(|entry| entry.is_outdated = true);
     }
 
     fn is_synced(&self, view: View<'_>, slot: Slot) -> bool {
-        view.records.record(slot).is_some_and(|held| self.synced.get(&slot) == Some(&held.rank()))
+        view.records.get(slot).is_some_and(|held| self.synced.get(&slot) == Some(&held.rank()))
     }
 
     /// Also returns whether the slot has just been written.
     fn next_slot(&mut self, view: View<'_>) -> Option<(Slot, bool)> {
-        if let Some((change, slot)) = view.records.next_change(self.cursor?) {
+        if let Some((change, slot)) = view.records.changes_after(self.cursor?).next() {
             self.cursor = Some(change);
             return Some((slot, true));
         }
         let (range, after) = self.scan.take()?;
-        let slot = view.records.next_slot(range, after)?;
+        let (slot, _) = view.records.iter(range, after).next()?;
         self.scan = Some((range, Some(slot)));
         Some((slot, false))
     }
@@ -203,25 +210,29 @@ impl Reconciler {
     }
 
     fn advance(&mut self, cx: &mut Cx<'_>, io: &mut Io<'_>, slot: Slot) {
+        let Ok(held) = io.view.records.load(slot) else {
+            self.unloaded.extend(self.slots.contains_key(&slot).then_some(slot));
+            return;
+        };
+        let held = held.as_deref();
         let Some(mut entry) = self.slots.remove(&slot) else { return };
         let (check, paid) = entry.check.get_or_insert_with(|| {
             let (peers, waiting) =
                 (self.peers(cx, io.links, io.view, slot), mem::take(&mut entry.waiting));
             let paid = waiting.iter().map(|(_, op)| cost(op)).sum();
             entry.is_outdated = false;
-            let is_versioned =
-                io.view.records.record(slot).is_some_and(|it| it.version.counter > 0);
+            let is_versioned = io.view.records.get(slot).is_some_and(|it| it.version().counter > 0);
             let prior = match mem::take(&mut entry.is_written) {
                 _ if self.is_synced(io.view, slot) => Prior::Marked,
                 true if is_versioned && waiting.is_empty() => Prior::Outdated,
                 _ => Prior::Unknown,
             };
-            (Check::start(cx, io, slot, &peers, prior, waiting), paid)
+            (Check::start(cx, io, slot, held, &peers, prior, waiting), paid)
         });
-        if let Poll::Ready(rank) = check.poll(cx, io) {
+        if let Poll::Ready(rank) = check.poll(cx, io, held) {
             self.cost -= *paid;
             entry.check = None;
-            if !entry.is_outdated && rank == io.view.records.record(slot).map(Record::rank) {
+            if !entry.is_outdated && rank == io.view.records.get(slot).map(Held::rank) {
                 if self.synced.len() >= MAX_SYNCED {
                     self.synced.pop_first();
                 }

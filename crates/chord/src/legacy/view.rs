@@ -4,21 +4,12 @@ use std::collections::VecDeque;
 
 use super::links::Links;
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Range, Record, Slot};
-
-/// Read access to the records of the node.
-pub(crate) trait Records {
-    fn record(&self, slot: Slot) -> Option<&Record>;
-    /// The first slot of a range that has a record, or the next one.
-    fn next_slot(&self, range: Range, after: Option<Slot>) -> Option<Slot>;
-    /// The number of the last change.
-    fn last_change(&self) -> u64;
-    fn next_change(&self, after: u64) -> Option<(u64, Slot)>;
-}
+use crate::space::Range;
+use crate::storage::Store;
 
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
-    pub(crate) records: &'a dyn Records,
+    pub(crate) records: &'a Store,
     /// The range of the node's lease.
     pub(crate) leased: Option<Range>,
     /// The range up to its successor, if it is a member.

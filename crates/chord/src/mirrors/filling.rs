@@ -9,9 +9,9 @@ use std::time::Duration;
 use rs2p_base::Time;
 
 use super::offers::Offers;
-use crate::replica::Store;
 use crate::route::Op;
 use crate::space::Slot;
+use crate::storage::{Held, Store};
 
 #[derive(Debug)]
 pub(super) struct Filling {
@@ -48,7 +48,7 @@ impl Filling {
                     return held.is_none() && self.is_recent(now, slot);
                 }
                 // Once is enough, and a later record could overwrite the peer's next write.
-                if let Some(key) = held.and_then(|held| held.key.as_ref())
+                if let Some(key) = held.and_then(Held::key)
                     && !self.requested.contains_key(&slot)
                     && self.is_recent(now, slot)
                 {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::context::Cx;
 use crate::error::Refusal;
-use crate::replica::Store;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
 use crate::space::Slot;
+use crate::storage::{Store, Unloaded};
 
 /// Slots that need a record, and the slot of this node that has it.
 type Queue = BTreeMap<Slot, Slot>;
@@ -55,9 +55,17 @@ impl Offers {
         while self.window.has_room(self.running.len(), self.bytes)
             && let Some((slot, source)) = self.awaited.pop_first().or_else(|| self.pop())
         {
-            let Some(record) = store.get(source).cloned() else {
-                self.on_done(slot);
-                continue;
+            let record = match store.load(source) {
+                Ok(Some(record)) => record.into_owned(),
+                Ok(None) => {
+                    self.on_done(slot);
+                    continue;
+                }
+                Err(Unloaded::Pending) => return self.push_front(slot, source),
+                Err(Unloaded::Failed) => {
+                    self.refused[1].insert(slot, source);
+                    continue;
+                }
             };
             self.bytes += record.size();
             let op = Op::Offer { slot, record };

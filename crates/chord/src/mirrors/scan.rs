@@ -3,8 +3,8 @@
 use super::losses::{Cover, Loss};
 use super::offers::Offers;
 use super::{MAX_CHECKED, Mode};
-use crate::replica::Store;
 use crate::space::{Range, Slot};
+use crate::storage::Store;
 
 #[derive(Debug, Default)]
 pub(super) struct Scan {
@@ -77,7 +77,7 @@ impl Scan {
         let mut last = None;
         for (checked, (slot, record)) in (1..=MAX_CHECKED).zip(store.iter(range, after)) {
             last = (checked == MAX_CHECKED).then_some(slot);
-            let key = record.key.as_ref().filter(|_| slot.is_home() || !lost.is_empty());
+            let key = record.key().filter(|_| slot.is_home() || !lost.is_empty());
             let Some(key) = key.filter(|key| !slot.is_home() || mode.has_mirrors(key)) else {
                 continue;
             };

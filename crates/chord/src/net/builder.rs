@@ -17,7 +17,7 @@ use crate::config::{ChordConfig, ChordOptions, Partition};
 use crate::net::place;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
-use crate::replica::RestoreError;
+use crate::storage::RestoreError;
 
 /// Starts a node with a DHT: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
 /// does not matter.

@@ -3,22 +3,25 @@
 use std::error::Error;
 
 use bytes::Bytes;
-use rs2p_mesh::{Changeset, Context, Durable, Placement, Stored};
+use rs2p_mesh::{Changeset, Context, Durable, FileEvent, Placement, Stored};
 use rs2p_store::{Changes, Store, StoreError};
 use sha2::{Digest as _, Sha256};
 
 use crate::event::ChordEvent;
 use crate::node::Chord;
-use crate::replica::{GROUPS, Storage};
+use crate::storage::{GROUPS, Storage, VALUES};
 
 impl Durable for Chord {
-    const FORMAT: u8 = 2;
+    const FORMAT: u8 = 3;
+    const LOADS_IN_PARTS: bool = true;
+    const PAGED: Option<&'static [u8]> = Some(&[VALUES]);
 
     fn load(&mut self, mut stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
         if stored.has_lost_id {
             // They name nodes by ids that no longer exist, and would never have a majority again.
             stored.records.retain(|(name, _)| name != GROUPS);
         }
+        self.keep_values_on_disk();
         self.restore(stored.records)?;
         self.acknowledge_saved();
         Ok(())
@@ -26,6 +29,7 @@ impl Durable for Chord {
 
     fn collect(&mut self, changes: &mut Changeset) {
         changes.records = if changes.wants_all() { self.take_all() } else { self.take_changes() };
+        changes.is_partial = self.store().has_values_on_disk();
     }
 
     fn signals_change(event: &ChordEvent) -> bool {
@@ -44,8 +48,25 @@ impl Durable for Chord {
         self.on_saved(cx, count);
     }
 
+    fn signals_read(event: &ChordEvent) -> bool {
+        matches!(event, ChordEvent::Unread)
+    }
+
+    fn take_reads(&mut self) -> Vec<Bytes> {
+        Self::take_reads(self)
+    }
+
+    fn on_file(&mut self, cx: &mut Context<'_, Self>, event: FileEvent) {
+        match event {
+            FileEvent::Opened(read) => self.set_reader(read),
+            FileEvent::Read(name, entry) => self.on_read(cx, &name, entry.as_deref()),
+            FileEvent::Room(bytes) => self.set_disk_room(bytes),
+            _ => {}
+        }
+    }
+
     fn kinds(placement: &Placement) -> Vec<String> {
-        vec![kind(2, &placement.subnet), kind(1, &placement.subnet)]
+        (1..=Self::FORMAT).rev().map(|format| kind(format, &placement.subnet)).collect()
     }
 }
 

@@ -403,6 +403,7 @@ impl ChordSocket {
                 ChordEvent::Read { .. }
                 | ChordEvent::Written { .. }
                 | ChordEvent::Listed { .. }
+                | ChordEvent::Unread
                 | ChordEvent::Unsaved => None,
                 event => Some(event.clone()),
             }

@@ -103,6 +103,8 @@ impl Chord {
             records: replica.store().len(),
             tombstones: replica.store().tombstones(),
             bytes: replica.store().bytes(),
+            max_bytes: replica.store().max_bytes(&self.config, &self.options),
+            cached_bytes: replica.store().cached_bytes(),
             operations: client.len(),
             counts: self.counts,
         }
@@ -241,7 +243,10 @@ impl Protocol for Chord {
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
-        self.enter(cx, Node::flush);
+        self.enter(cx, |node, cx| {
+            node.flush(cx);
+            node.replica.store_mut().flush(cx);
+        });
         self.events.drain(..).for_each(|event| cx.emit(event));
         if let Some(next) =
             self.timers.next().filter(|next| cx.timer(()).is_none_or(|set| *next < set))

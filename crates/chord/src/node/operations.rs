@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId};
 use rs2p_mesh::Context;
 use rs2p_wire::{RawValue, Value};
@@ -10,9 +9,8 @@ use rs2p_wire::{RawValue, Value};
 use super::chord::Chord;
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, WriteError};
-use crate::replica::{RestoreError, StorageChanges};
 use crate::route::Change;
-use crate::space::{Range, Record, Signed, Slot, Table, ZERO};
+use crate::space::{Signed, ZERO};
 
 /// Reads and writes. Writes of one node to one key take effect in the order of their calls.
 impl Chord {
@@ -196,74 +194,6 @@ impl Chord {
     /// Hands over all records, and is a client from then on. Ends with [`Left`](crate::ChordEvent::Left).
     pub fn unjoin(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
         self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member))
-    }
-}
-
-/// The records of this node, and their storage.
-impl Chord {
-    /// This node's copy of a key in a table, which may be outdated or a tombstone.
-    #[must_use]
-    pub fn record(&self, table: Table, key: impl AsRef<[u8]>) -> Option<&Record> {
-        self.node.replica.store().get(Slot::of(table, key.as_ref()))
-    }
-
-    /// All records of this node, in the order of the ring.
-    pub fn records(&self) -> impl Iterator<Item = (Slot, &Record)> {
-        self.node.replica.store().iter(Range::WHOLE, None)
-    }
-
-    /// Loads what an earlier run has saved, in any format. Call it before the node starts. The node answers from
-    /// these records only after it has obtained a new lease.
-    ///
-    /// # Errors
-    /// An entry is corrupt. Nothing was restored then.
-    pub fn restore(
-        &mut self,
-        entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
-    ) -> Result<(), RestoreError> {
-        self.node.replica.restore(entries)
-    }
-
-    /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
-    pub fn keep_changes(&mut self) {
-        self.node.replica.keep_changes();
-    }
-
-    /// As [`keep_changes`](Self::keep_changes), and acknowledges writes only after
-    /// [`on_saved`](Self::on_saved). [`Unsaved`](crate::ChordEvent::Unsaved) reports that some wait.
-    pub fn acknowledge_saved(&mut self) {
-        self.keep_changes();
-        self.node.replica.use_disk();
-    }
-
-    /// A number that rises with each change that has to be saved.
-    #[must_use]
-    pub fn change_count(&self) -> u64 {
-        self.node.replica.store().head()
-    }
-
-    /// The entries that have changed since the last call.
-    #[must_use]
-    pub fn take_changes(&mut self) -> StorageChanges {
-        self.node.replica.take_changes(false)
-    }
-
-    /// As [`take_changes`](Self::take_changes), with all other entries: for a storage that was lost.
-    #[must_use]
-    pub fn take_all(&mut self) -> StorageChanges {
-        self.node.replica.take_changes(true)
-    }
-
-    /// Whether acknowledgements wait for [`on_saved`](Self::on_saved).
-    #[must_use]
-    pub fn awaits_disk(&self) -> bool {
-        self.node.replica.awaits_disk()
-    }
-
-    /// The changes up to this [count](Self::change_count) are on the disk. `None`: the disk fails,
-    /// so this node does not count as a replica of the writes that wait.
-    pub fn on_saved(&mut self, cx: &mut Context<'_, Self>, count: Option<u64>) {
-        self.enter(cx, |node, cx| node.replica.on_saved(cx, count));
     }
 }
 

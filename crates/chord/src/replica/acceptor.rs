@@ -9,13 +9,13 @@ use rs2p_base::{NodeId, Time, VecMap};
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
-use super::store::Store;
 use super::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::ring::Peers;
 use crate::space::{Range, ceiling};
+use crate::storage::Store;
 
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
@@ -179,7 +179,9 @@ impl Acceptor {
         }
         for (slot, version) in batch.purged.iter().filter(|(slot, _)| range.contains(slot.point()))
         {
-            if store.get(*slot).is_some_and(|held| held.is_tombstone() && held.version == *version)
+            if store
+                .get(*slot)
+                .is_some_and(|held| held.is_tombstone() && held.version() == *version)
             {
                 store.remove(*slot);
             }

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use rs2p_base::NodeId;
 
-use super::store::Store;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::route::{Answer, Change};
 use crate::space::{Lookup, Range, Record, Signed, Version, WriteId, ZERO};
+use crate::storage::Store;
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
     // No node could verify a record that came without its key.
@@ -100,8 +100,7 @@ pub(super) fn list(store: &Store, from: NodeId, end: NodeId) -> Answer {
             next = Some(slot.point());
             break;
         }
-        if let Some(key) = record.key.as_ref().filter(|_| slot.is_home() && !record.is_tombstone())
-        {
+        if let Some(key) = record.key().filter(|_| slot.is_home() && !record.is_tombstone()) {
             bytes += key.len();
             keys.push(key.clone());
         }

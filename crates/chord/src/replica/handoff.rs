@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::promises::Promises;
-use super::store::Store;
 use crate::context::Cx;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply, Window};
 use crate::space::{Range, Slot, ZERO};
+use crate::storage::{Store, Unloaded};
 
 #[derive(Debug, Default)]
 pub(super) struct Handoff {
@@ -52,18 +52,26 @@ impl Handoff {
         while self.can_offer()
             && let Some((rest, after)) = self.pass.take()
         {
-            let Some((slot, record)) = store.iter(rest, after).next() else { return };
+            let Some((slot, _)) = store.iter(rest, after).next() else { return };
             if let Some(range) = kept.iter().find(|range| range.contains(slot.point())) {
                 self.pass =
                     (range.to > slot.point()).then_some((Range { from: range.to, to: ZERO }, None));
                 continue;
             }
-            let op = Op::Offer { slot, record: record.clone() };
+            let record = match store.load(slot) {
+                Ok(Some(record)) => record.into_owned(),
+                Err(Unloaded::Pending) => return self.pass = Some((rest, after)),
+                Ok(None) | Err(Unloaded::Failed) => {
+                    self.pass = Some((rest, Some(slot)));
+                    continue;
+                }
+            };
+            self.bytes += record.size();
+            let op = Op::Offer { slot, record };
             self.offers.insert(
                 calls.start(cx, Caller::Replica, op, TIMEOUT),
                 promises.at(slot.point()).epoch,
             );
-            self.bytes += record.size();
             self.pass = Some((rest, Some(slot)));
         }
     }

@@ -1,5 +1,6 @@
 //! Serves operations while this node has a lease.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -8,7 +9,6 @@ use rs2p_base::NodeId;
 use super::execute;
 use super::message::{Ack, Outbox};
 use super::owner::{Answers, Owner, Waiting};
-use super::store::Store;
 use super::tombstones::Tombstones;
 use crate::config::Partition;
 use crate::context::Cx;
@@ -17,12 +17,15 @@ use crate::limits;
 use crate::ring::Peers;
 use crate::route::{Answer, Op, Route};
 use crate::space::{Permission, Range, Record, Signed, Slot, Version, ceiling};
+use crate::storage::{Held, Store};
 
 #[derive(Debug, Default)]
 pub(super) struct Server {
     owner: Option<Owner>,
     tombstones: Tombstones,
     pub(super) answers: Answers,
+    /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
+    owed: Vec<Slot>,
     pub(super) notices: VecDeque<Notice>,
     /// Without them, [spare](Record::is_spare) records are not replicated.
     pub(super) has_legacy_peers: bool,
@@ -49,11 +52,13 @@ impl Server {
     /// Begins to serve. The replicas have the changes of the store up to `head`.
     pub(super) fn begin(&mut self, mut owner: Owner, store: &Store, head: u64) {
         let range = owner.lease.range;
-        for (_, slot) in store.changes_after(head).filter(|(_, slot)| range.contains(slot.point()))
-        {
-            let record = store.get(slot).filter(|it| self.has_legacy_peers || !it.is_spare(slot));
-            record.into_iter().for_each(|record| owner.replicate(slot, record.clone()));
-        }
+        let changed = store.changes_after(head).map(|(_, slot)| slot);
+        let is_owed = |slot: &Slot| {
+            range.contains(slot.point())
+                && store.get(*slot).is_some_and(|it| self.has_legacy_peers || !it.is_spare(*slot))
+        };
+        self.owed = changed.filter(is_owed).collect();
+        replicate_owed(&mut self.owed, &mut owner, store);
         owner.renew();
         self.owner = Some(owner);
     }
@@ -85,7 +90,11 @@ impl Server {
         let permission = lease.may_answer(point, cx.now, cx.config.partition);
         // A node that was alone first merges with the ring that it has just met.
         let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
-        if permission == Permission::Denied || owner.is_busy() || is_merging {
+        if permission == Permission::Denied
+            || owner.is_busy()
+            || is_merging
+            || !self.owed.is_empty()
+        {
             return Err(route);
         }
         cx.counts.served += 1;
@@ -96,12 +105,17 @@ impl Server {
                 if self.confirm(cx, store, slot, lease.epoch).is_err() {
                     return Err(route);
                 }
-                (Some(slot), execute::get(store.get(slot), key.as_deref()))
+                let Ok(held) = store.load(slot) else { return Err(route) };
+                (Some(slot), execute::get(held.as_deref(), key.as_deref()))
             }
-            Op::Fetch { slot } => (Some(slot), Answer::Record { record: store.get(slot).cloned() }),
+            Op::Fetch { slot } => {
+                let Ok(held) = store.load(slot) else { return Err(route) };
+                (Some(slot), Answer::Record { record: held.map(Cow::into_owned) })
+            }
             Op::List { from } => (None, execute::list(store, from, lease.range.to)),
             Op::Write { slot, key, id, change } => {
-                let mut record = store.get(slot).cloned().unwrap_or_default();
+                let Ok(held) = store.load(slot) else { return Err(route) };
+                let mut record = held.map(Cow::into_owned).unwrap_or_default();
                 let is_versioned = slot.is_home() && key.is_some();
                 record.key = record.key.or(key);
                 let mut answer = execute::write(
@@ -152,7 +166,8 @@ impl Server {
         record: Record,
     ) -> Result<bool, Refusal> {
         // Legacy peers write the mirrors themselves, and may have written them again by now.
-        let needs_mirrors = slot.is_home() && !record.is_legacy_write(store.get(slot));
+        let needs_mirrors =
+            slot.is_home() && !record.is_legacy_write(store.get(slot).map(Held::rank));
         let replaces_legacy = store.get(slot).is_some_and(|held| !held.is_native());
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
         let is_new = store.merge(cx, slot, record.clone())?;
@@ -197,9 +212,10 @@ impl Server {
     ) -> Result<(), Refusal> {
         if cx.config.partition == Partition::Consistency
             && slot.is_home()
-            && let Some(held) = store.get(slot).filter(|held| execute::needs_epoch(cx, epoch, held))
+            && let Ok(Some(held)) = store.load(slot)
+            && execute::needs_epoch(cx, epoch, &held)
         {
-            let record = Record { version: Version { epoch, ..held.version }, ..held.clone() };
+            let record = Record { version: Version { epoch, ..held.version }, ..held.into_owned() };
             self.absorb(cx, store, slot, record)?;
         }
         Ok(())
@@ -213,7 +229,9 @@ impl Server {
         record: Record,
     ) -> Result<(), Refusal> {
         let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
-        match (store.get(slot), &mut self.owner) {
+        // The write has loaded it.
+        let held = store.load(slot).ok().flatten();
+        match (held.as_deref(), &mut self.owner) {
             // A repeated attempt finds out which replicas have the write by now.
             (Some(held), Some(owner)) if *held == record => owner.replicate(slot, record),
             (Some(held), _)
@@ -281,11 +299,24 @@ impl Server {
         owner.renew();
     }
 
-    pub(super) fn flush(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
-        self.owner.iter_mut().for_each(|owner| owner.flush(cx, out));
+    pub(super) fn flush(&mut self, cx: &Cx<'_>, out: &mut Outbox, store: &Store) {
+        if let Some(owner) = &mut self.owner {
+            replicate_owed(&mut self.owed, owner, store);
+            owner.flush(cx, out);
+        }
     }
 }
 
 fn accepted(result: Result<(), Refusal>, is_replica: bool) -> Answer {
     result.map_or_else(|reason| Answer::Refused { reason }, |()| Answer::Accepted { is_replica })
+}
+
+/// Adds the records to a round whose values are in memory, and requests the others.
+fn replicate_owed(owed: &mut Vec<Slot>, owner: &mut Owner, store: &Store) {
+    owed.retain(|slot| {
+        let Ok(record) = store.load(*slot) else { return true };
+        record.into_iter().for_each(|record| owner.replicate(*slot, record.into_owned()));
+        owner.renew();
+        false
+    });
 }

@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
-use super::store::Store;
 use crate::space::{Range, Slot, Version};
+use crate::storage::Store;
 
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
@@ -43,7 +43,7 @@ impl Tombstones {
             self.cursor = change;
             let record =
                 store.get(slot).filter(|it| it.is_tombstone() && owned.contains(slot.point()));
-            found.extend(record.map(|record| (slot, record.version)));
+            found.extend(record.map(|record| (slot, record.version())));
         }
         found
     }

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use rs2p_base::NodeId;
 
 use super::message::{Outbox, ReplicaMessage};
-use super::store::Store;
 use crate::context::Cx;
 use crate::space::{Range, Rank, Slot};
+use crate::storage::Store;
 
 /// By the sender, and the node that claims the range: the sender or this one.
 #[derive(Debug, Default)]
@@ -199,12 +199,13 @@ pub(super) fn list_changes(
 pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> ReplicaMessage {
     let (mut records, mut bytes, mut count) = (Vec::new(), 0, 0);
     for slot in slots.iter().take(MAX_LISTED) {
-        if let Some(record) = store.get(*slot) {
+        let Ok(record) = store.load(*slot) else { break };
+        if let Some(record) = record {
             bytes += record.size();
             if bytes > MAX_BYTES && !records.is_empty() {
                 break;
             }
-            records.push((*slot, record.clone()));
+            records.push((*slot, record.into_owned()));
         }
         count += 1;
     }
@@ -216,6 +217,6 @@ const MAX_LISTED: usize = 512;
 const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
 /// so it is nearly as large as the soft limit of a send queue.
-const MAX_BYTES: usize = 224 << 10;
+pub(super) const MAX_BYTES: usize = 224 << 10;
 /// In ticks.
 const MAX_IDLE: u32 = 40;

@@ -43,7 +43,7 @@ impl Record {
     }
 
     /// Whether it follows another record by a write of a legacy peer, which keeps the version.
-    pub(crate) fn is_legacy_write(&self, before: Option<&Self>) -> bool {
+    pub(crate) fn is_legacy_write(&self, before: Option<Rank>) -> bool {
         self.version == Version::default()
             || before.is_some_and(|it| {
                 (it.version, it.tie.saturating_add(1)) == (self.version, self.tie)

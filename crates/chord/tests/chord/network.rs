@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, RequestId};
 use rs2p_chord::{
-    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, Membership, MemoryStorage,
-    Partition, ReadError, Record, Storage as _, Table, WriteError,
+    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Membership,
+    MemoryStorage, Partition, ReadError, Record, Storage as _, Table, WriteError,
 };
 use rs2p_mesh::{Context, MeshInit, NodeEvent};
 use rs2p_simnet::{Network, NodeIndex, Sim};
@@ -20,6 +20,8 @@ pub(crate) struct Net {
     left: BTreeMap<(NodeIndex, RequestId), usize>,
     /// Disks of the nodes that have one.
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
+    /// The options of new nodes, if they keep their values on disk.
+    pub(crate) paged: Option<ChordOptions>,
 }
 
 /// A disk that needs some time for each write.
@@ -29,6 +31,9 @@ pub(crate) struct Disk {
     pub(crate) saved: MemoryStorage,
     /// When a write that is under way ends.
     due: Option<Duration>,
+    pub(crate) read_delay: Duration,
+    /// When the reads that are under way end.
+    reads_due: Option<Duration>,
 }
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -65,26 +70,39 @@ impl Net {
             writes: BTreeMap::new(),
             left: BTreeMap::new(),
             disks: BTreeMap::new(),
+            paged: None,
         }
     }
 
     pub(crate) fn join(&mut self, config: &ChordConfig) -> NodeIndex {
+        let chord = self.new_chord(config, &MemoryStorage::default());
         self.sim.add(|init| {
             let mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
-            ChordNode::new(mesh_init, Chord::new(config.clone()))
+            ChordNode::new(mesh_init, chord)
         })
     }
 
     /// Starts a crashed node with its id and this disk. All other nodes are its seeds.
     pub(crate) fn restart(&mut self, node: NodeIndex, config: &ChordConfig, disk: &MemoryStorage) {
         let seeds = self.sim.nodes().filter(|it| *it != node).map(NodeIndex::address);
+        let chord = self.new_chord(config, disk);
         assert!(self.sim.restart(node, |init| {
             let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
             mesh_init.id = init.former.unwrap().id();
-            let mut chord = Chord::new(config.clone());
-            chord.restore(disk.records().unwrap()).unwrap();
             ChordNode::new(mesh_init, chord)
         }));
+    }
+
+    fn new_chord(&self, config: &ChordConfig, disk: &MemoryStorage) -> Chord {
+        let mut chord = Chord::with_options(config.clone(), self.paged.clone().unwrap_or_default());
+        if self.paged.is_some() {
+            chord.keep_values_on_disk();
+        }
+        chord.restore(disk.records().unwrap()).unwrap();
+        if self.paged.is_some() {
+            chord.acknowledge_saved();
+        }
+        chord
     }
 
     /// A disk with the current state of a node.
@@ -114,7 +132,8 @@ impl Net {
     pub(crate) fn run_for(&mut self, time: Duration) {
         let until = self.sim.elapsed() + time;
         loop {
-            let due = self.disks.values().filter_map(|disk| disk.due).min();
+            let due =
+                self.disks.values().flat_map(|disk| [disk.due, disk.reads_due]).flatten().min();
             self.run_until(due.map_or(until, |due| due.min(until)));
             if due.is_none_or(|due| due > until) && self.sim.elapsed() >= until {
                 return;
@@ -123,10 +142,19 @@ impl Net {
         }
     }
 
-    /// Ends the writes to disks that are due.
+    /// Ends the reads and writes of disks that are due.
     fn save(&mut self) {
         let elapsed = self.sim.elapsed();
         for (node, disk) in &mut self.disks {
+            if disk.reads_due.take_if(|due| *due <= elapsed).is_some() {
+                self.sim.call(*node, |node, now| {
+                    node.with(now, |chord, cx| {
+                        for name in chord.take_reads() {
+                            chord.on_read(cx, &name, disk.saved.get(&name));
+                        }
+                    });
+                });
+            }
             if disk.due.take_if(|due| *due <= elapsed).is_none() {
                 continue;
             }
@@ -148,6 +176,11 @@ impl Net {
                 ChordEvent::Unsaved => {
                     let due = self.sim.elapsed() + SECOND / 200;
                     self.disks.entry(node).or_default().due.get_or_insert(due);
+                    return;
+                }
+                ChordEvent::Unread => {
+                    let disk = self.disks.entry(node).or_default();
+                    disk.reads_due = Some(self.sim.elapsed() + SECOND / 500 + disk.read_delay);
                     return;
                 }
                 ChordEvent::Read { request, result } => {

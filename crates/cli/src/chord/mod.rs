@@ -178,8 +178,7 @@ impl Layer for ChordNode {
         }
         // Completion cannot wait for the network, so it offers the keys that this node stores.
         let stored = |chord: &Chord| -> BTreeSet<_> {
-            let records = chord.records().take(MAX_SCANNED).filter(|(_, it)| it.value.is_some());
-            records.filter_map(|(_, record)| record.key.clone()).collect()
+            chord.stored_keys().take(MAX_SCANNED).cloned().collect()
         };
         let keys = self.chord().and_then(|chord| chord.read(stored).ok());
         dictionary::offered(keys.unwrap_or_default(), begun)

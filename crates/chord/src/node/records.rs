@@ -1,0 +1,130 @@
+//! The records of this node, and their storage.
+
+use bytes::Bytes;
+use rs2p_mesh::Context;
+
+use super::Chord;
+use crate::space::{Range, Record, Slot, Table};
+use crate::storage::{ReadEntry, RestoreError, StorageChanges, Store};
+
+/// The records of this node, and their storage.
+impl Chord {
+    /// This node's copy of a key in a table, which may be outdated or a tombstone.
+    ///
+    /// If the node has a file, a large value may have to be read, which blocks the node. `None` if that fails.
+    #[must_use]
+    pub fn record(&self, table: Table, key: impl AsRef<[u8]>) -> Option<&Record> {
+        self.store().lend(self.store().get(Slot::of(table, key.as_ref()))?)
+    }
+
+    /// All records of this node, in the order of the ring.
+    ///
+    /// As with [`record`](Self::record), values may have to be read. They stay in memory until the node runs again.
+    pub fn records(&self) -> impl Iterator<Item = (Slot, &Record)> {
+        let store = self.store();
+        store.iter(Range::WHOLE, None).filter_map(|(slot, held)| Some((slot, store.lend(held)?)))
+    }
+
+    /// The key of each [record](Self::records) that has a key and a value. It reads nothing from the disk.
+    pub fn stored_keys(&self) -> impl Iterator<Item = &Bytes> {
+        let live = self.store().iter(Range::WHOLE, None).filter(|(_, held)| !held.is_tombstone());
+        live.filter_map(|(_, held)| held.key())
+    }
+
+    /// Loads what an earlier run has saved, in any format. Call it before the node starts. The node answers from
+    /// these records only after it has obtained a new lease.
+    ///
+    /// # Errors
+    /// An entry is corrupt. Nothing was restored then.
+    pub fn restore(
+        &mut self,
+        entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
+    ) -> Result<(), RestoreError> {
+        self.node.replica.restore(&entries.into_iter().collect::<Vec<_>>())
+    }
+
+    /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
+    pub fn keep_changes(&mut self) {
+        self.store_mut().keep_changes();
+    }
+
+    /// As [`keep_changes`](Self::keep_changes), and acknowledges writes only after
+    /// [`on_saved`](Self::on_saved). [`Unsaved`](crate::ChordEvent::Unsaved) reports that some wait.
+    pub fn acknowledge_saved(&mut self) {
+        self.keep_changes();
+        self.node.replica.use_disk();
+    }
+
+    /// A number that rises with each change that has to be saved.
+    #[must_use]
+    pub fn change_count(&self) -> u64 {
+        self.store().head()
+    }
+
+    /// The entries that have changed since the last call.
+    #[must_use]
+    pub fn take_changes(&mut self) -> StorageChanges {
+        self.node.replica.take_changes(false)
+    }
+
+    /// As [`take_changes`](Self::take_changes), with all other entries: for a storage that was lost. Saved values that
+    /// the node [keeps on disk](Self::keep_values_on_disk) are missing.
+    #[must_use]
+    pub fn take_all(&mut self) -> StorageChanges {
+        self.node.replica.take_changes(true)
+    }
+
+    /// Whether acknowledgements or values wait for [`on_saved`](Self::on_saved).
+    #[must_use]
+    pub fn awaits_disk(&self) -> bool {
+        self.node.replica.awaits_disk() || self.store().unsaved_bytes() > 0
+    }
+
+    /// The changes up to this [count](Self::change_count) are on the disk. `None`: the disk fails,
+    /// so this node does not count as a replica of the writes that wait.
+    pub fn on_saved(&mut self, cx: &mut Context<'_, Self>, count: Option<u64>) {
+        self.store_mut().on_saved(count);
+        self.enter(cx, |node, cx| node.replica.on_saved(cx, count));
+    }
+
+    /// Drops values of 256 bytes or more from memory once they are [saved](Self::on_saved), except for a
+    /// [cache](crate::ChordOptions::cache_bytes). [`Unread`](crate::ChordEvent::Unread) reports that the node needs
+    /// some of them again.
+    ///
+    /// Call it before [`restore`](Self::restore), which can then be called several times, with the entries in the order
+    /// of their names. It has no effect on a node that has records.
+    pub fn keep_values_on_disk(&mut self) {
+        self.store_mut().keep_values_on_disk();
+    }
+
+    /// The names of the entries that the node needs. Answer each with [`on_read`](Self::on_read), in any order.
+    #[must_use]
+    pub fn take_reads(&mut self) -> Vec<Bytes> {
+        self.store_mut().take_reads()
+    }
+
+    /// The content of an entry. `None`: it is missing, or the disk fails.
+    pub fn on_read(&mut self, cx: &mut Context<'_, Self>, name: &[u8], entry: Option<&[u8]>) {
+        self.enter(cx, |node, cx| node.replica.store_mut().on_read(cx, name, entry));
+    }
+
+    /// The storage of a node with values on disk could grow to so many bytes: see
+    /// [`follows_disk`](crate::ChordOptions::follows_disk).
+    pub fn set_disk_room(&mut self, bytes: u64) {
+        self.store_mut().set_room(bytes);
+    }
+
+    /// Lets [`record`](Self::record) and [`records`](Self::records) read values from the disk.
+    #[doc(hidden)]
+    pub fn set_reader(&mut self, read: ReadEntry) {
+        self.store_mut().set_reader(read);
+    }
+
+    pub(crate) fn store(&self) -> &Store {
+        self.node.replica.store()
+    }
+
+    fn store_mut(&mut self) -> &mut Store {
+        self.node.replica.store_mut()
+    }
+}

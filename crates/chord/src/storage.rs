@@ -1,0 +1,26 @@
+//! The records of a node: an index in memory, and large values in memory or on disk.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | `store`, `held` | the index: records by slot, and in the order of their changes |
+//! | `values`, `cache` | large values, which the positions of a key share, and reads from the disk |
+//! | `capacity` | which records the node accepts |
+//! | `persist`, `format`, `migration` | the entries of a storage |
+
+mod cache;
+mod capacity;
+mod format;
+mod held;
+mod migration;
+mod persist;
+mod store;
+mod values;
+
+pub(crate) use self::cache::Unloaded;
+#[cfg(feature = "net")]
+pub(crate) use self::format::VALUES;
+pub(crate) use self::format::{GROUPS, encoded_len};
+pub(crate) use self::held::Held;
+pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
+pub(crate) use self::persist::{ReadEntry, find_state};
+pub(crate) use self::store::Store;

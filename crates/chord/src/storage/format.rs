@@ -1,0 +1,155 @@
+//! The entries of a storage (`docs/store.md`).
+//!
+//! | name | content | written by |
+//! | --- | --- | --- |
+//! | a slot | its record | a node with all values in memory, and format 2 |
+//! | `0x10`, id | the SHA-256 of a large value, and the value | a node with values on disk |
+//! | `0x11`, row | slot, record, id of its large value? | a node with values on disk |
+//! | one of [`STATES`] | what another module keeps | all |
+//!
+//! Ids and rows rise in the order of writing, so the new entries of a transaction share their pages.
+//! Values come before the records that refer to them.
+
+use bytes::Bytes;
+use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};
+use sha2::{Digest as _, Sha256};
+
+use super::held::Entry;
+use super::migration::read_format_1;
+use crate::space::{Record, Slot, UNLIMITED, Wire};
+
+/// The name of the entry with the replica groups.
+pub(crate) const GROUPS: &[u8] = b"groups";
+/// The names for [`Store::set_state`](super::Store::set_state).
+const STATES: &[&[u8]] = &[GROUPS];
+/// The first byte of the names of large values.
+pub(crate) const VALUES: u8 = 0x10;
+const ROWS: u8 = 0x11;
+
+pub(super) type Digest = [u8; 32];
+
+/// An entry that has been decoded.
+pub(super) enum Decoded<'a> {
+    State(&'static [u8]),
+    /// The bytes are not verified.
+    Value {
+        id: u64,
+        digest: &'a Digest,
+        bytes: &'a [u8],
+    },
+    /// With a `value`, the record has a placeholder for it.
+    Row {
+        row: u64,
+        slot: Slot,
+        record: Record,
+        value: Option<u64>,
+    },
+    /// `is_current`: it is not of format 1.
+    Whole {
+        slot: Slot,
+        record: Record,
+        is_current: bool,
+    },
+}
+
+impl<'a> Decoded<'a> {
+    pub(super) fn new(name: &[u8], entry: &'a [u8]) -> Option<Self> {
+        if let Some(name) = STATES.iter().find(|it| **it == name) {
+            return unframe(entry).map(|_| Self::State(name));
+        }
+        if let Some(id) = number(VALUES, name) {
+            let (digest, bytes) = split_value(entry)?;
+            return Some(Self::Value { id, digest, bytes });
+        }
+        if let Some(row) = number(ROWS, name) {
+            let (slot, (record, value)): (_, (Record, Option<u64>)) = decode(entry)?;
+            let is_valid = value.is_none() || !record.is_tombstone();
+            return is_valid.then_some(Self::Row { row, slot, record, value });
+        }
+        let current = Slot::from_bytes(name).and_then(|slot| Some((slot, decode(entry)?)));
+        let is_current = current.is_some();
+        let (slot, record) = current.or_else(|| read_format_1(name, entry))?;
+        Some(Self::Whole { slot, record, is_current })
+    }
+}
+
+pub(super) fn slot_name(slot: Slot) -> Bytes {
+    Bytes::copy_from_slice(&slot.to_bytes())
+}
+
+pub(super) fn row_name(row: u64) -> Bytes {
+    numbered(ROWS, row)
+}
+
+pub(super) fn row_entry(entry: &Entry) -> Option<Vec<u8>> {
+    frame(|writer| {
+        writer.array(2, |writer| {
+            entry.slot.write(writer);
+            writer.array(2, |writer| {
+                entry.record.write(writer);
+                entry.large.as_ref().map(|large| large.id).write(writer);
+            });
+        });
+    })
+}
+
+pub(super) fn value_name(id: u64) -> Bytes {
+    numbered(VALUES, id)
+}
+
+pub(super) fn value_id(name: &[u8]) -> Option<u64> {
+    number(VALUES, name)
+}
+
+pub(super) fn value_entry(digest: &Digest, value: &RawValue) -> Vec<u8> {
+    [digest, value.as_bytes()].concat()
+}
+
+pub(super) fn split_value(entry: &[u8]) -> Option<(&Digest, &[u8])> {
+    entry.split_first_chunk()
+}
+
+pub(super) fn verify_value(expected: &Digest, bytes: &[u8]) -> Option<RawValue> {
+    RawValue::from_bytes(bytes, &UNLIMITED).ok().filter(|value| digest(value) == *expected)
+}
+
+pub(super) fn digest(value: &RawValue) -> Digest {
+    Sha256::digest(value.as_bytes()).into()
+}
+
+pub(super) fn encode(value: &impl Wire) -> Option<Vec<u8>> {
+    frame(|writer| value.write(writer))
+}
+
+pub(super) fn decode<T: Wire>(entry: &[u8]) -> Option<T> {
+    T::read(unframe(entry)?.elements(&UNLIMITED).ok()?.next()?)
+}
+
+/// About the bytes that something has in a message.
+pub(crate) fn encoded_len(value: &impl Wire) -> usize {
+    let message = writer(|writer| value.write(writer)).finish_without_digest(&UNLIMITED);
+    message.map_or(0, |message| message.body().len())
+}
+
+/// An entry is a frame without a sender: it has the encoding of messages, and a checksum.
+fn frame(write: impl FnOnce(&mut MessageWriter)) -> Option<Vec<u8>> {
+    writer(write).finish(&UNLIMITED).ok().map(|message| Bytes::from(message).into())
+}
+
+fn writer(write: impl FnOnce(&mut MessageWriter)) -> MessageWriter {
+    let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "", 0, 1);
+    write(&mut writer);
+    writer
+}
+
+fn unframe(entry: &[u8]) -> Option<Message> {
+    Message::parse(Frame::decode(Bytes::copy_from_slice(entry), &UNLIMITED).ok()?).ok()
+}
+
+fn numbered(prefix: u8, number: u64) -> Bytes {
+    [&[prefix][..], &number.to_be_bytes()].concat().into()
+}
+
+fn number(prefix: u8, name: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(name.strip_prefix(&[prefix])?.try_into().ok()?))
+}

@@ -1,0 +1,384 @@
+//! What a store exchanges with its storage: changes, reads, and the entries of an earlier run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::panic::RefUnwindSafe;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{fmt, mem};
+
+use bytes::Bytes;
+use thiserror::Error;
+
+use super::format::{self, Decoded};
+use super::held::{Entry, Held, Large};
+use super::store::Store;
+use crate::context::Cx;
+use crate::event::ChordEvent;
+use crate::space::{Range, Record, Slot, Wire};
+
+/// Entries of a [`Storage`] by their names; `None` for those that are to be removed.
+pub type StorageChanges = Vec<(Bytes, Option<Vec<u8>>)>;
+
+/// Keeps a node's records across restarts: [`MemoryStorage`] for simulations, `rs2p_store::Store`
+/// for a file, or your own type.
+///
+/// The node reads its storage once at the start, and then only writes changes. It has all records in
+/// memory, unless it [keeps values on disk](crate::Chord::keep_values_on_disk).
+pub trait Storage {
+    /// The error of reads and writes.
+    type Error: std::error::Error;
+
+    /// All records.
+    ///
+    /// # Errors
+    /// They cannot be read.
+    fn records(&self) -> Result<Vec<(Bytes, Vec<u8>)>, Self::Error>;
+
+    /// Applies all changes atomically. `None` removes an entry.
+    ///
+    /// # Errors
+    /// They cannot be written.
+    fn write(&mut self, changes: StorageChanges) -> Result<(), Self::Error>;
+}
+
+/// Records in memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemoryStorage(BTreeMap<Bytes, Vec<u8>>);
+
+impl MemoryStorage {
+    /// The entry with this name.
+    #[must_use]
+    pub fn get(&self, name: &[u8]) -> Option<&[u8]> {
+        self.0.get(name).map(Vec::as_slice)
+    }
+}
+
+impl Storage for MemoryStorage {
+    type Error = Infallible;
+
+    fn records(&self) -> Result<Vec<(Bytes, Vec<u8>)>, Infallible> {
+        Ok(self.0.iter().map(|(name, record)| (name.clone(), record.clone())).collect())
+    }
+
+    fn write(&mut self, changes: StorageChanges) -> Result<(), Infallible> {
+        for (name, record) in changes {
+            match record {
+                Some(record) => self.0.insert(name, record),
+                None => self.0.remove(&name),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// An entry of a storage cannot be read. Nothing was restored.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error(
+    "the record {name:x} is corrupt or from a later version of rs2p: use that version, or another store"
+)]
+pub struct RestoreError {
+    /// The name of the entry.
+    pub name: Bytes,
+}
+
+impl Record {
+    /// Decodes an entry of a [`Storage`]. `None` if it is corrupt, or contains something else than a whole record.
+    #[must_use]
+    pub fn from_stored(name: &[u8], bytes: &[u8]) -> Option<(Slot, Self)> {
+        match Decoded::new(name, bytes)? {
+            Decoded::Whole { slot, record, is_current: true }
+            | Decoded::Row { slot, record, value: None, .. } => Some((slot, record)),
+            _ => None,
+        }
+    }
+}
+
+/// Decodes what [`Store::set_state`] has saved under a name, if it is among these entries.
+pub(crate) fn find_state<T: Wire>(
+    entries: &[(Bytes, Vec<u8>)],
+    name: &[u8],
+) -> Result<Option<T>, RestoreError> {
+    let Some((name, entry)) = entries.iter().find(|it| it.0 == name) else { return Ok(None) };
+    format::decode(entry).map(Some).ok_or_else(|| RestoreError { name: name.clone() })
+}
+
+/// What has changed since the storage last received changes.
+#[derive(Debug, Default)]
+pub(super) struct Unsaved {
+    slots: BTreeSet<Slot>,
+    states: BTreeSet<&'static [u8]>,
+    removed: Vec<Bytes>,
+}
+
+/// The state of a node that keeps large values on its disk.
+#[derive(Debug, Default)]
+pub(super) struct Disk {
+    /// The bytes to which the file could grow, if that is known.
+    pub(super) room: Option<u64>,
+    is_failing: bool,
+    /// Whether a read or a write has ended.
+    has_progress: bool,
+    /// The last change, and the number of requested reads, that the driver has been told of.
+    signalled: (u64, usize),
+    reader: Option<Reader>,
+    lent: Mutex<Vec<Slot>>,
+}
+
+/// Reads an entry, and blocks meanwhile.
+pub(crate) type ReadEntry = Arc<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync + RefUnwindSafe>;
+
+struct Reader(ReadEntry);
+
+impl fmt::Debug for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Reader")
+    }
+}
+
+/// Writing and restoring.
+impl Store {
+    /// Saves something with the next changes. To wait for that, [count a change](Self::touch).
+    pub(crate) fn set_state(&mut self, name: &'static [u8], state: &impl Wire) {
+        self.states.extend(format::encode(state).map(|entry| (name, entry)));
+        if let Some(unsaved) = &mut self.unsaved {
+            unsaved.states.insert(name);
+        }
+    }
+
+    /// Tracks changes from now on.
+    pub(crate) fn keep_changes(&mut self) {
+        self.unsaved.get_or_insert_default();
+    }
+
+    /// The entries that have changed since the last call, or `all` but the saved values on the disk.
+    pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
+        let Unsaved { mut slots, mut states, removed } =
+            self.unsaved.replace(Unsaved::default()).unwrap_or_default();
+        if all {
+            slots.extend(self.iter(Range::WHOLE, None).map(|(slot, _)| slot));
+            states.extend(self.states.keys());
+        }
+        let mut changes: StorageChanges = removed.into_iter().map(|name| (name, None)).collect();
+        if self.disk.is_some() {
+            self.values.collect(&mut changes, all);
+            let entries = slots.into_iter().filter_map(|slot| self.get(slot));
+            changes.extend(entries.map(|it| (format::row_name(it.0.row), format::row_entry(it.0))));
+        } else {
+            let entry = |slot| format::encode(&self.get(slot)?.0.record);
+            changes.extend(slots.into_iter().map(|slot| (format::slot_name(slot), entry(slot))));
+        }
+        let state = |name| (Bytes::from_static(name), self.states.get(name).cloned());
+        changes.extend(states.into_iter().map(state));
+        changes
+    }
+
+    /// Adds entries of any format, or none of them. Those that this node would write differently become changes.
+    ///
+    /// With values on disk, the entries can come in several calls, in the order of their names.
+    pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
+        let is_paged = self.disk.is_some();
+        let (mut decoded, mut values) = (Vec::new(), BTreeMap::new());
+        for (name, entry) in entries {
+            let corrupt = || RestoreError { name: name.clone() };
+            let it = Decoded::new(name, entry).ok_or_else(corrupt)?;
+            if let Decoded::Value { id, digest, bytes } = it {
+                // A value that stays on the disk is verified when it is read.
+                let value =
+                    (!is_paged).then(|| format::verify_value(digest, bytes).ok_or_else(corrupt));
+                values.insert(id, value.transpose()?);
+            }
+            decoded.push((name, entry, it));
+        }
+        for (name, _, it) in &decoded {
+            if let Decoded::Row { value: Some(id), .. } = it
+                && !(values.contains_key(id) || is_paged && self.values.contains(*id))
+            {
+                return Err(RestoreError { name: (*name).clone() });
+            }
+        }
+        // New ids and rows have to lie above the restored ones.
+        decoded.sort_by_key(|(.., it)| match it {
+            Decoded::State(_) | Decoded::Value { .. } => 0,
+            Decoded::Row { .. } => 1,
+            Decoded::Whole { .. } => 2,
+        });
+        let mut unsaved = self.unsaved.take().unwrap_or_default();
+        for (name, entry, it) in decoded {
+            match it {
+                Decoded::State(name) => drop(self.states.insert(name, entry.clone())),
+                Decoded::Value { id, digest, bytes } if is_paged => {
+                    self.values.restore(id, *digest, bytes.len());
+                }
+                Decoded::Value { .. } => unsaved.removed.push(name.clone()),
+                Decoded::Row { row, slot, record, value } if is_paged => {
+                    let key = record.key.as_deref().unwrap_or_default();
+                    let large = value.map(|id| Large::new(id, self.values.restore_user(key, id)));
+                    self.insert_row(slot, row, record, large);
+                }
+                Decoded::Row { slot, mut record, value, .. } => {
+                    record.value = value.and_then(|id| values.get(&id)?.clone()).or(record.value);
+                    self.insert(slot, None, record);
+                    unsaved.replace(name, slot);
+                }
+                Decoded::Whole { slot, record, is_current } => {
+                    self.insert(slot, None, record);
+                    if is_paged || !is_current {
+                        unsaved.replace(name, slot);
+                    }
+                }
+            }
+        }
+        self.unsaved = Some(unsaved);
+        Ok(())
+    }
+
+    pub(super) fn note_unsaved(&mut self, slot: Slot) {
+        if let Some(unsaved) = &mut self.unsaved {
+            unsaved.slots.insert(slot);
+        }
+    }
+
+    pub(super) fn note_removed(&mut self, entry: &Entry) {
+        match (&mut self.unsaved, &self.disk) {
+            (Some(unsaved), Some(_)) => unsaved.removed.push(format::row_name(entry.row)),
+            _ => self.note_unsaved(entry.slot),
+        }
+    }
+}
+
+impl Unsaved {
+    /// The entry of a slot has another name from now on.
+    fn replace(&mut self, name: &Bytes, slot: Slot) {
+        self.removed.push(name.clone());
+        self.slots.insert(slot);
+    }
+}
+
+/// Values on disk.
+impl Store {
+    /// Large values that are saved leave the memory. It has no effect once there are records.
+    pub(crate) fn keep_values_on_disk(&mut self) {
+        if self.len() == 0 && self.disk.is_none() {
+            self.keep_changes();
+            self.disk = Some(Disk::default());
+        }
+    }
+
+    /// Whether the storage may have values that the memory lacks.
+    pub(crate) fn has_values_on_disk(&self) -> bool {
+        self.disk.is_some() && self.values.is_used()
+    }
+
+    /// Bytes of the large values that stay in memory until they are saved.
+    pub(crate) fn unsaved_bytes(&self) -> usize {
+        self.disk.as_ref().map_or(0, |_| self.values.pinned_bytes())
+    }
+
+    pub(crate) fn cached_bytes(&self) -> usize {
+        self.values.cache().bytes()
+    }
+
+    /// Whether further records have to wait until some are saved.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.unsaved_bytes() >= MAX_UNSAVED_BYTES
+    }
+
+    /// Whether the last write has failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.disk.as_ref().is_some_and(|disk| disk.is_failing)
+    }
+
+    /// Whether a read or a write has ended since the last call.
+    pub(crate) fn take_progress(&mut self) -> bool {
+        self.disk.as_mut().is_some_and(|disk| mem::take(&mut disk.has_progress))
+    }
+
+    pub(crate) fn set_room(&mut self, room: u64) {
+        self.disk.iter_mut().for_each(|disk| disk.room = Some(room));
+    }
+
+    /// The changes up to `count` are on the disk. `None`: it fails.
+    pub(crate) fn on_saved(&mut self, count: Option<u64>) {
+        let Some(disk) = &mut self.disk else { return };
+        (disk.is_failing, disk.has_progress) = (count.is_none(), true);
+        self.values.on_saved(count.unwrap_or(0));
+    }
+
+    /// The names of the entries that the driver has to read.
+    pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
+        self.disk.iter_mut().for_each(|disk| disk.signalled.1 = 0);
+        self.values.cache().take_wanted().into_iter().map(format::value_name).collect()
+    }
+
+    /// `None`: the entry is missing, or the disk fails.
+    pub(crate) fn on_read(&mut self, cx: &mut Cx<'_>, name: &[u8], entry: Option<&[u8]>) {
+        let (Some(disk), Some(id)) = (&mut self.disk, format::value_id(name)) else { return };
+        disk.has_progress = true;
+        cx.counts.disk_reads += 1;
+        if !self.values.on_read(id, entry) {
+            cx.counts.failed_reads += 1;
+            if cx.counts.failed_reads.is_power_of_two() {
+                tracing::error!(
+                    "a value cannot be read from the store: check the disk and restart the node, \
+                     which verifies its file"
+                );
+            }
+        }
+    }
+
+    pub(crate) fn on_heartbeat(&mut self) {
+        self.values.cache().forget_failures();
+    }
+
+    /// Signals work to the driver, and shrinks the cache. Until then, each value that was read is in memory.
+    pub(crate) fn flush(&mut self, cx: &mut Cx<'_>) {
+        let (head, is_unsaved) = (self.head(), self.unsaved_bytes() > 0);
+        let Some(disk) = &mut self.disk else { return };
+        let mut cache = self.values.cache();
+        cache.trim(cx.options.cache_bytes);
+        let before = mem::replace(&mut disk.signalled, (head, cache.wanted()));
+        cx.events.extend((is_unsaved && head > before.0).then_some(ChordEvent::Unsaved));
+        cx.events.extend((before.1 == 0 && cache.wanted() > 0).then_some(ChordEvent::Unread));
+        drop(cache);
+        for slot in mem::take(disk.lent.get_mut().unwrap_or_else(PoisonError::into_inner)) {
+            let Some(Held(&Entry { ref record, ref large, change, row, .. })) = self.get(slot)
+            else {
+                continue;
+            };
+            let large = large.as_ref().map(|large| Large::new(large.id, large.length));
+            self.index(Entry { slot, record: record.clone(), large, change, row });
+        }
+    }
+
+    pub(crate) fn set_reader(&mut self, read: ReadEntry) {
+        if let Some(disk) = &mut self.disk {
+            disk.reader = Some(Reader(read));
+        }
+    }
+
+    /// The whole record, for the user of the node. It waits for the disk if necessary, and the value then stays in
+    /// memory until the next [`flush`](Self::flush). `None` if it cannot be read.
+    pub(crate) fn lend<'a>(&'a self, Held(entry): Held<'a>) -> Option<&'a Record> {
+        let (Some(large), Some(disk)) = (self.on_disk(entry), &self.disk) else {
+            return Some(&entry.record);
+        };
+        if let Some(record) = large.lent.get() {
+            return Some(record);
+        }
+        let read = || {
+            let stored = disk.reader.as_ref()?.0(&format::value_name(large.id))?;
+            self.values.verify(large.id, &stored)
+        };
+        let Some(value) = self.values.peek(large.id).or_else(read) else {
+            tracing::error!(
+                "a record is left out, because its value cannot be read from the store"
+            );
+            return None;
+        };
+        disk.lent.lock().unwrap_or_else(PoisonError::into_inner).push(entry.slot);
+        let record = Record { value: Some(value), ..entry.record.clone() };
+        Some(large.lent.get_or_init(|| Box::new(record)))
+    }
+}
+
+const MAX_UNSAVED_BYTES: usize = 16 << 20;

@@ -1,0 +1,200 @@
+//! The records of a node, by slot and in the order of their changes.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::cache::Unloaded;
+use super::held::{BySlot, Entry, Held, Large, placeholder};
+use super::persist::{Disk, Unsaved};
+use super::values::Values;
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::limits;
+use crate::space::{Range, Record, Slot};
+
+#[derive(Debug, Default)]
+pub(crate) struct Store {
+    records: BTreeSet<BySlot>,
+    changes: BTreeMap<u64, Arc<Entry>>,
+    head: u64,
+    /// Bytes of keys and small values.
+    own_bytes: usize,
+    tombstones: usize,
+    highest_epoch: u64,
+    last_row: u64,
+    pub(super) values: Values,
+    /// What other modules keep with the records, encoded.
+    pub(super) states: BTreeMap<&'static [u8], Vec<u8>>,
+    /// `None` without a storage.
+    pub(super) unsaved: Option<Unsaved>,
+    /// `None` if all values stay in memory.
+    pub(super) disk: Option<Disk>,
+}
+
+impl Store {
+    pub(crate) fn get(&self, slot: Slot) -> Option<Held<'_>> {
+        self.records.get(&BySlot::probe(slot)).map(|it| Held(&it.entry))
+    }
+
+    /// The whole record in a slot. Requests its value from the disk if that is not in memory.
+    pub(crate) fn load(&self, slot: Slot) -> Result<Option<Cow<'_, Record>>, Unloaded> {
+        let Some(Held(entry)) = self.get(slot) else { return Ok(None) };
+        let Some(large) = self.on_disk(entry) else {
+            return Ok(Some(Cow::Borrowed(&entry.record)));
+        };
+        let value = Some(self.values.get(large.id, large.length)?);
+        Ok(Some(Cow::Owned(Record { value, ..entry.record.clone() })))
+    }
+
+    /// Whether [`load`](Self::load) has to wait for the disk. Requests the value if so.
+    pub(crate) fn is_loading(&self, slot: Slot) -> bool {
+        self.has_values_on_disk() && matches!(self.load(slot), Err(Unloaded::Pending))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Bytes of keys and values. A large value counts once for all positions of its key.
+    pub(crate) fn bytes(&self) -> usize {
+        self.own_bytes + self.values.bytes()
+    }
+
+    pub(crate) fn tombstones(&self) -> usize {
+        self.tombstones
+    }
+
+    /// The number of the last change.
+    pub(crate) fn head(&self) -> u64 {
+        self.head
+    }
+
+    /// The change up to which another node has to fetch a range; 0 if there is nothing to fetch.
+    pub(crate) fn head_of(&self, range: Range) -> u64 {
+        if self.iter(range, None).next().is_some() { self.head } else { 0 }
+    }
+
+    pub(crate) fn highest_epoch(&self) -> u64 {
+        self.highest_epoch
+    }
+
+    /// The next claim has to be above this epoch.
+    pub(crate) fn note_epoch(&mut self, epoch: u64) {
+        self.highest_epoch = self.highest_epoch.max(epoch);
+    }
+
+    /// The records of a range, clockwise: all, or those after one of its slots.
+    pub(crate) fn iter(
+        &self,
+        range: Range,
+        after: Option<Slot>,
+    ) -> impl Iterator<Item = (Slot, Held<'_>)> {
+        let (first, end) = (Slot::first_at(range.from), Slot::first_at(range.to));
+        let wraps = after.unwrap_or(first) >= end;
+        let start = after.map_or(Bound::Included(first), Bound::Excluded);
+        let stop = if wraps { Bound::Unbounded } else { Bound::Excluded(end) };
+        let before_zero = self.records.range((start.map(BySlot::probe), stop.map(BySlot::probe)));
+        let after_zero =
+            wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
+        before_zero.chain(after_zero).map(|it| (it.entry.slot, Held(&it.entry)))
+    }
+
+    /// The slots whose last change came after this one, each with the number of that change.
+    pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
+        self.changes
+            .range((Bound::Excluded(change), Bound::Unbounded))
+            .map(|(number, entry)| (*number, entry.slot))
+    }
+
+    /// Stores a record unless the slot has the same or a higher one. Returns whether it did.
+    pub(crate) fn merge(
+        &mut self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        record: Record,
+    ) -> Result<bool, Refusal> {
+        let held = self.get(slot).map(|held| (held.rank(), held.0.row));
+        if held.is_some_and(|(rank, _)| rank >= record.rank()) {
+            return Ok(false);
+        }
+        self.check(cx, slot, &record).inspect_err(|refusal| match refusal {
+            Refusal::TooLarge => cx.refuse(&limits::SIZE, None),
+            Refusal::Full => cx.refuse(&limits::FULL, None),
+            _ => cx.counts.refused += 1,
+        })?;
+        self.insert(slot, held.map(|(_, row)| row), record);
+        self.note_unsaved(slot);
+        Ok(true)
+    }
+
+    pub(crate) fn remove(&mut self, slot: Slot) {
+        let Some(BySlot { entry, .. }) = self.records.take(&BySlot::probe(slot)) else { return };
+        self.touch();
+        self.note_removed(&entry);
+        self.subtract(&entry);
+    }
+
+    /// Counts a change of something that is saved with the records.
+    pub(crate) fn touch(&mut self) {
+        self.head += 1;
+    }
+
+    pub(super) fn own_bytes(&self) -> usize {
+        self.own_bytes
+    }
+
+    /// The reference to an entry's value, if its record has a placeholder.
+    pub(super) fn on_disk<'a>(&self, entry: &'a Entry) -> Option<&'a Large> {
+        entry.large.as_deref().filter(|_| self.disk.is_some())
+    }
+
+    /// Stores a whole record, in a new row by default.
+    pub(super) fn insert(&mut self, slot: Slot, row: Option<u64>, mut record: Record) {
+        let large = record.value.take_if(|value| value.len() >= LARGE).map(|value| {
+            let key = record.key.as_ref();
+            let (id, value) = self.values.add(key.map_or(&[], |key| key), value, self.head + 1);
+            let large = Large::new(id, value.len());
+            record.value =
+                self.disk.as_ref().and_then(|_| placeholder(key, &value)).or(Some(value));
+            large
+        });
+        self.insert_row(slot, row.unwrap_or(self.last_row + 1), record, large);
+    }
+
+    pub(super) fn insert_row(
+        &mut self,
+        slot: Slot,
+        row: u64,
+        record: Record,
+        large: Option<Box<Large>>,
+    ) {
+        self.touch();
+        self.last_row = self.last_row.max(row);
+        self.note_epoch(record.version.epoch);
+        self.tombstones += usize::from(record.is_tombstone());
+        let entry = Entry { slot, record, large, change: self.head, row };
+        self.own_bytes += entry.own_bytes();
+        if let Some(replaced) = self.index(entry) {
+            self.subtract(&replaced);
+        }
+    }
+
+    /// Returns the entry that the slot had.
+    pub(super) fn index(&mut self, entry: Entry) -> Option<Arc<Entry>> {
+        let new = BySlot::new(entry);
+        self.changes.insert(new.entry.change, new.entry.clone());
+        self.records.replace(new).map(|replaced| replaced.entry)
+    }
+
+    fn subtract(&mut self, entry: &Entry) {
+        self.changes.remove(&entry.change);
+        self.own_bytes -= entry.own_bytes();
+        self.tombstones -= usize::from(entry.record.is_tombstone());
+        entry.large.iter().for_each(|large| self.values.release(large.id));
+    }
+}
+
+/// The length in bytes from which a value is large. A reference would save little on smaller ones.
+const LARGE: usize = 256;

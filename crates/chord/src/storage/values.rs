@@ -1,0 +1,187 @@
+//! Large values. The positions of a key share one copy, which stays in memory until it is saved.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rs2p_wire::RawValue;
+use sha2::{Digest as _, Sha256};
+
+use super::cache::{Cache, Unloaded};
+use super::format::{self, Digest};
+use super::persist::StorageChanges;
+use crate::space::Table;
+
+/// Values by their ids, which rise in the order of writing.
+#[derive(Debug, Default)]
+pub(super) struct Values {
+    all: BTreeMap<u64, Shared>,
+    /// The latest value with each [`tag`].
+    by_tag: BTreeMap<u64, u64>,
+    last: u64,
+    bytes: usize,
+    /// Values that are not on the disk, each with the change that added it, and their total length.
+    pinned: BTreeMap<u64, (RawValue, u64)>,
+    pinned_bytes: usize,
+    /// The storage has received the values up to this id.
+    collected: u64,
+    /// Those of them that no record uses any more.
+    freed: Vec<u64>,
+    /// Behind a lock, so that reading a record needs no exclusive access to the store.
+    cache: Mutex<Cache>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    digest: Digest,
+    tag: u64,
+    length: usize,
+    users: usize,
+}
+
+impl Values {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn pinned_bytes(&self) -> usize {
+        self.pinned_bytes
+    }
+
+    /// Whether there has ever been a value.
+    pub(super) fn is_used(&self) -> bool {
+        self.last > 0
+    }
+
+    pub(super) fn contains(&self, id: u64) -> bool {
+        self.all.contains_key(&id)
+    }
+
+    /// Adds a user of a value. Returns its id, and the copy to keep.
+    pub(super) fn add(&mut self, key: &[u8], value: RawValue, change: u64) -> (u64, RawValue) {
+        let digest = format::digest(&value);
+        let tag = tag(key, &digest);
+        // Records without keys would otherwise share without bound, and evade the limit of bytes.
+        if let Some(&id) = self.by_tag.get(&tag)
+            && let Some(shared) = self.all.get_mut(&id)
+            && shared.digest == digest
+            && shared.users < Table::ALL.len()
+        {
+            shared.users += 1;
+            let pinned = self.pinned.get(&id).map(|(value, _)| value.clone());
+            return (id, pinned.unwrap_or(value));
+        }
+        self.last += 1;
+        self.all.insert(self.last, Shared { digest, tag, length: value.len(), users: 1 });
+        self.by_tag.insert(tag, self.last);
+        self.bytes += value.len();
+        self.pinned_bytes += value.len();
+        self.pinned.insert(self.last, (value.clone(), change));
+        (self.last, value)
+    }
+
+    /// Removes a user of a value, and the value with its last one.
+    pub(super) fn release(&mut self, id: u64) {
+        let Some(shared) = self.all.get_mut(&id) else { return };
+        shared.users -= 1;
+        if shared.users > 0 {
+            return;
+        }
+        self.bytes -= shared.length;
+        if self.by_tag.get(&shared.tag) == Some(&id) {
+            self.by_tag.remove(&shared.tag);
+        }
+        self.all.remove(&id);
+        self.pinned_bytes -= self.pinned.remove(&id).map_or(0, |(value, _)| value.len());
+        self.cache().remove(id);
+        self.freed.extend((id <= self.collected).then_some(id));
+    }
+
+    /// Adds a value that the storage has, without users.
+    pub(super) fn restore(&mut self, id: u64, digest: Digest, length: usize) {
+        self.last = self.last.max(id);
+        self.collected = self.collected.max(id);
+        self.bytes += length;
+        self.all.insert(id, Shared { digest, tag: 0, length, users: 0 });
+    }
+
+    /// Adds a user of a restored value. Returns its length.
+    pub(super) fn restore_user(&mut self, key: &[u8], id: u64) -> usize {
+        let Some(shared) = self.all.get_mut(&id) else { return 0 };
+        if shared.users == 0 {
+            shared.tag = tag(key, &shared.digest);
+            self.by_tag.insert(shared.tag, id);
+        }
+        shared.users += 1;
+        shared.length
+    }
+
+    pub(super) fn get(&self, id: u64, length: usize) -> Result<RawValue, Unloaded> {
+        match self.pinned.get(&id) {
+            Some((value, _)) => Ok(value.clone()),
+            None => self.cache().get(id, length),
+        }
+    }
+
+    /// The value if it is in memory. It requests no read.
+    pub(super) fn peek(&self, id: u64) -> Option<RawValue> {
+        self.pinned.get(&id).map(|(value, _)| value.clone()).or_else(|| self.cache().peek(id))
+    }
+
+    /// Decodes the entry of a value. `None` unless it has the bytes that were written.
+    pub(super) fn verify(&self, id: u64, entry: &[u8]) -> Option<RawValue> {
+        let (digest, bytes) = format::split_value(entry)?;
+        format::verify_value(digest, bytes)
+            .filter(|_| self.all.get(&id).is_some_and(|shared| shared.digest == *digest))
+    }
+
+    /// A read has ended. Returns `false` if a record needs the value, and the read has failed.
+    pub(super) fn on_read(&mut self, id: u64, entry: Option<&[u8]>) -> bool {
+        let value = entry.and_then(|entry| self.verify(id, entry));
+        let mut cache = self.cache();
+        cache.end_read(id);
+        match value {
+            Some(value) => cache.insert(id, value),
+            None if self.contains(id) => {
+                cache.on_failed(id);
+                return false;
+            }
+            None => {}
+        }
+        true
+    }
+
+    /// The changes up to `count` are on the disk.
+    pub(super) fn on_saved(&mut self, count: u64) {
+        while let Some(first) = self.pinned.first_entry()
+            && first.get().1 <= count
+            && *first.key() <= self.collected
+        {
+            let (id, (value, _)) = first.remove_entry();
+            self.pinned_bytes -= value.len();
+            self.cache().insert(id, value);
+        }
+    }
+
+    /// Adds the entries that have changed since the last call, or `all` that are not saved.
+    pub(super) fn collect(&mut self, changes: &mut StorageChanges, all: bool) {
+        changes.extend(
+            mem::take(&mut self.freed).into_iter().map(|id| (format::value_name(id), None)),
+        );
+        for (id, (value, _)) in self.pinned.range(if all { 0 } else { self.collected + 1 }..) {
+            let entry = self.all.get(id).map(|shared| format::value_entry(&shared.digest, value));
+            changes.push((format::value_name(*id), entry));
+        }
+        self.collected = self.last;
+    }
+
+    pub(super) fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The same for the positions of a key that have the same value.
+fn tag(key: &[u8], digest: &Digest) -> u64 {
+    let hash = Sha256::new().chain_update(digest).chain_update(key).finalize();
+    u64::from_le_bytes(std::array::from_fn(|at| hash[at]))
+}

@@ -1,0 +1,214 @@
+//! Members that keep their values on simulated disks.
+
+use std::time::Duration;
+
+use rs2p_chord::{
+    Chord, ChordConfig, ChordOptions, MemoryStorage, Partition, Refusal, Storage as _, Table, Value,
+};
+use rs2p_simnet::{Crash, NodeIndex};
+
+use crate::network::{Net, SECOND, both_modes};
+
+/// A ring whose members have no cache, so that each use of a value reads it.
+fn ring(nodes: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    let (mut net, mut options) = (Net::new(7), ChordOptions::default());
+    options.cache_bytes = 0;
+    net.paged = Some(options);
+    for _ in 0..nodes {
+        net.join(config);
+        net.run_for(10 * SECOND);
+    }
+    net.wait_for_ring();
+    net.run_for(10 * SECOND);
+    let members = net.ring();
+    (net, members)
+}
+
+fn consistent() -> ChordConfig {
+    ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
+}
+
+fn value(number: usize, length: usize) -> Value {
+    Value::Binary(number.to_be_bytes().into_iter().cycle().take(length).collect())
+}
+
+fn fill(net: &mut Net, node: NodeIndex) {
+    for number in 0..KEYS {
+        net.set(node, &format!("key {number}"), value(number, SIZE)).unwrap();
+    }
+    net.run_for(15 * SECOND);
+}
+
+#[track_caller]
+fn expect_all(net: &mut Net, node: NodeIndex) {
+    for number in 0..KEYS {
+        let found = net.get(node, &format!("key {number}"));
+        assert!(found == Ok(Some(value(number, SIZE))), "key {number}: {:?}", found.err());
+    }
+}
+
+fn saved_bytes(net: &Net, node: NodeIndex) -> usize {
+    net.disks[&node].saved.records().unwrap().iter().map(|(_, entry)| entry.len()).sum()
+}
+
+#[test]
+fn values_on_disk_survive_joins_a_crash_a_leave_and_a_restart_of_all() {
+    for config in both_modes() {
+        let (mut net, members) = ring(2, &config);
+        fill(&mut net, members[0]);
+        for _ in 0..3 {
+            net.join(&config);
+            net.run_for(15 * SECOND);
+        }
+        expect_all(&mut net, members[0]);
+        assert_eq!(net.unjoin(members[0]), 0);
+        net.sim.crash(members[0], Crash::Host);
+        net.run_for(15 * SECOND);
+        net.sim.crash(members[1], Crash::Host);
+        net.run_for(15 * SECOND);
+        let rest = net.ring();
+        expect_all(&mut net, rest[0]);
+        net.run_for(15 * SECOND);
+        rest.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+        for node in &rest {
+            net.restart(*node, &config, &net.disks[node].saved.clone());
+        }
+        net.run_for(30 * SECOND);
+        expect_all(&mut net, rest[1]);
+        let all = rest.iter().map(|node| net.chord(*node).status());
+        assert!(all.clone().all(|it| (it.cached_bytes, it.counts.failed_reads) == (0, 0)));
+        assert!(all.map(|it| it.counts.disk_reads).sum::<u64>() >= KEYS as u64);
+    }
+}
+
+#[test]
+fn writes_that_depend_on_a_value_read_it_from_the_disk() {
+    let (mut net, members) = ring(3, &consistent());
+    let (node, entry) = (members[0], |name: &str| (Value::from(name), value(1, SIZE)));
+    let (first, both) = (Value::Map(vec![entry("a")]), Value::Map(vec![entry("a"), entry("b")]));
+    net.set(node, "map", first).unwrap();
+    let merged = net.change(node, |chord, cx| chord.apply_delta(cx, "map", vec![entry("b")]));
+    assert!(merged == Ok(Some(both.clone())));
+    assert!(net.change(node, |chord, cx| chord.pop(cx, "map")) == Ok(Some(both)));
+    assert_eq!(net.get(node, "map"), Ok(None));
+}
+
+#[test]
+fn the_positions_of_a_key_share_one_copy_of_its_value_until_it_is_deleted() {
+    let (mut net, members) = ring(1, &ChordConfig::default());
+    let node = members[0];
+    for number in 0..2 {
+        net.set(node, "key", value(number, 50_000)).unwrap();
+        net.run_for(15 * SECOND);
+        let status = net.chord(node).status();
+        assert_eq!((status.records, status.bytes), (5, 5 * 3 + 50_003));
+        assert!((50_000..53_000).contains(&saved_bytes(&net, node)));
+    }
+    net.change(node, |chord, cx| chord.del(cx, "key")).unwrap();
+    net.run_for(15 * SECOND);
+    assert_eq!(net.chord(node).status().bytes, 5 * 3);
+    assert!(saved_bytes(&net, node) < 3_000);
+}
+
+#[test]
+fn a_slow_read_delays_only_the_operations_that_need_its_value() {
+    let (mut net, members) = ring(1, &consistent());
+    let node = members[0];
+    net.set(node, "large", value(1, SIZE)).unwrap();
+    net.disks.get_mut(&node).unwrap().read_delay = 3 * SECOND;
+    let begin = net.sim.elapsed();
+    let slow = net.call(node, |chord, cx| chord.get(cx, "large")).unwrap().unwrap();
+    net.set(node, "other", value(2, SIZE)).unwrap();
+    net.set(node, "small", 3).unwrap();
+    assert_eq!(net.get(node, "small"), Ok(Some(3.into())));
+    assert!(net.sim.elapsed() - begin < SECOND / 10);
+    assert!(net.read(node, slow) == Ok(Some(value(1, SIZE))));
+    assert!(net.sim.elapsed() - begin >= 3 * SECOND);
+    assert_eq!(net.chord(node).status().counts.disk_reads, 1);
+}
+
+#[test]
+fn a_missing_or_damaged_value_is_an_error_until_the_disk_returns_it() {
+    let (mut net, members) = ring(1, &consistent());
+    let node = members[0];
+    net.set(node, "key", value(1, SIZE)).unwrap();
+    let (name, whole) =
+        net.disks[&node].saved.records().unwrap().into_iter().find(|it| it.1.len() > SIZE).unwrap();
+    let mut damaged = whole.clone();
+    damaged[SIZE / 2] ^= 1;
+    for entry in [None, Some(damaged)] {
+        net.disks.get_mut(&node).unwrap().saved.write(vec![(name.clone(), entry)]).unwrap();
+        assert!(net.get(node, "key").is_err());
+        assert!(net.change(node, |chord, cx| chord.del(cx, "key")).is_err());
+    }
+    assert!((2..20).contains(&net.chord(node).status().counts.failed_reads));
+    net.disks.get_mut(&node).unwrap().saved.write(vec![(name, Some(whole))]).unwrap();
+    assert!(net.get(node, "key") == Ok(Some(value(1, SIZE))));
+}
+
+#[test]
+fn writes_wait_while_much_is_unsaved_and_are_refused_if_the_disk_fails() {
+    const MIB: usize = 1 << 20;
+    let config = ChordConfig { timeout: Duration::from_secs(11), ..consistent() };
+    let (mut net, members) = ring(1, &config);
+    let node = members[0];
+    let write = |net: &mut Net, numbers: std::ops::Range<usize>| -> Vec<_> {
+        let set = |number: usize| {
+            let value = Value::Binary(vec![0; MIB - 100]);
+            net.call(node, |chord, cx| chord.set(cx, number.to_string(), &value)).unwrap().unwrap()
+        };
+        numbers.map(set).collect()
+    };
+    let requests = write(&mut net, 0..20);
+    assert!(net.chord(node).status().bytes < 17 * MIB);
+    requests.into_iter().for_each(|request| drop(net.written(node, request).unwrap()));
+
+    net.disks.get_mut(&node).unwrap().is_full = true;
+    let last = write(&mut net, 20..40).pop().unwrap();
+    assert_eq!(net.written(node, last), Err(Refusal::Full.into()));
+    assert!(net.chord(node).status().bytes < 37 * MIB);
+}
+
+#[test]
+fn the_limit_follows_the_room_on_the_disk_unless_it_is_set() {
+    for (max_bytes, expected) in [(ChordConfig::default().max_bytes, 4_000), (9_000, 9_000)] {
+        let (mut net, members) = ring(1, &ChordConfig { max_bytes, ..consistent() });
+        let node = members[0];
+        net.call(node, |chord, _| chord.set_disk_room(10_000)).unwrap();
+        assert_eq!(net.chord(node).status().max_bytes, expected);
+        let refusal = (0..20).find_map(|it| net.set(node, &it.to_string(), value(it, 1_000)).err());
+        assert_eq!(refusal, Some(Refusal::Full.into()));
+        assert_eq!(net.chord(node).status().bytes / 1_000, expected / 1_000);
+    }
+}
+
+#[test]
+fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
+    let (mut net, members) = ring(1, &ChordConfig::default());
+    fill(&mut net, members[0]);
+    let mut storage = net.disks[&members[0]].saved.clone();
+    let entries = storage.records().unwrap().len();
+    let convert = |storage: &mut MemoryStorage, is_paged: bool| {
+        let mut chord = Chord::new(ChordConfig::default());
+        if is_paged {
+            chord.keep_values_on_disk();
+        }
+        chord.restore(storage.records().unwrap()).unwrap();
+        storage.write(chord.take_changes()).unwrap();
+        let found = chord.record(Table::HOME, "key 3").unwrap().value.as_ref().unwrap().to_value();
+        assert!(found == value(3, SIZE));
+        (chord.status().records, storage.records().unwrap().len())
+    };
+    assert_eq!(convert(&mut storage, false), (5 * KEYS, entries - KEYS));
+    assert_eq!(convert(&mut storage, true), (5 * KEYS, entries));
+
+    let (name, _) = storage.records().unwrap().into_iter().find(|it| it.1.len() > SIZE).unwrap();
+    storage.write(vec![(name, None)]).unwrap();
+    let mut chord = Chord::new(ChordConfig::default());
+    chord.keep_values_on_disk();
+    assert!(chord.restore(storage.records().unwrap()).is_err(), "a record lacks its value");
+    assert_eq!(chord.status().records, 0);
+}
+
+const KEYS: usize = 24;
+const SIZE: usize = 2_000;
