@@ -123,6 +123,7 @@ impl Check {
             Self::Format => vec![
                 step("cargo fmt --all --check"),
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
+                step("cargo fmt --manifest-path benches/engines/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
             ],
             Self::Lints => {
