@@ -30,6 +30,7 @@ pub struct ChordBuilder {
     creates: Option<bool>,
     partition: Option<Partition>,
     timeout: Option<Duration>,
+    mirrors: Option<bool>,
     advisers: Option<Vec<Endpoint>>,
 }
 
@@ -44,6 +45,7 @@ impl ChordBuilder {
             creates: None,
             partition: None,
             timeout: None,
+            mirrors: None,
             advisers: None,
         }
     }
@@ -75,6 +77,13 @@ impl ChordBuilder {
     #[must_use]
     pub fn partition(mut self, partition: Partition) -> Self {
         self.partition = Some(partition);
+        self
+    }
+
+    /// Whether keys have backup copies besides their replicas: see [`ChordOptions::mirrors`]. Default `true`.
+    #[must_use]
+    pub fn mirrors(mut self, mirrors: bool) -> Self {
+        self.mirrors = Some(mirrors);
         self
     }
 
@@ -144,6 +153,7 @@ impl ChordBuilder {
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
+        self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
         Box::pin(async move {
             let mut mesh = self.mesh.subnet(self.subnet).shortcut();
             if self.chord.joins || self.advisers.is_some() {

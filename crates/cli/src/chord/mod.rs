@@ -54,6 +54,7 @@ impl ChordNode {
         let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
         let mut builder =
             builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
+        builder = builder.mirrors(!options.no_mirrors);
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
         }

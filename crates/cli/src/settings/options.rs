@@ -297,6 +297,11 @@ pub(crate) struct ChordOptions {
     )]
     pub(crate) partition: Partition,
 
+    /// Store only the replicas of a key, without the four backup copies that availability adds; use
+    /// it on all nodes
+    #[arg(long, env = "RS2P_NO_MIRRORS", help_heading = "DHT")]
+    pub(crate) no_mirrors: bool,
+
     /// Time limit of a read or write, from 100ms to 1h
     #[arg(
         long,
@@ -328,7 +333,16 @@ pub(crate) struct SeedOptions {
 impl From<SeedOptions> for ChordOptions {
     fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
         let ChordConfig { timeout, partition, .. } = ChordConfig::default();
-        Self { mesh, store, no_join: false, no_announce: false, create, partition, timeout }
+        Self {
+            mesh,
+            store,
+            no_join: false,
+            no_announce: false,
+            no_mirrors: false,
+            create,
+            partition,
+            timeout,
+        }
     }
 }
 

@@ -70,3 +70,10 @@ fn a_file_of_another_network_is_refused_with_what_to_do() {
     let error = String::from_utf8(failed.stderr).unwrap();
     assert!(error.contains(&file) && error.contains("--subnet"), "{error}");
 }
+
+#[test]
+fn a_member_without_mirrors_stores_one_record_per_key() {
+    let mut node = Node::start_chord(&["--no-mirrors"]);
+    node.ask("set colour green");
+    assert_eq!(node.ask("status")["chord"]["records"], 1);
+}
