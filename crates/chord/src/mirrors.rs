@@ -67,6 +67,11 @@ impl Mode {
 }
 
 impl Mirrors {
+    /// Whether this node has sent all records that it knows to be missing in other slots.
+    pub(crate) fn are_complete(&self) -> bool {
+        !self.scan.is_due() && (self.filling.is_none() || self.offers.is_complete())
+    }
+
     /// Whether an operation has to wait, because another slot of its key may have a later record.
     pub(crate) fn delays(
         &mut self,
@@ -193,7 +198,7 @@ impl Mirrors {
                     let losses = Loss::of(cx, range);
                     self.on_message(cx, LossMessage::Lost { losses });
                 }
-                if let Some(range) = span(&inherited).filter(|_| self.mode(cx) == Mode::Single) {
+                if let Some(range) = span(&inherited).filter(|_| self.mode(cx) != Mode::Off) {
                     self.vacate(cx, range);
                 }
                 // Their owner may have failed before it had updated all mirrors.
@@ -206,7 +211,8 @@ impl Mirrors {
         let was_off = self.mode(cx) == Mode::Off;
         self.has_legacy_peers = has_legacy_peers;
         self.filling = was_off.then(|| Filling::new(cx.now));
-        let needs_replicas = has_legacy_peers && replica.replicas().len() > 1;
+        // During a claim, the group is unknown.
+        let needs_replicas = has_legacy_peers && replica.replicas().len() != 1;
         let until = if needs_replicas { replica.store().head() } else { 0 };
         let has_dropped = mem::replace(&mut self.sweep, Sweep::up_to(until)).has_dropped();
         if was_off {

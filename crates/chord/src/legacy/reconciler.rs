@@ -151,7 +151,8 @@ impl Reconciler {
         if has_progress || !changed.is_empty() {
             self.due.extend(self.slots.keys());
         }
-        self.is_last_member &= io.view.is_leaving;
+        // Legacy peers need three tables to read a key.
+        self.is_last_member &= io.view.is_leaving && io.view.has_all_mirrors;
         let range = if self.is_last_member { Some(Range::WHOLE) } else { io.view.served() };
         if self.range != range || range.is_some_and(|it| changed.iter().any(|id| it.contains(*id)))
         {

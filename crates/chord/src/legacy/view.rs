@@ -17,6 +17,8 @@ pub(crate) struct View<'a> {
     /// Whether the node or one of its peers is a member.
     pub(crate) has_ring: bool,
     pub(crate) is_leaving: bool,
+    /// Whether the keys of the node are in all five tables.
+    pub(crate) has_all_mirrors: bool,
 }
 
 impl View<'_> {

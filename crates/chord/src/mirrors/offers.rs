@@ -29,7 +29,12 @@ pub(super) struct Offers {
 
 impl Offers {
     pub(super) fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.running.is_empty()
+        self.queue.is_empty() && self.awaited.is_empty() && self.running.is_empty()
+    }
+
+    /// Whether it is idle, and no offer has to be repeated later.
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_idle() && self.refused.iter().all(Queue::is_empty)
     }
 
     /// Whether scans may add offers. Writes always do.

@@ -13,6 +13,7 @@ impl Node {
             assigned,
             has_ring: assigned.is_some() || self.peers.members().next().is_some(),
             is_leaving: self.lifecycle.is_leaving(),
+            has_all_mirrors: self.mirrors.are_complete(),
         };
         (&mut self.legacy, &mut self.calls, view)
     }
