@@ -61,6 +61,7 @@ fn operations(net: &mut Net) {
     let ada = net.add("ada".parse().unwrap(), false);
     let _stays = net.sim.partition_between(&[ada], &[member]);
     net.sim.run_for(5 * SECOND);
+    net.begin(ada, |ada, cx| ada.ask_for_place(cx, "bob".parse().unwrap()));
     net.call(ada, |ada, cx| ada.get(cx, "colour")).unwrap();
     net.call(ada, |ada, cx| ada.set(cx, "colour", &"green".into())).unwrap();
     for from in ["bob".parse().unwrap(), id(0x80)] {
