@@ -23,6 +23,9 @@ pub(crate) enum Expiry {
     After(Duration),
     /// In seconds since the Unix epoch.
     At(u64),
+    /// After as long as the value that it replaces.
+    #[cfg(all(feature = "plain", feature = "serde"))]
+    Restarted,
 }
 
 impl WriteOptions {

@@ -5,7 +5,6 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_core::Stream as _;
-use rs2p_base::Time;
 use rs2p_base::net::Stopped;
 use rs2p_mesh::{ConvertError, KeyValueStore, LiveStore, Typed, from_packet, to_packet};
 use rs2p_wire::Value;
@@ -13,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::options::WriteOptions;
+use crate::options::{Expiry, WriteOptions};
 use crate::socket::{Items, SyncError, SyncSocket};
 use crate::watch::Watch;
 
@@ -85,9 +84,8 @@ impl KeyValueStore for SyncSocket {
             let Some(held) = sync.entry(key).filter(|held| held.value == expected) else {
                 return Ok(());
             };
-            let written = Time::from_secs(held.meta.timestamp);
-            let ttl = held.meta.expiry.map(|expiry| expiry.since(written));
-            let options = WriteOptions { ttl, force: self.forces, ..WriteOptions::new() };
+            let expiry = held.meta.expiry.map(|_| Expiry::Restarted);
+            let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
             sync.writer().write_value(cx, key, &value, &options)
         });
         Ok(swap.await?)

@@ -145,6 +145,8 @@ impl Writer<'_> {
             _ if value.is_none() => 0,
             Some(Expiry::After(ttl)) => ttl_from_now(cx, ttl),
             Some(Expiry::At(end)) => seconds(Duration::from_secs(end.saturating_sub(time))),
+            #[cfg(all(feature = "plain", feature = "serde"))]
+            Some(Expiry::Restarted) => restarted(cx, live.map_or(0, |held| held.stamp.ttl)),
             // A delta changes a part of a value, which still expires.
             None => restarted(cx, live.filter(|_| is_delta).map_or(0, |held| held.stamp.ttl)),
         };
