@@ -117,10 +117,19 @@ impl Client {
     }
 
     pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
-        let Some(operation) = self.running.remove(&call.number) else {
+        let Some(mut operation) = self.running.remove(&call.number) else {
             let event = self.copies.on_completed(cx, call);
             return self.finish(cx, event);
         };
+        // Time on a slow link counts neither for the next step, nor for the writes that wait.
+        if !call.extension.is_zero()
+            && let Kind::Write(key) | Kind::Pop(key) = &operation.kind
+        {
+            let queued = self.queues.get_mut(key).into_iter().flatten().map(|(it, _)| it);
+            for it in queued.chain([&mut operation]) {
+                it.began = it.began + call.extension;
+            }
+        }
         let (signed, failure) = (signed(&call.op), call.result.as_ref().err().copied());
         if let Ok(reply) = &call.result {
             let hops = reply.route.hops.len().saturating_sub(1) as u64;

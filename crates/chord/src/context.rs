@@ -43,6 +43,8 @@ pub(crate) enum Timer {
     Requests,
     /// Claims, transfers and writes repeat unanswered messages.
     Replica,
+    /// An owner sends the rounds that it has collected.
+    Rounds,
     /// An owner checks its replicas, and the node looks for misplaced records.
     Heartbeat,
     /// A member relays losses, and checks which mirrors have to be written or dropped.
@@ -96,9 +98,17 @@ impl Cx<'_> {
             .map_or(0, |link| link.queued())
     }
 
-    /// Sends a message to an rs2p peer.
+    /// Sends a message to an rs2p peer. A large one follows an announcement, so that both nodes can
+    /// tell a slow link from a failure.
     pub(crate) fn send(&mut self, peer: NodeId, sub_flag: u64, message: &impl Wire) {
-        self.whisper(peer, 2, |writer| {
+        let weight = message.weight();
+        if weight >= LARGE {
+            self.whisper(peer, 2, |writer| {
+                writer.unsigned(RING);
+                writer.array(1, |writer| writer.unsigned(ANNOUNCEMENT));
+            });
+        }
+        self.whisper_sized(peer, 2, USUAL_SIZE + weight + weight.min(LARGE), |writer| {
             writer.unsigned(sub_flag);
             message.write(writer);
         });
@@ -112,10 +122,20 @@ impl Cx<'_> {
         packets: usize,
         write: impl FnOnce(&mut MessageWriter),
     ) -> bool {
+        self.whisper_sized(peer, packets, USUAL_SIZE, write)
+    }
+
+    fn whisper_sized(
+        &mut self,
+        peer: NodeId,
+        packets: usize,
+        size: usize,
+        write: impl FnOnce(&mut MessageWriter),
+    ) -> bool {
         let is_reading =
             |link: &_| self.mesh.link(*link).is_some_and(|it| it.queued() < MAX_QUEUED);
         let sent = self.mesh.link_to(peer).filter(is_reading).and_then(|link| {
-            let mut writer = self.mesh.begin_whisper(self.now, link, packets, USUAL_SIZE)?;
+            let mut writer = self.mesh.begin_whisper(self.now, link, packets, size)?;
             write(&mut writer);
             self.mesh.finish_whisper(self.now, link, writer).ok()
         });
@@ -124,6 +144,12 @@ impl Cx<'_> {
     }
 }
 
+/// The sub-flag of the messages of ring maintenance and failure detection.
+pub(crate) const RING: u64 = 0x2e;
+/// The number of the one among them that announces a large message.
+const ANNOUNCEMENT: u64 = 13;
+/// Bytes from which a message is large.
+pub(crate) const LARGE: usize = 16 << 10;
 /// Bytes in the send queue of a link from which messages are dropped. Their senders repeat them.
 const MAX_QUEUED: usize = 8 << 20;
 /// Bytes that most messages do not exceed.

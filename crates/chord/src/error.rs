@@ -121,6 +121,9 @@ pub enum Unavailable {
     /// whether that attempt took effect.
     #[error("more than 16 other nodes have written the key meanwhile")]
     Contended,
+    /// The reply to the write was lost, the key has changed since, and its owner no longer has the result.
+    #[error("the reply was lost, and the owner of the key no longer has the result")]
+    Forgotten,
     /// The write was not sent, because this node's earlier writes of the key have used up its time.
     #[error("earlier writes of the key took too long: wait for each write, or raise the timeout")]
     Queued,

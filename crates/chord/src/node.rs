@@ -99,7 +99,11 @@ impl Node {
             hop = NextHop::Peer(peer);
         }
         match (hop, &request.op) {
-            (NextHop::Peer(peer), _) if route::forward(cx, &mut self.peers, peer, &request) => {}
+            // A legacy peer may have the key.
+            (_, Op::Check { .. }) if self.legacy.is_present() => {
+                self.answer(cx, request.route, Answer::Checked { has_value: true });
+            }
+            (NextHop::Peer(peer), _) => self.forward(cx, peer, request),
             (NextHop::Local, Op::Find { point, wants_neighbours: true })
                 if self.member.range().is_some_and(|range| range.contains(*point))
                     && !self.locator.admit(cx.now, self.replica.lease().is_some()) =>
@@ -131,6 +135,20 @@ impl Node {
                 }
             }
             _ => self.answer(cx, request.route, Answer::NotReady),
+        }
+    }
+
+    fn forward(&mut self, cx: &mut Cx<'_>, peer: NodeId, request: Request) {
+        let is_sent = route::forward(cx, &mut self.peers, peer, &request);
+        if !is_sent {
+            self.answer(cx, request.route.clone(), Answer::NotReady);
+        } else if request.route.hops.len() == 1 {
+            self.calls.on_sent(request.route.number, peer);
+        }
+        if (!is_sent || matches!(request.op, Op::Inquire { .. }))
+            && self.peers.is_transferring(cx.now, peer)
+        {
+            self.answer(cx, request.route, Answer::Pending { is_moving: true });
         }
     }
 
@@ -185,6 +203,7 @@ impl Node {
                 self.member.review(cx, &mut self.peers);
                 self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
                 self.replica.on_peers_changed();
+                self.calls.on_peers_changed(cx, &self.peers);
             } else {
                 self.lifecycle.review(
                     cx,
@@ -221,9 +240,11 @@ impl Node {
             Timer::Stabilise => member.stabilise(cx, peers),
             Timer::Locate => locator.locate(cx, member, peers, calls),
             Timer::Finger => fingers.refresh(cx, member, peers, calls),
-            Timer::Requests => calls.on_timer(cx),
+            Timer::Requests => calls.on_timer(cx, peers),
             Timer::Replica => replica.on_tick(cx, peers),
             Timer::Mirrors => self.mirrors.on_tick(cx, peers, replica),
+            // The flush that follows sends them.
+            Timer::Rounds => {}
             Timer::Leave => replica.hand_off(),
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Heartbeat => {

@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! | --- | --- |
-//! | `server`, `owner`, `execute` | operations under a lease, and their replication |
+//! | `server`, `owner`, `backlog`, `execute`, `results` | operations under a lease, and their replication |
 //! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
 //! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
 //! | `transfer`, `handoff`, `tombstones` | records that move, or expire |
@@ -11,6 +11,7 @@
 //! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
 
 mod acceptor;
+mod backlog;
 mod claim;
 mod execute;
 mod handoff;
@@ -21,6 +22,7 @@ mod parked;
 mod planner;
 mod promises;
 mod quorum;
+mod results;
 mod server;
 mod tombstones;
 mod transfer;
@@ -215,6 +217,7 @@ impl Replica {
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
+                batch.records.iter().for_each(|(_, record)| server.results.note(record));
                 let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, batch) else {
                     return;
                 };
@@ -228,6 +231,11 @@ impl Replica {
             ReplicaMessage::Replicated { number, epoch, ack } => {
                 self.needs_review |= server.on_ack(cx, from, number, epoch, ack)
             }
+            ReplicaMessage::Poll { number, epoch } => {
+                let reply = ReplicaMessage::Polled { number, epoch };
+                acceptor.reply_when_saved(cx, out, store, from, reply);
+            }
+            ReplicaMessage::Polled { number, epoch } => server.on_polled(from, number, epoch),
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since } => {
@@ -287,7 +295,7 @@ impl Replica {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
-        for (replica, ticks) in self.server.on_tick(cx, &mut self.outbox) {
+        for (replica, ticks) in self.server.on_tick(cx, peers, &mut self.outbox) {
             peers.expect_reply(cx, replica);
             if ticks >= LAGGING && peers.reach(replica) == Reach::Live {
                 self.planner.avoid(cx, replica);

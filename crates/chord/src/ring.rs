@@ -1,5 +1,6 @@
 //! The ring: which nodes are alive, and which of them are this node's neighbours.
 
+mod flow;
 mod member;
 mod message;
 mod peers;

@@ -6,6 +6,7 @@ mod fingers;
 mod hop;
 mod locator;
 mod message;
+mod seen;
 mod window;
 
 pub(crate) use calls::{Caller, Calls, Completed};

@@ -21,4 +21,4 @@ pub use record::{Record, Version};
 pub use signed::Signed;
 pub use slot::Slot;
 pub(crate) use wire::{UNLIMITED, Wire, wire_enum, wire_struct};
-pub(crate) use writers::{Lookup, WriteId};
+pub(crate) use writers::{Execution, Lookup, WriteId};

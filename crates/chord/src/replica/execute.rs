@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
 
+use super::results::Results;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::route::{Answer, Change};
-use crate::space::{Lookup, Range, Record, Signed, Version, WriteId, ZERO};
+use crate::space::{Execution, Lookup, Range, Record, Signed, Version, WriteId, ZERO};
 use crate::storage::Store;
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
@@ -20,6 +22,7 @@ pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
 /// Executes a write on a record, unless an earlier attempt has done so.
 pub(super) fn write(
     cx: &Cx<'_>,
+    results: &Results,
     base: Version,
     is_versioned: bool,
     record: &mut Record,
@@ -36,15 +39,21 @@ pub(super) fn write(
         // Sequence numbers reject late attempts. A forged id would make new writes look executed.
         record.writers = Default::default();
     }
-    let is_applied = match record.writers.lookup(id) {
+    let (execution, value) = match record.writers.lookup(id) {
         Lookup::Unknown => {
             return Answer::Counter { rejected: id.after, counter: record.version.counter };
         }
-        Lookup::Executed { is_applied } => {
+        Lookup::Outdated => return Answer::Forgotten,
+        Lookup::Executed(first) => {
+            let value =
+                first.returns_value.then(|| first_value(cx, results, record, &first, change));
+            if matches!(value, Some(None)) {
+                return Answer::Forgotten;
+            }
             if is_versioned && needs_epoch(cx, base.epoch, record) {
                 record.version.epoch = base.epoch;
             }
-            is_applied
+            (first, value.flatten())
         }
         Lookup::New => {
             let is_applied = change.apply(&mut record.value, &cx.limits());
@@ -60,15 +69,33 @@ pub(super) fn write(
                 // A legacy peer writes each table itself. The next version has to replace that.
                 record.tie = record.tie.saturating_add(1);
             }
-            record.writers.insert(id, record.version.counter, is_applied);
-            is_applied
+            let value = match (change, is_applied) {
+                (Change::Merge { .. }, true) | (Change::Swap { .. }, false) => record.value.clone(),
+                _ => None,
+            };
+            let execution = Execution::new(id, record.version, is_applied, value.is_some());
+            record.writers.insert(execution);
+            (execution, value)
         }
     };
-    let value = match (change, is_applied) {
-        (Change::Merge { .. }, true) | (Change::Swap { .. }, false) => record.value.clone(),
-        _ => None,
+    let (is_applied, version) = (execution.is_applied, execution.version());
+    Answer::Written { is_applied, version, replicas: 0, value }
+}
+
+/// The value that an earlier attempt of a write has returned, if it is still known.
+fn first_value(
+    cx: &Cx<'_>,
+    results: &Results,
+    record: &Record,
+    first: &Execution,
+    change: &Change,
+) -> Option<RawValue> {
+    // A swap that would fail again has had no effect, so it can just as well take place now.
+    let is_current = || {
+        first.version().counter == record.version.counter
+            || !first.is_applied && !change.apply(&mut record.value.clone(), &cx.limits())
     };
-    Answer::Written { is_applied, version: record.version, replicas: 0, value }
+    results.get(first).or_else(|| record.value.as_ref().filter(|_| is_current())).cloned()
 }
 
 /// Whether a record has to move into the owner's epoch before an answer relies on it.

@@ -65,6 +65,15 @@ pub(crate) enum ReplicaMessage {
         epoch: u64,
         ack: Ack,
     },
+    /// Asks for a `Polled`, which follows the replies to all rounds that have arrived.
+    Poll {
+        number: u64,
+        epoch: u64,
+    },
+    Polled {
+        number: u64,
+        epoch: u64,
+    },
     /// Asks which records in a range have changed after the receiver's change `since`.
     ListChanges {
         number: u64,
@@ -106,6 +115,14 @@ pub(crate) struct Batch {
     pub(super) records: Vec<(Slot, Record)>,
     /// Tombstones that have expired.
     pub(super) purged: Vec<(Slot, Version)>,
+    /// All rounds from this one up to that of the batch are empty, and a replica may never receive them.
+    pub(super) after: u64,
+}
+
+impl Batch {
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.purged.is_empty()
+    }
 }
 
 /// The reply of a replica to a batch.
@@ -133,9 +150,11 @@ wire_enum!(ReplicaMessage {
     10 => Changes { number, changes, until, is_last },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
+    20 => Poll { number, epoch },
+    21 => Polled { number, epoch },
 });
 wire_struct!(Report { incarnation, head, occupant, promises });
-wire_struct!(Batch { records, purged });
+wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },
     1 => Superseded {},

@@ -1,16 +1,19 @@
 //! This node as the owner of a range: it sends writes to the replicas in numbered rounds, and holds
 //! back each answer until the round on which it depends is complete.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
+use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
-use super::message::{Ack, Batch, Outbox, ReplicaMessage};
+use super::backlog::Backlog;
+use super::message::{Ack, Batch, Outbox};
 use super::promises::Group;
 use crate::config::Partition;
-use crate::context::Cx;
+use crate::context::{Cx, Timer};
 use crate::error::Refusal;
+use crate::ring::Peers;
 use crate::route::{Answer, Route};
 use crate::space::{Lease, Permission, Record, Slot, Version};
 
@@ -23,12 +26,18 @@ pub(super) struct Owner {
     pub(super) group: Group,
     /// Whether the range needs a new epoch, even with the same replicas.
     pub(super) is_outdated: bool,
-    /// First the complete rounds that a replica still lacks, then those in flight, then unsent ones.
+    /// The incomplete rounds: first those in flight, then unsent ones.
     rounds: VecDeque<Round>,
-    /// The numbers of the first round, the first incomplete one, and the first unsent one.
-    first: u64,
+    /// The numbers of the first of them, and of the first unsent one.
     incomplete: u64,
     unsent: u64,
+    backlog: Backlog,
+    /// Ticks for which rounds have been in flight without progress.
+    stalled: u32,
+    /// Whether they wait for a large message to reach a replica.
+    is_moving: bool,
+    /// The requests whose answers wait in a round.
+    pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
     dirty: BTreeMap<Slot, u64>,
     /// Replicas that are full, one bit each.
@@ -64,11 +73,14 @@ impl Owner {
     pub(super) fn new(lease: Lease, group: Group) -> Self {
         let (rounds, dirty) = Default::default();
         Self {
+            backlog: Backlog::new(group.ids()),
             lease,
             group,
             is_outdated: false,
             rounds,
-            first: 0,
+            stalled: 0,
+            is_moving: false,
+            pending: BTreeSet::new(),
             incomplete: 0,
             unsent: 0,
             dirty,
@@ -83,11 +95,16 @@ impl Owner {
 
     /// Whether too much waits for the replicas to accept more requests.
     pub(super) fn is_busy(&self) -> bool {
-        self.end() - self.incomplete >= MAX_INCOMPLETE || self.rounds.len() >= MAX_ROUNDS
+        self.rounds.len() >= MAX_INCOMPLETE
+    }
+
+    /// The replicas that have missed rounds for good. Only a new claim brings them up to date.
+    pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
+        self.backlog.behind()
     }
 
     pub(super) fn has_sent_rounds(&self) -> bool {
-        self.first < self.unsent
+        !self.backlog.is_empty()
     }
 
     /// Adds a record to the next round.
@@ -103,7 +120,9 @@ impl Owner {
 
     pub(super) fn purge(&mut self, slot: Slot, version: Version) {
         self.purged = self.purged.max(version.counter);
-        self.open_round(0).batch.purged.push((slot, version));
+        let round = self.open_round(0);
+        round.batch.purged.push((slot, version));
+        round.is_urgent = true;
     }
 
     pub(super) fn renew(&mut self) {
@@ -127,6 +146,7 @@ impl Owner {
                 self.renew();
             }
         } else {
+            self.pending.insert(request_of(&waiting.route));
             // Other answers share their bytes with a record.
             let round = self.open_round(match &waiting.answer {
                 Answer::Listed { keys, .. } => size_of_val(&keys[..]),
@@ -137,18 +157,51 @@ impl Owner {
         }
     }
 
-    /// Sends rounds while few are in flight. Under load, writes therefore share a round.
-    pub(super) fn flush(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
-        while self.unsent < self.end() && self.unsent - self.incomplete < WINDOW {
-            let is_last = self.unsent + 1 == self.end();
-            let round = &mut self.rounds[(self.unsent - self.first) as usize];
-            if is_last && !round.is_urgent {
-                return;
+    /// Lets the answer to a repeated write wait for the round that has its record. Returns the answer
+    /// if there is none.
+    pub(super) fn join_round(&mut self, slot: Slot, waiting: Waiting) -> Option<Waiting> {
+        let index = self.dirty.get(&slot).map(|number| (number - self.incomplete) as usize);
+        match index.map(|index| &mut self.rounds[index]) {
+            Some(round) if round.waiting.len() < 2 * MAX_ITEMS => {
+                self.pending.insert(request_of(&waiting.route));
+                round.is_urgent = true;
+                round.waiting.push(waiting);
+                None
             }
+            _ => Some(waiting),
+        }
+    }
+
+    /// The answer to an inquiry, if the answer to its request waits in a round.
+    pub(super) fn progress(&self, route: &Route) -> Option<Answer> {
+        let is_moving = self.is_moving;
+        self.pending.contains(&request_of(route)).then_some(Answer::Pending { is_moving })
+    }
+
+    /// Sends rounds. While one is in flight, the next collects writes until it is full or has waited
+    /// briefly. Under load, many writes therefore share their messages and their syncs of the disks.
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, out: &mut Outbox) {
+        while self.unsent < self.end()
+            && self.unsent - self.incomplete < WINDOW
+            && self.backlog.has_room()
+        {
+            let index = (self.unsent - self.incomplete) as usize;
+            if index + 1 == self.rounds.len() {
+                if !self.rounds[index].is_urgent {
+                    break;
+                }
+                let waited = index.checked_sub(1).map(|it| cx.now.since(self.rounds[it].sent));
+                if let Some(waited) = waited.filter(|waited| *waited < COLLECT) {
+                    cx.wake(Timer::Rounds, COLLECT.saturating_sub(waited));
+                    break;
+                }
+            }
+            let round = &mut self.rounds[index];
             round.sent = cx.now;
-            out.extend(self.group.ids().map(|id| (id, round.message(self.unsent, &self.lease))));
+            self.backlog.push(cx.now, round.batch.clone(), round.bytes);
             self.unsent += 1;
         }
+        self.backlog.flush(cx, out, &self.lease);
     }
 
     /// Returns `false` if the lease has ended.
@@ -164,79 +217,89 @@ impl Owner {
         match ack {
             Ack::Superseded => return false,
             Ack::Unknown => self.is_outdated = true,
-            Ack::Stored { end, is_saved, is_full }
-                if (self.first..self.unsent).contains(&number) =>
-            {
+            Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
-                let round = &mut self.rounds[(number - self.first) as usize];
-                // With consistency, no answer may show a write that a restart could take back.
-                let counts = is_saved
-                    || cx.config.partition == Partition::Availability
-                    || round.saved.count_ones() as usize >= self.group.majority();
-                round.stored |= u8::from(counts) << index;
-                round.saved |= u8::from(is_saved) << index;
                 self.full = self.full & !(1 << index) | u8::from(is_full) << index;
-                self.complete_rounds(answers);
+                let position = number.checked_sub(self.incomplete);
+                if let Some(round) = position.map(|it| &mut self.rounds[it as usize]) {
+                    round.stored |= 1 << index;
+                    round.saved |= u8::from(is_saved) << index;
+                }
+                let has_stored = is_saved
+                    || position.is_none()
+                    || cx.config.partition == Partition::Availability;
+                self.backlog.on_ack(index, number, has_stored);
+                let is_behind = self.behind().any(|id| id == from);
+                self.is_outdated |= is_behind;
+                self.complete_rounds(cx, answers);
             }
             Ack::Stored { .. } => {}
         }
         true
     }
 
-    /// Repeats rounds. Returns the replicas that lack one, and by how many ticks each lags the majority.
+    pub(super) fn on_polled(&mut self, from: NodeId, number: u64) {
+        self.backlog.on_polled(from, number);
+    }
+
+    /// See [`Backlog::on_tick`].
     pub(super) fn on_tick(
         &mut self,
         cx: &Cx<'_>,
+        peers: &Peers,
         out: &mut Outbox,
         answers: &mut Answers,
     ) -> Vec<(NodeId, u32)> {
-        self.rounds
-            .iter_mut()
-            .take((self.unsent - self.first) as usize)
-            .for_each(|round| round.ticks += 1);
-        self.complete_rounds(answers);
-        let mut late = Vec::new();
-        for (index, id) in self.group.ids().enumerate() {
-            let sent = (self.first..self.unsent).zip(&self.rounds);
-            let mut lacking = sent
-                .filter(|(_, round)| round.stored & 1 << index == 0 && round.ticks >= GRACE)
-                .peekable();
-            let Some(&(oldest, &Round { ticks, .. })) = lacking.peek() else { continue };
-            late.push((id, if oldest < self.incomplete { ticks } else { 0 }));
-            if ticks % 2 == 1 && cx.has_room(id) {
-                out.extend(
-                    lacking
-                        .take(4 * WINDOW as usize)
-                        .map(|(number, round)| (id, round.message(number, &self.lease))),
-                );
-            }
-        }
-        if self
-            .rounds
-            .get((self.incomplete - self.first) as usize)
-            .is_some_and(|it| it.ticks >= STALLED)
-        {
+        let in_flight = (self.unsent - self.incomplete) as usize;
+        self.rounds.iter_mut().take(in_flight).for_each(|round| round.ticks += 1);
+        let is_moving = |id| peers.is_transferring(cx.now, id);
+        self.is_moving = self.rounds.front().is_some_and(|round| {
+            let stored = |index: usize| round.stored & 1 << index != 0;
+            let expected =
+                self.group.ids().enumerate().filter(|(it, id)| stored(*it) || is_moving(*id));
+            let count = expected.count();
+            count >= self.group.majority() && count > round.stored.count_ones() as usize
+        });
+        self.stalled =
+            if in_flight == 0 || self.is_moving { 0 } else { self.stalled.saturating_add(1) };
+        self.complete_rounds(cx, answers);
+        if self.stalled >= STALLED {
             self.reject_waiting(answers);
         }
-        late
+        self.backlog.on_tick(out, self.lease.epoch, is_moving)
+    }
+
+    /// Renews the lease with all replicas. Returns whether each has all but the latest records.
+    pub(super) fn on_heartbeat(&mut self) -> bool {
+        if !self.is_busy() {
+            self.renew();
+        }
+        self.backlog.on_heartbeat()
     }
 
     pub(super) fn reject_waiting(&mut self, answers: &mut Answers) {
+        self.pending.clear();
         let waiting = self.rounds.iter_mut().flat_map(|round| mem::take(&mut round.waiting));
         answers.extend(waiting.map(|waiting| (waiting.route, Answer::NotReady)));
     }
 
-    /// A round is complete when all replicas have it, or a majority if the others are late. A write
-    /// so survives the failure of all replicas but one, unless they were failing already.
-    fn complete_rounds(&mut self, answers: &mut Answers) {
+    fn complete_rounds(&mut self, cx: &Cx<'_>, answers: &mut Answers) {
         let (all, majority) = (self.group.replicas.len() as u32, self.group.majority() as u32);
-        while self.incomplete < self.unsent {
-            let round = &mut self.rounds[(self.incomplete - self.first) as usize];
-            if round.stored.count_ones() < if round.ticks < GRACE { all } else { majority } {
-                break;
+        let is_complete = |round: &mut Round| match cx.config.partition {
+            // No answer may show a write that a restart could take back.
+            Partition::Consistency => round.saved.count_ones() >= majority,
+            // A write survives the failure of all replicas but one, unless they were failing already.
+            Partition::Availability => {
+                round.stored.count_ones() >= if round.ticks < GRACE { all } else { majority }
+            }
+        };
+        while let Some(mut round) = self.rounds.pop_front_if(is_complete) {
+            self.stalled = 0;
+            self.backlog.on_complete(round.stored);
+            if cx.config.partition == Partition::Consistency {
+                self.backlog.prefer(round.saved);
             }
             self.lease.until = round.sent + Lease::DURATION;
-            round.ticks = round.ticks.min(GRACE);
             for (slot, _) in &round.batch.records {
                 if self.dirty.get(slot) == Some(&self.incomplete) {
                     self.dirty.remove(slot);
@@ -244,6 +307,7 @@ impl Owner {
             }
             let saved = round.saved.count_ones();
             for Waiting { point, route, mut answer } in mem::take(&mut round.waiting) {
+                self.pending.remove(&request_of(&route));
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
@@ -256,15 +320,11 @@ impl Owner {
             }
             self.incomplete += 1;
         }
-        while self.first < self.incomplete
-            && self.rounds.pop_front_if(|it| it.stored.count_ones() == all).is_some()
-        {
-            self.first += 1;
-        }
     }
 
-    fn end(&self) -> u64 {
-        self.first + self.rounds.len() as u64
+    /// The number of the next round to be opened.
+    pub(super) fn end(&self) -> u64 {
+        self.incomplete + self.rounds.len() as u64
     }
 
     /// An unsent round with room for so many bytes. The answer to a write joins the round of its record.
@@ -286,21 +346,15 @@ impl Owner {
     }
 }
 
-impl Round {
-    fn message(&self, number: u64, lease: &Lease) -> ReplicaMessage {
-        ReplicaMessage::Replicate {
-            number,
-            end: lease.range.to,
-            epoch: lease.epoch,
-            batch: self.batch.clone(),
-        }
-    }
+fn request_of(route: &Route) -> (u64, Option<NodeId>) {
+    (route.number, route.hops.first().copied())
 }
 
 /// Rounds in flight.
 const WINDOW: u64 = 4;
-const MAX_INCOMPLETE: u64 = 64;
-const MAX_ROUNDS: usize = 256;
+/// How long after the last round in flight one follows that is not full.
+const COLLECT: Duration = Duration::from_millis(10);
+const MAX_INCOMPLETE: usize = 64;
 const MAX_ITEMS: usize = 256;
 /// Bytes of keys and values in a round, unless a single record is larger.
 const MAX_BYTES: usize = 128 << 10;

@@ -42,6 +42,11 @@ impl Parked {
         if store.is_congested() && store.is_failing() && adds_values(&op) {
             return Admission::Answer(route, Answer::Refused { reason: Refusal::Full });
         }
+        let is_same =
+            |it: &Route| it.number == route.number && it.hops.first() == route.hops.first();
+        if matches!(op, Op::Inquire { .. }) && self.requests.iter().any(|(it, ..)| is_same(it)) {
+            return Admission::Answer(route, Answer::Pending { is_moving: false });
+        }
         if !request_waits(store, &op) {
             return Admission::Serve(route, op);
         }
@@ -130,6 +135,8 @@ fn adds_values(op: &Op) -> bool {
 fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {
     match message {
         ReplicaMessage::Replicate { .. } | ReplicaMessage::Records { .. } => store.is_congested(),
+        // It must not overtake them.
+        ReplicaMessage::Poll { .. } => store.is_congested(),
         ReplicaMessage::FetchRecords { slots, .. } => is_page_loading(store, slots),
         _ => false,
     }

@@ -9,6 +9,7 @@ use rs2p_base::NodeId;
 use super::execute;
 use super::message::{Ack, Outbox};
 use super::owner::{Answers, Owner, Waiting};
+use super::results::Results;
 use super::tombstones::Tombstones;
 use crate::config::Partition;
 use crate::context::Cx;
@@ -23,6 +24,7 @@ use crate::storage::{Held, Store};
 pub(super) struct Server {
     owner: Option<Owner>,
     tombstones: Tombstones,
+    pub(super) results: Results,
     pub(super) answers: Answers,
     /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
     owed: Vec<Slot>,
@@ -87,6 +89,12 @@ impl Server {
     ) -> Result<(), Route> {
         let Some(owner) = &self.owner else { return Err(route) };
         let (point, lease) = (op.point(), owner.lease);
+        if let Some(answer) =
+            matches!(op, Op::Inquire { .. }).then(|| owner.progress(&route)).flatten()
+        {
+            self.answers.push_back((route, answer));
+            return Ok(());
+        }
         let permission = lease.may_answer(point, cx.now, cx.config.partition);
         // A node that was alone first merges with the ring that it has just met.
         let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
@@ -101,6 +109,21 @@ impl Server {
         let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
         let (slot, answer) = match op {
             Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
+            Op::Inquire { attempt, .. } => {
+                self.answers.push_back((route, Answer::Missing { attempt }));
+                return Ok(());
+            }
+            // This answer promises nothing, so it needs no round.
+            Op::Check { slot, .. } if store.get(slot).is_some_and(|it| !it.is_tombstone()) => {
+                self.answers.push_back((route, Answer::Checked { has_value: true }));
+                return Ok(());
+            }
+            Op::Check { slot, .. } => {
+                if self.confirm(cx, store, slot, lease.epoch).is_err() {
+                    return Err(route);
+                }
+                (Some(slot), Answer::Checked { has_value: false })
+            }
             Op::Get { slot, key } => {
                 if self.confirm(cx, store, slot, lease.epoch).is_err() {
                     return Err(route);
@@ -116,19 +139,24 @@ impl Server {
             Op::Write { slot, key, id, change } => {
                 let Ok(held) = store.load(slot) else { return Err(route) };
                 let mut record = held.map(Cow::into_owned).unwrap_or_default();
+                let rank_before = store.get(slot).map(|held| held.rank());
                 let is_versioned = slot.is_home() && key.is_some();
                 record.key = record.key.or(key);
                 let mut answer = execute::write(
                     cx,
+                    &self.results,
                     owner.base_version(),
                     is_versioned,
                     &mut record,
                     id,
                     &change,
                 );
-                if matches!(answer, Answer::Written { .. })
-                    && let Err(reason) = self.write(cx, store, slot, record)
-                {
+                let is_written = matches!(answer, Answer::Written { .. });
+                if is_written && rank_before == Some(record.rank()) {
+                    self.repeat(cx, slot, record, Waiting { point, route, answer });
+                    return Ok(());
+                }
+                if is_written && let Err(reason) = self.write(cx, store, slot, record) {
                     answer = Answer::Refused { reason };
                 }
                 (Some(slot), answer)
@@ -171,6 +199,9 @@ impl Server {
         let replaces_legacy = store.get(slot).is_some_and(|held| !held.is_native());
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
         let is_new = store.merge(cx, slot, record.clone())?;
+        if is_new {
+            self.results.note(&record);
+        }
         if is_new
             && !is_single
             && let Some(owner) =
@@ -185,6 +216,17 @@ impl Server {
             owner.replicate(slot, record);
         }
         Ok(is_new)
+    }
+
+    /// Answers a repeated attempt of a write that the record contains.
+    fn repeat(&mut self, cx: &Cx<'_>, slot: Slot, record: Record, waiting: Waiting) {
+        let Some(owner) = &mut self.owner else { return };
+        let Some(waiting) = owner.join_round(slot, waiting) else { return };
+        if cx.config.partition == Partition::Availability {
+            // Its round was complete also if no replica could save it.
+            owner.replicate(slot, record);
+        }
+        owner.answer(cx.now, &mut self.answers, Permission::AfterRenewal, Some(slot), waiting);
     }
 
     /// `None` until this node has a lease above the epoch.
@@ -284,22 +326,36 @@ impl Server {
         true
     }
 
+    pub(super) fn on_polled(&mut self, from: NodeId, number: u64, epoch: u64) {
+        if let Some(owner) = self.owner.as_mut().filter(|it| it.lease.epoch == epoch) {
+            owner.on_polled(from, number);
+        }
+    }
+
     /// See [`Owner::on_tick`].
-    pub(super) fn on_tick(&mut self, cx: &Cx<'_>, out: &mut Outbox) -> Vec<(NodeId, u32)> {
+    pub(super) fn on_tick(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        out: &mut Outbox,
+    ) -> Vec<(NodeId, u32)> {
         let Some(owner) = &mut self.owner else { return Vec::new() };
-        owner.on_tick(cx, out, &mut self.answers)
+        owner.on_tick(cx, peers, out, &mut self.answers)
     }
 
     pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, store: &Store) {
-        let Some(owner) = self.owner.as_mut().filter(|owner| !owner.is_busy()) else { return };
+        let Some(owner) = &mut self.owner else { return };
+        // A replica that has missed a deletion would bring the key back.
+        if !owner.on_heartbeat() || owner.is_busy() {
+            return;
+        }
         let age = cx.config.tombstone_age.div_duration_f64(cx.config.stabilise()) as u64;
         for (slot, version) in self.tombstones.on_heartbeat(store, owner.lease.range, age) {
             owner.purge(slot, version);
         }
-        owner.renew();
     }
 
-    pub(super) fn flush(&mut self, cx: &Cx<'_>, out: &mut Outbox, store: &Store) {
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, store: &Store) {
         if let Some(owner) = &mut self.owner {
             replicate_owed(&mut self.owed, owner, store);
             owner.flush(cx, out);

@@ -127,6 +127,8 @@ impl Member {
             }
             RingMessage::Pong { is_member } => peers.on_role(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
+            RingMessage::Large => peers.on_large(cx, from),
+            RingMessage::Receiving => peers.on_receiving(cx.now, from),
             RingMessage::Notify => self.on_notify(cx, peers, from),
             RingMessage::GetPlace => {
                 let ring = if let State::Member(ring) = &self.state { Some(ring) } else { None };

@@ -2,10 +2,8 @@
 
 use rs2p_base::Endpoint;
 
+pub(crate) use crate::context::RING;
 use crate::space::{Contact, Range, wire_enum, wire_struct};
-
-/// The sub-flag of a [`RingMessage`].
-pub(crate) const RING: u64 = 0x2e;
 
 #[derive(Clone, Debug)]
 pub(crate) enum RingMessage {
@@ -22,6 +20,10 @@ pub(crate) enum RingMessage {
     Notify,
     /// The sender's successors have changed, so its predecessor should ask again.
     Changed,
+    /// The next message is large.
+    Large,
+    /// Large messages of the receiver are arriving.
+    Receiving,
     /// Asks where a new member should be.
     GetPlace,
     Place {
@@ -48,5 +50,7 @@ wire_enum!(RingMessage {
     5 => Changed {},
     10 => GetPlace {},
     11 => Place { range, other },
+    13 => Large {},
+    14 => Receiving {},
 });
 wire_struct!(Neighbours { predecessor, successors });

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rand::seq::SliceRandom as _;
 use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
 
+use super::flow::Flow;
 use super::message::{RING, RingMessage};
 use crate::context::{Cx, Timer};
 use crate::limits;
@@ -41,6 +42,7 @@ struct Peer {
     /// When its link opened.
     since: Time,
     heard: Time,
+    flow: Flow,
     /// When a module last needed the link.
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
@@ -89,6 +91,11 @@ impl Peers {
             None if self.unreachable.contains_key(&id) => Reach::Dead,
             None => Reach::Pending,
         }
+    }
+
+    /// Whether large messages to or from a peer are making progress. Others may be waiting behind them.
+    pub(crate) fn is_transferring(&self, now: Time, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.flow.is_moving(now))
     }
 
     /// Whether a node has failed or has left the ring.
@@ -225,6 +232,7 @@ impl Peers {
             owes: None,
             since: cx.now,
             heard,
+            flow: Flow::default(),
             needed,
             is_dialled,
         };
@@ -279,6 +287,7 @@ impl Peers {
     pub(crate) fn on_heard(&mut self, now: Time, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         peer.heard = now;
+        peer.flow.on_message();
         // Until its role is known, it owes that.
         if peer.is_member.is_some() {
             self.has_changed |= peer.is_suspect();
@@ -296,7 +305,19 @@ impl Peers {
         }
     }
 
+    pub(super) fn on_large(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.flow.on_announced(cx.now);
+            cx.wake(Timer::Peers, TICK);
+        }
+    }
+
+    pub(super) fn on_receiving(&mut self, now: Time, id: NodeId) {
+        self.peers.get_mut(&id).into_iter().for_each(|peer| peer.flow.on_progress(now));
+    }
+
     pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>) {
+        self.report_progress(cx);
         let owing = self.peers.iter().filter(|(_, peer)| peer.owes.is_some());
         let mut has_new_suspect = false;
         for id in owing.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -318,6 +339,17 @@ impl Peers {
         }
     }
 
+    fn report_progress(&mut self, cx: &mut Cx<'_>) {
+        let receiving = self.peers.iter().filter(|(_, peer)| peer.flow.needs_ticks());
+        for id in receiving.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let (now, heard) = (cx.now, last_heard(cx, id));
+            if self.peers.get_mut(&id).is_some_and(|peer| peer.flow.on_tick(now, heard)) {
+                cx.send(id, RING, &RingMessage::Receiving);
+            }
+            cx.wake(Timer::Peers, TICK);
+        }
+    }
+
     /// Counts a tick for a peer that owes a reply. Returns whether it has become suspect.
     fn check(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
@@ -326,10 +358,7 @@ impl Peers {
             cx.send(id, RING, &RingMessage::Ping);
         }
         // On a slow link, the reply can be behind a large message that is still arriving.
-        let link = cx.mesh.link_to(id).and_then(|link| cx.mesh.link(link));
-        let is_sending =
-            link.is_some_and(|link| cx.now.since(link.last_heard()) < TICK * (SUSPECT_AFTER - 1));
-        if ticks == SUSPECT_AFTER && is_sending && cx.now.since(peer.heard) < LONGEST_MESSAGE {
+        if ticks == SUSPECT_AFTER && peer.flow.is_arriving(cx.now, last_heard(cx, id)) {
             return false;
         }
         peer.owes = Some(ticks);
@@ -351,12 +380,17 @@ impl Peers {
     }
 }
 
+/// When bytes of a peer last arrived.
+fn last_heard(cx: &Cx<'_>, id: NodeId) -> Time {
+    let link = cx.mesh.link_to(id).and_then(|link| cx.mesh.link(link));
+    link.map_or(Time::default(), rs2p_base::Link::last_heard)
+}
+
 const TICK: Duration = Duration::from_millis(250);
 /// In ticks.
 const PING_AFTER: u32 = 2;
 const SUSPECT_AFTER: u32 = 6;
 const SLOW_DIAL: u32 = 8;
-const LONGEST_MESSAGE: Duration = Duration::from_secs(15);
 /// The dial of a link that closes sooner has failed.
 const SHORT_LINK: Duration = Duration::from_secs(1);
 const REDIAL_AFTER: Duration = Duration::from_secs(5);

@@ -1,25 +1,32 @@
-//! The requests of this node. Each is repeated until an owner answers it, or its time is up.
+//! The requests of this node. Each is pursued until an owner answers it, or its time is up.
+//!
+//! A request or an answer can be large, and still on its way. A late request is therefore followed by
+//! an [inquiry](Op::Inquire), and repeated only if the owner answers that it is missing.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem;
 use std::time::Duration;
 
 use rand::seq::IteratorRandom as _;
 use rs2p_base::{Deadlines, NodeId, Time};
 
 use super::message::{Answer, Op, Reply, Request, Route};
-use crate::context::{Cx, Timer};
+use super::seen::Seen;
+use crate::context::{Cx, LARGE, Timer};
 use crate::error::Unavailable;
-use crate::ring::Peers;
+use crate::ring::{Peers, Reach};
+use crate::space::{Signed, Version, Wire as _};
 
 /// Requests in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     count: u64,
     calls: BTreeMap<u64, Call>,
-    /// When each is sent again.
+    /// When each needs attention.
     retries: Deadlines<u64>,
     unsent: VecDeque<u64>,
     completed: VecDeque<Completed>,
+    seen: Seen,
 }
 
 /// The module that waits for a reply.
@@ -38,16 +45,44 @@ struct Call {
     caller: Caller,
     op: Op,
     deadline: Time,
+    /// By how much the deadline has moved, and may move.
+    extension: Duration,
+    max_extension: Duration,
+    step: Step,
+    state: State,
+    /// When it entered that state.
+    since: Time,
     /// The node that the last reply named.
     moved_to: Option<NodeId>,
-    /// Whether an attempt is on its way.
-    is_sent: bool,
+    /// The first hop of a detour that has reached the owner.
+    detour: Option<NodeId>,
+    /// How often the operation itself was sent.
+    attempts: u64,
     timeouts: u32,
     rejections: u32,
+    /// Whether it waits for a large message that is making progress.
+    is_moving: bool,
     /// Whether an earlier attempt may have been executed.
     is_uncertain: bool,
     /// Why the last attempt failed.
     failure: Unavailable,
+}
+
+/// What a call sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// See [`Op::Check`].
+    Check,
+    Operation,
+    Inquiry,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Queued,
+    /// A message is on its way, through this peer.
+    Sent(Option<NodeId>),
+    Paused,
 }
 
 /// A request that has ended.
@@ -57,6 +92,8 @@ pub(crate) struct Completed {
     pub(crate) number: u64,
     pub(crate) op: Op,
     pub(crate) deadline: Time,
+    /// Time that it has spent on slow links, which does not count towards a timeout.
+    pub(crate) extension: Duration,
     pub(crate) result: Result<Reply, Unavailable>,
 }
 
@@ -72,19 +109,34 @@ impl Calls {
         self.count += 1;
         // Replies to an earlier incarnation can still arrive.
         let number = (cx.incarnation >> 16) + self.count;
-        if let Op::Write { id, .. } = &mut op {
+        let mut step = Step::Operation;
+        if let Op::Write { slot, key, id, change } = &mut op {
             // Each writer has one write per slot in progress.
             let writer = cx.incarnation ^ u64::from(caller == Caller::Legacy);
             (id.writer, id.number) = (writer, self.count);
+            if caller == Caller::Client
+                && change.needs_value()
+                && !self.seen.has_value(*slot)
+                && !key.as_deref().is_some_and(Signed::is_key)
+            {
+                step = Step::Check;
+            }
         }
         let call = Call {
             caller,
             op,
             deadline: cx.now + timeout,
+            extension: Duration::ZERO,
+            max_extension: timeout.saturating_mul(MAX_EXTENSION),
+            step,
+            state: State::Queued,
+            since: cx.now,
             moved_to: None,
-            is_sent: false,
+            detour: None,
+            attempts: 0,
             timeouts: 0,
             rejections: 0,
+            is_moving: false,
             is_uncertain: false,
             failure: Unavailable::NoReply,
         };
@@ -100,17 +152,35 @@ impl Calls {
         peers: &Peers,
     ) -> Option<(Request, Option<NodeId>)> {
         let number = std::iter::from_fn(|| self.unsent.pop_front())
-            .find(|it| self.calls.contains_key(it))?;
+            .find(|it| self.calls.get(it).is_some_and(|call| call.state == State::Queued))?;
         let call = self.calls.get_mut(&number)?;
-        call.is_sent = true;
+        (call.state, call.since) = (State::Sent(None), cx.now);
         // A node on the usual route may drop requests although it answers pings.
         let is_detour = call.caller == Caller::Locator
-            || call.timeouts >= 3 && (call.timeouts + call.rejections) % 2 == 1;
-        let first = is_detour.then(|| peers.members().choose(cx.rng)).flatten();
+            || call.timeouts >= DETOUR_AFTER && (call.timeouts + call.rejections) % 2 == 1;
+        let detour = call.detour.take();
+        let first = is_detour.then(|| detour.or_else(|| peers.members().choose(cx.rng))).flatten();
+        let op = match (call.step, &call.op) {
+            (Step::Check, Op::Write { slot, key, .. }) => {
+                Op::Check { slot: *slot, key: key.clone() }
+            }
+            (Step::Inquiry, op) => Op::Inquire { point: op.point(), attempt: call.attempts },
+            (_, op) => {
+                call.attempts += 1;
+                op.clone()
+            }
+        };
         let route = Route { number, is_retry: call.timeouts > 0, hops: vec![cx.id] };
-        let request = Request { route, to: call.moved_to, op: call.op.clone() };
-        self.retry_after(cx, number, REPLY_TIMEOUT);
+        let request = Request { route, to: call.moved_to, op };
+        self.wake_after(cx, number, LATE);
         Some((request, first))
+    }
+
+    /// The last request of a call has left through this peer.
+    pub(crate) fn on_sent(&mut self, number: u64, peer: NodeId) {
+        if let Some(call) = self.calls.get_mut(&number) {
+            call.state = State::Sent(Some(peer));
+        }
     }
 
     pub(crate) fn has_unsent(&self) -> bool {
@@ -125,14 +195,37 @@ impl Calls {
         let number = reply.route.number;
         let Some(call) = self.calls.get_mut(&number) else { return };
         match (&reply.answer, &mut call.op) {
-            (Answer::Moved { to }, _) if call.moved_to.is_none() => {
-                call.moved_to = Some(*to);
-                self.unsent.push_back(number);
-            }
-            (Answer::NotReady | Answer::Moved { .. }, _) => {
+            (Answer::Moved { to }, _) if call.moved_to.is_none() => call.moved_to = Some(*to),
+            (Answer::NotReady | Answer::Moved { .. }, op) => {
                 // An owner that loses its lease also answers this to writes that it has executed.
                 call.is_uncertain = true;
-                self.on_rejected(cx, number, Unavailable::NotReady);
+                let is_remote = reply.route.hops.len() > 1;
+                if call.step != Step::Check {
+                    let inquires = is_remote && op.weight() >= LARGE && op.has_payload();
+                    call.step = if inquires { Step::Inquiry } else { Step::Operation };
+                }
+                return self.on_rejected(cx, number, Unavailable::NotReady);
+            }
+            (Answer::Pending { is_moving }, _) => {
+                (call.is_moving, call.timeouts) = (*is_moving, call.timeouts.min(1));
+                return;
+            }
+            (Answer::Missing { attempt }, _) => {
+                if call.step != Step::Inquiry || *attempt != call.attempts {
+                    return;
+                }
+                (call.step, call.is_uncertain) = (Step::Operation, true);
+                call.detour = reply.route.hops.get(1).copied();
+            }
+            (Answer::Checked { .. }, _) if call.step != Step::Check => return,
+            (Answer::Checked { has_value: true }, _) => {
+                (call.step, call.is_uncertain) = (Step::Operation, false);
+            }
+            (Answer::Checked { has_value: false }, _) => {
+                let version = Version::default();
+                let answer =
+                    Answer::Written { is_applied: false, version, replicas: 0, value: None };
+                return self.complete(number, Ok(Reply { answer, ..reply }));
             }
             (Answer::Counter { rejected, counter }, Op::Write { id, .. }) => {
                 if *rejected != id.after {
@@ -141,42 +234,74 @@ impl Calls {
                 if id.after.is_some() && call.is_uncertain || cx.now >= call.deadline {
                     return self.complete(number, Err(Unavailable::Contended));
                 }
-                (id.after, call.is_uncertain) = (Some(*counter), false);
-                self.unsent.push_back(number);
+                (id.after, call.is_uncertain, call.step) = (Some(*counter), false, Step::Operation);
             }
+            (Answer::Forgotten, _) => return self.complete(number, Err(Unavailable::Forgotten)),
             // The caller decodes the value, which takes many times its size.
             (Answer::Value { value } | Answer::Written { value: Some(value), .. }, _)
                 if value.len() > cx.config.max_value.max(cx.limits().items as usize) =>
             {
-                self.complete(number, Err(Unavailable::InvalidReply))
+                return self.complete(number, Err(Unavailable::InvalidReply));
             }
-            _ => self.complete(number, Ok(reply)),
+            (answer, op) => {
+                self.seen.note(op, answer);
+                return self.complete(number, Ok(reply));
+            }
         }
+        call.state = State::Queued;
+        self.unsent.push_back(number);
     }
 
     /// An attempt has failed at once. The next one follows after a pause that doubles.
     pub(crate) fn on_rejected(&mut self, cx: &mut Cx<'_>, number: u64, failure: Unavailable) {
-        let Some(call) = self.calls.get_mut(&number).filter(|call| call.is_sent) else { return };
+        let call = self.calls.get_mut(&number);
+        let Some(call) = call.filter(|call| matches!(call.state, State::Sent(_))) else { return };
         // No user waits for the others.
         let doublings = if matches!(call.caller, Caller::Client | Caller::Legacy) { 0 } else { 4 };
         let pause = FIRST_PAUSE * (1 << (call.rejections + doublings).min(6 + doublings / 2));
-        (call.failure, call.is_sent, call.moved_to) = (failure, false, None);
+        if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
+            (call.step, call.is_uncertain) = (Step::Operation, true);
+        }
+        (call.failure, call.moved_to, call.is_moving) = (failure, None, false);
+        (call.state, call.since) = (State::Paused, cx.now);
         call.rejections += 1;
-        self.retry_after(cx, number, pause);
+        self.wake_after(cx, number, pause);
     }
 
-    pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>) {
+    /// Takes another route for the requests whose first hop has failed.
+    pub(crate) fn on_peers_changed(&mut self, cx: &mut Cx<'_>, peers: &Peers) {
+        for (number, call) in &mut self.calls {
+            if matches!(call.state, State::Sent(Some(hop)) if peers.reach(hop) != Reach::Live) {
+                call.on_timeout();
+                cx.counts.retried += 1;
+                self.unsent.push_back(*number);
+            }
+        }
+    }
+
+    pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         while let Some(number) = self.retries.pop_due(cx.now) {
             let Some(call) = self.calls.get_mut(&number) else { continue };
+            let waited = cx.now.since(call.since);
+            let is_early = matches!(call.state, State::Sent(_)) && waited < REPLY_TIMEOUT;
+            if (!is_early || cx.now >= call.deadline) && mem::take(&mut call.is_moving) {
+                let extension = waited.min(call.max_extension.saturating_sub(call.extension));
+                call.extension += extension;
+                call.deadline = call.deadline + extension;
+            }
             if cx.now >= call.deadline || cx.mesh.check_id().is_err() {
                 let failure = call.failure;
                 self.complete(number, Err(failure));
                 continue;
             }
-            if call.is_sent {
-                (call.failure, call.is_uncertain, call.moved_to) =
-                    (Unavailable::NoReply, true, None);
-                call.timeouts += 1;
+            match call.state {
+                State::Sent(hop) if is_early => {
+                    hop.into_iter().for_each(|hop| peers.expect_reply(cx, hop));
+                    self.wake_after(cx, number, REPLY_TIMEOUT.saturating_sub(waited));
+                    continue;
+                }
+                State::Sent(_) => call.on_timeout(),
+                State::Paused | State::Queued => call.state = State::Queued,
             }
             cx.counts.retried += 1;
             self.unsent.push_back(number);
@@ -186,7 +311,7 @@ impl Calls {
         }
     }
 
-    fn retry_after(&mut self, cx: &mut Cx<'_>, number: u64, pause: Duration) {
+    fn wake_after(&mut self, cx: &mut Cx<'_>, number: u64, pause: Duration) {
         let Some(call) = self.calls.get(&number) else { return };
         let at = call.deadline.min(cx.now + pause);
         self.retries.set(number, Some(at));
@@ -195,11 +320,27 @@ impl Calls {
 
     fn complete(&mut self, number: u64, result: Result<Reply, Unavailable>) {
         self.retries.set(number, None);
-        if let Some(Call { caller, op, deadline, .. }) = self.calls.remove(&number) {
-            self.completed.push_back(Completed { caller, number, op, deadline, result });
+        if let Some(Call { caller, op, deadline, extension, .. }) = self.calls.remove(&number) {
+            self.completed.push_back(Completed { caller, number, op, deadline, extension, result });
         }
     }
 }
 
+impl Call {
+    fn on_timeout(&mut self) {
+        (self.failure, self.moved_to, self.state) = (Unavailable::NoReply, None, State::Queued);
+        self.timeouts += 1;
+        if self.step == Step::Operation && self.op.has_payload() {
+            self.step = Step::Inquiry;
+        }
+    }
+}
+
+/// From when the first hop has to show that it is alive.
+const LATE: Duration = Duration::from_millis(250);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
+/// In timeouts.
+const DETOUR_AFTER: u32 = 3;
+/// In multiples of the timeout of a call.
+const MAX_EXTENSION: u32 = 30;

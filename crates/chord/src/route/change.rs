@@ -7,6 +7,11 @@ use rs2p_wire::{Limits, RawValue, Value, text_bytes, write_values};
 use super::message::Change;
 
 impl Change {
+    /// Whether it fails on an absent key.
+    pub(super) fn needs_value(&self) -> bool {
+        matches!(self, Self::Delete | Self::Swap { expected: Some(_), .. })
+    }
+
     /// Changes a value. Returns `false`, and leaves it, if the condition of the change does not hold.
     pub(crate) fn apply(&self, held: &mut Option<RawValue>, limits: &Limits) -> bool {
         let canonical =

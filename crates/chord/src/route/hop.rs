@@ -40,16 +40,18 @@ pub(crate) fn next_hop(me: NodeId, member: &Member, peers: &Peers, request: &Req
 
 /// Sends a request to a peer. Returns `false` if the link has no room for it.
 pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &Request) -> bool {
-    // The first attempt may still be in the queue. Copies of many records would congest a slow link.
-    // Writers offer single records without an epoch, and wait for them.
-    let is_bulk = request.route.is_retry
-        && matches!(&request.op, Op::Offer { record, .. } if record.version.epoch > 0);
-    let has_room = cx.has_room(to) && !(is_bulk && cx.queued(to) >= BACKLOG);
+    let is_relayed = request.route.hops.len() > 1;
+    // An inquiry has to follow its request, and a relayed request has cost a transfer already.
+    let has_room = if is_relayed || matches!(request.op, Op::Inquire { .. }) {
+        cx.mesh.link_to(to).is_some() && cx.queued(to) < MAX_QUEUED
+    } else {
+        cx.has_room(to)
+    };
     if request.route.is_retry || !has_room {
         peers.expect_reply(cx, to);
     }
     if has_room {
-        cx.counts.routed += u64::from(request.route.hops.len() > 1);
+        cx.counts.routed += u64::from(is_relayed);
         cx.send(to, REQUEST, request);
     }
     has_room
@@ -70,5 +72,5 @@ pub(crate) fn send_reply(cx: &mut Cx<'_>, peers: &mut Peers, reply: &Reply) {
     cx.send(to, REPLY, reply);
 }
 
-/// Bytes in a send queue from which records are not repeated.
-const BACKLOG: usize = 16 << 10;
+/// Bytes in a send queue from which a relay rejects requests.
+const MAX_QUEUED: usize = 2 << 20;

@@ -87,6 +87,17 @@ pub(crate) enum Op {
         point: NodeId,
         epoch: u64,
     },
+    /// Follows the `attempt` of a late request, with its number and on its route.
+    Inquire {
+        point: NodeId,
+        attempt: u64,
+    },
+    /// Precedes a write that fails on an absent key. A write that has been sent has to be remembered,
+    /// or a late copy of it could succeed; after this read, it is not sent.
+    Check {
+        slot: Slot,
+        key: Option<Bytes>,
+    },
 }
 
 /// What a write does.
@@ -154,18 +165,45 @@ pub(crate) enum Answer {
     Superseded {
         end: NodeId,
     },
+    /// Answers an inquiry: the answer will follow. With `is_moving`, it waits for a slow link.
+    Pending {
+        is_moving: bool,
+    },
+    /// Answers an inquiry: the attempt has not arrived, or its answer was sent before this one.
+    Missing {
+        attempt: u64,
+    },
+    Checked {
+        has_value: bool,
+    },
+    /// An earlier attempt of the write was executed, but its result is no longer known.
+    Forgotten,
 }
 
 impl Op {
+    /// Whether it or its answer can be large.
+    pub(super) fn has_payload(&self) -> bool {
+        matches!(
+            self,
+            Self::Get { .. }
+                | Self::Write { .. }
+                | Self::List { .. }
+                | Self::Offer { .. }
+                | Self::Fetch { .. }
+        )
+    }
+
     /// The point whose owner executes it.
     pub(crate) fn point(&self) -> NodeId {
         match self {
             Self::Find { point, .. }
             | Self::Adopt { point, .. }
+            | Self::Inquire { point, .. }
             | Self::Supersede { point, .. }
             | Self::List { from: point } => *point,
             Self::Get { slot, .. }
             | Self::Write { slot, .. }
+            | Self::Check { slot, .. }
             | Self::Offer { slot, .. }
             | Self::Flush { slot, .. }
             | Self::Fetch { slot } => slot.point(),
@@ -198,6 +236,8 @@ wire_enum!(Op {
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
+    28 => Inquire { point, attempt },
+    29 => Check { slot, key },
 });
 wire_enum!(Change {
     0 => Set { value },
@@ -218,6 +258,10 @@ wire_enum!(Answer {
     9 => Accepted { is_replica },
     10 => Record { record },
     12 => Superseded { end },
+    28 => Pending { is_moving },
+    29 => Missing { attempt },
+    34 => Checked { has_value },
+    35 => Forgotten {},
 });
 wire_enum!(Refusal {
     0 => Full {},

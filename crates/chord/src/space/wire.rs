@@ -14,21 +14,39 @@ pub(crate) trait Wire: Sized {
 
     /// `None` if the element is malformed.
     fn read(element: Element<'_>) -> Option<Self>;
+
+    /// Roughly the length of the encoding.
+    fn weight(&self) -> usize {
+        12
+    }
 }
 
-/// Implements [`Wire`] for a struct with these fields.
+/// Implements [`Wire`] for a struct with these fields. Those after a semicolon can be missing, as in
+/// records of an earlier format, and then have their default.
 macro_rules! wire_struct {
-    ($name:ident { $($field:ident),* }) => {
+    ($name:ident { $($field:ident),* $(; $($added:ident),*)? }) => {
         impl $crate::space::Wire for $name {
             fn write(&self, writer: &mut rs2p_wire::MessageWriter) {
-                writer.array([$(stringify!($field)),*].len(), |writer| {
+                let names = [$(stringify!($field),)* $($(stringify!($added),)*)?];
+                writer.array(names.len(), |writer| {
                     $($crate::space::Wire::write(&self.$field, writer);)*
+                    $($($crate::space::Wire::write(&self.$added, writer);)*)?
                 });
+            }
+
+            fn weight(&self) -> usize {
+                1 $(+ $crate::space::Wire::weight(&self.$field))* $($(+ $crate::space::Wire::weight(&self.$added))*)?
             }
 
             fn read(element: rs2p_wire::Element<'_>) -> Option<Self> {
                 let mut fields = element.as_array()?;
-                Some(Self { $($field: $crate::space::Wire::read(fields.next()?)?),* })
+                Some(Self {
+                    $($field: $crate::space::Wire::read(fields.next()?)?,)*
+                    $($($added: match fields.next() {
+                        Some(field) => $crate::space::Wire::read(field)?,
+                        None => Default::default(),
+                    },)*)?
+                })
             }
         }
     };
@@ -47,6 +65,12 @@ macro_rules! wire_enum {
                             $($crate::space::Wire::write($field, writer);)*
                         })
                     })*
+                }
+            }
+
+            fn weight(&self) -> usize {
+                match self {
+                    $(Self::$variant { $($field),* } => 2 $(+ $crate::space::Wire::weight($field))*,)*
                 }
             }
 
@@ -92,6 +116,10 @@ impl Wire for Bytes {
     fn read(element: Element<'_>) -> Option<Self> {
         element.text_bytes().map(Self::copy_from_slice)
     }
+
+    fn weight(&self) -> usize {
+        self.len()
+    }
 }
 
 /// A value travels as binary, so that the nesting of a message does not count against its own.
@@ -103,6 +131,10 @@ impl Wire for RawValue {
     fn read(element: Element<'_>) -> Option<Self> {
         Self::from_bytes(element.text_bytes()?, &UNLIMITED).ok()
     }
+
+    fn weight(&self) -> usize {
+        self.len()
+    }
 }
 
 impl Wire for NodeId {
@@ -112,6 +144,10 @@ impl Wire for NodeId {
 
     fn read(element: Element<'_>) -> Option<Self> {
         Some(Self::from_bytes(element.text_bytes()?.try_into().ok()?))
+    }
+
+    fn weight(&self) -> usize {
+        Self::BYTES
     }
 }
 
@@ -136,6 +172,10 @@ impl<T: Wire> Wire for Option<T> {
     fn read(element: Element<'_>) -> Option<Self> {
         if let Element::Nil = element { Some(None) } else { T::read(element).map(Some) }
     }
+
+    fn weight(&self) -> usize {
+        self.as_ref().map_or(1, T::weight)
+    }
 }
 
 impl<T: Wire> Wire for Vec<T> {
@@ -151,6 +191,10 @@ impl<T: Wire> Wire for Vec<T> {
         }
         Some(items)
     }
+
+    fn weight(&self) -> usize {
+        self.iter().map(T::weight).sum()
+    }
 }
 
 impl<A: Wire, B: Wire> Wire for (A, B) {
@@ -164,6 +208,10 @@ impl<A: Wire, B: Wire> Wire for (A, B) {
     fn read(element: Element<'_>) -> Option<Self> {
         let [first, second] = element.as_array_of()?;
         Some((A::read(first)?, B::read(second)?))
+    }
+
+    fn weight(&self) -> usize {
+        self.0.weight() + self.1.weight()
     }
 }
 

@@ -10,6 +10,7 @@
 use rs2p_wire::{Element, MessageWriter};
 use smallvec::SmallVec;
 
+use super::record::Version;
 use super::wire::{Wire, wire_struct};
 
 /// Identifies a write in all its attempts.
@@ -24,14 +25,36 @@ pub(crate) struct WriteId {
 
 /// The first writers of a record, followed by the latest, from the least recent on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Writers(SmallVec<[LastWrite; 1]>);
+pub(crate) struct Writers(SmallVec<[Execution; 1]>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct LastWrite {
+/// The last write of a writer, and its result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Execution {
     writer: u64,
     number: u64,
     counter: u64,
-    is_applied: bool,
+    /// Whether its condition held.
+    pub(crate) is_applied: bool,
+    epoch: u64,
+    /// Whether its answer has the value that the record had afterwards.
+    pub(crate) returns_value: bool,
+}
+
+impl Execution {
+    pub(crate) fn new(
+        id: WriteId,
+        version: Version,
+        is_applied: bool,
+        returns_value: bool,
+    ) -> Self {
+        let (WriteId { writer, number, .. }, Version { epoch, counter }) = (id, version);
+        Self { writer, number, counter, is_applied, epoch, returns_value }
+    }
+
+    /// The version that it gave the record.
+    pub(crate) fn version(&self) -> Version {
+        Version { epoch: self.epoch, counter: self.counter }
+    }
 }
 
 /// What a record remembers of a write.
@@ -39,8 +62,9 @@ struct LastWrite {
 pub(crate) enum Lookup {
     /// The write has not been executed.
     New,
-    /// It has been executed, and its condition held or not.
-    Executed { is_applied: bool },
+    Executed(Execution),
+    /// Its writer has continued with a later write.
+    Outdated,
     /// It needs a more recent [`WriteId::after`].
     Unknown,
 }
@@ -54,9 +78,8 @@ impl Writers {
         let is_remembered_since =
             |after| self.0.len() < Self::MAX || self.0[Self::PERMANENT].counter <= after;
         match (self.0.get(index), id.after) {
-            (Some(last), _) if id.number <= last.number => {
-                Lookup::Executed { is_applied: last.is_applied }
-            }
+            (Some(last), _) if id.number == last.number => Lookup::Executed(*last),
+            (Some(last), _) if id.number < last.number => Lookup::Outdated,
             _ if index < Self::PERMANENT => Lookup::New,
             (Some(_), Some(_)) => Lookup::New,
             (None, Some(after)) if is_remembered_since(after) => Lookup::New,
@@ -64,10 +87,13 @@ impl Writers {
         }
     }
 
-    /// Remembers a write that gave the record this counter.
-    pub(crate) fn insert(&mut self, id: WriteId, counter: u64, is_applied: bool) {
-        let last = LastWrite { writer: id.writer, number: id.number, counter, is_applied };
-        let index = self.index_of(id.writer);
+    /// The write that gave the record this counter.
+    pub(crate) fn latest(&self, counter: u64) -> Option<Execution> {
+        self.0.iter().find(|last| last.counter == counter).copied()
+    }
+
+    pub(crate) fn insert(&mut self, last: Execution) {
+        let index = self.index_of(last.writer);
         if index < self.0.len().min(Self::PERMANENT) {
             self.0[index] = last;
             return;
@@ -105,14 +131,14 @@ impl Wire for Writers {
         let items = element.as_array().filter(|items| items.len() <= Self::MAX)?;
         let mut writers = SmallVec::with_capacity(items.len());
         for item in items {
-            writers.push(LastWrite::read(item)?);
+            writers.push(Execution::read(item)?);
         }
         Some(Self(writers))
     }
 }
 
 wire_struct!(WriteId { writer, number, after });
-wire_struct!(LastWrite { writer, number, counter, is_applied });
+wire_struct!(Execution { writer, number, counter, is_applied; epoch, returns_value });
 
 #[cfg(test)]
 mod tests {
@@ -134,7 +160,8 @@ mod tests {
                     attempts.push(id);
                 }
                 prop_assert_eq!(writers.lookup(id), Lookup::New);
-                writers.insert(id, counter + 1, true);
+                let version = Version { epoch: 1, counter: counter + 1 };
+                writers.insert(Execution::new(id, version, true, false));
                 prop_assert!(writers.0.len() <= Writers::MAX);
                 prop_assert!(attempts.iter().all(|id| writers.lookup(*id) != Lookup::New));
             }

@@ -152,9 +152,9 @@ fn a_client_repeats_a_write_unchanged_and_reports_an_unknown_outcome() {
     let second = bench.requests(owner, 2).remove(0);
     assert_eq!(second[2][3][2], 7.into());
     bench.reply(owner, &second, list![3]);
-    bench.run_for(Duration::from_millis(1_100));
+    bench.run_for(Duration::from_millis(100));
     let repeated = bench.requests(owner, 2);
-    assert!(repeated.len() == 2 && repeated.iter().all(|it| it[2] == second[2]), "{repeated:?}");
+    assert!(repeated.len() == 1 && repeated.iter().all(|it| it[2] == second[2]), "{repeated:?}");
     bench.reply(owner, &second, list![6, 7, 40]);
     let error = bench.write_of(write).unwrap().unwrap_err();
     assert!(matches!(error, WriteError::NotAcknowledged { reason: Unavailable::Contended, .. }));

@@ -20,6 +20,8 @@ mod operations;
 mod paged;
 mod partitions;
 mod releases;
+mod repeats;
+mod rounds;
 mod sequences;
 mod signed;
 mod stale_reads;

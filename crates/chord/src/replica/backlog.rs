@@ -1,0 +1,288 @@
+//! The rounds that some replica of a range still lacks, and their way to each replica.
+//!
+//! A round is sent once per link. A replica that does not acknowledge it is *polled*: it answers
+//! after the rounds that it has received, so those that remain unacknowledged were dropped.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use rs2p_base::{LinkId, NodeId, Time};
+
+use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
+use crate::context::{Cx, Timer};
+use crate::space::Lease;
+
+/// Sets of replicas have one bit for each, in the order of the group.
+#[derive(Debug)]
+pub(super) struct Backlog {
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    /// The numbers of the first entry and of the first incomplete round.
+    first: u64,
+    incomplete: u64,
+    /// The number of the next round at the last heartbeat.
+    checkpoint: u64,
+    /// See [`Batch::after`].
+    after: u64,
+    feeds: Vec<Feed>,
+    /// The replicas that receive a round at once. The others receive several rounds together.
+    preferred: u8,
+    polls: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    batch: Batch,
+    bytes: usize,
+    added: Time,
+    lacking: u8,
+}
+
+/// What the owner knows about one replica.
+#[derive(Debug)]
+struct Feed {
+    id: NodeId,
+    link: Option<LinkId>,
+    /// The first round that has not been sent on this link.
+    next: u64,
+    /// The number of the unanswered poll, and `next` at its time.
+    poll: Option<(u64, u64)>,
+    /// The first round that the replica lacks, and for how many ticks that has been so.
+    oldest: Option<u64>,
+    waited: u32,
+    /// Ticks since its last acknowledgement, while it lacks a round.
+    silent: u32,
+    /// Whether it has had a round since the last heartbeat.
+    is_renewed: bool,
+    has_answered: bool,
+    /// Whether it lacks records that are in no entry.
+    has_gap: bool,
+}
+
+impl Backlog {
+    pub(super) fn new(replicas: impl Iterator<Item = NodeId>) -> Self {
+        Self {
+            entries: VecDeque::new(),
+            bytes: 0,
+            first: 0,
+            incomplete: 0,
+            checkpoint: 0,
+            after: 0,
+            feeds: replicas.map(Feed::new).collect(),
+            preferred: u8::MAX,
+            polls: 0,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) fn contains(&self, number: u64) -> bool {
+        (self.first..self.end()).contains(&number)
+    }
+
+    /// The replicas that lack records which are in no entry.
+    pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
+        self.feeds.iter().filter(|feed| feed.has_gap).map(|feed| feed.id)
+    }
+
+    /// Whether another round may be added. A replica that keeps answering slows the owner down before
+    /// it would lose rounds; a silent one does not.
+    pub(super) fn has_room(&self) -> bool {
+        let lacking = self.entries.front().map_or(0, |entry| entry.lacking);
+        let is_catching_up = |(index, feed): (usize, &Feed)| {
+            lacking & 1 << index != 0 && feed.silent < LATE && !feed.has_gap
+        };
+        self.bytes < MAX_BYTES / 2 || !self.feeds.iter().enumerate().any(is_catching_up)
+    }
+
+    /// Adds the next round, which has so many bytes of keys and values.
+    pub(super) fn push(&mut self, now: Time, mut batch: Batch, bytes: usize) {
+        batch.after = self.after;
+        if !batch.is_empty() {
+            self.after = self.end() + 1;
+        }
+        let bytes = bytes + ITEM_BYTES * (1 + batch.records.len() + batch.purged.len());
+        let lacking = (0..self.feeds.len()).fold(0, |all, index| all | 1 << index);
+        self.bytes += bytes;
+        self.entries.push_back(Entry { batch, bytes, added: now, lacking });
+    }
+
+    /// Sends each replica the rounds that are due, as far as its link has room.
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, lease: &Lease) {
+        if self.entries.is_empty() {
+            return;
+        }
+        for (index, feed) in self.feeds.iter_mut().enumerate() {
+            let is_local = feed.id == cx.id;
+            if !is_local && !feed.follow_link(cx) {
+                continue;
+            }
+            feed.next = feed.next.max(self.first);
+            let mut is_due = is_local || self.preferred & 1 << index != 0 || !feed.is_renewed;
+            while let Some(entry) = self.entries.get((feed.next - self.first) as usize) {
+                if entry.lacking & 1 << index != 0 {
+                    let age = cx.now.since(entry.added);
+                    if !is_due && age < DELAY {
+                        cx.wake(Timer::Rounds, DELAY.saturating_sub(age));
+                        break;
+                    }
+                    if cx.queued(feed.id) >= MAX_QUEUED {
+                        break;
+                    }
+                    let (number, end, epoch) = (feed.next, lease.range.to, lease.epoch);
+                    let batch = entry.batch.clone();
+                    let message = ReplicaMessage::Replicate { number, end, epoch, batch };
+                    if is_local {
+                        out.push_back((feed.id, message));
+                    } else {
+                        cx.send(feed.id, REPLICA, &message);
+                    }
+                    (is_due, feed.is_renewed) = (true, true);
+                }
+                feed.next += 1;
+            }
+        }
+    }
+
+    /// A replica has acknowledged a round. Unless it `has_stored` it, it needs the round again.
+    pub(super) fn on_ack(&mut self, index: usize, number: u64, has_stored: bool) {
+        if let Some(entry) = self.entry(number).filter(|_| has_stored) {
+            entry.lacking &= !(1 << index);
+        }
+        self.trim();
+        let feed = &mut self.feeds[index];
+        (feed.has_answered, feed.silent) = (true, 0);
+    }
+
+    /// The next round is complete, and these replicas have received it.
+    pub(super) fn on_complete(&mut self, received: u8) {
+        let number = self.incomplete;
+        let feeds = self.feeds.iter().enumerate();
+        let sent = feeds.fold(0, |all, (index, feed)| all | u8::from(feed.next > number) << index);
+        if let Some(entry) = self.entry(number) {
+            // A renewal has served its purpose.
+            entry.lacking &= !received & if entry.batch.is_empty() { sent } else { u8::MAX };
+        }
+        self.incomplete += 1;
+        self.trim();
+    }
+
+    pub(super) fn prefer(&mut self, replicas: u8) {
+        self.preferred = replicas;
+    }
+
+    pub(super) fn on_polled(&mut self, from: NodeId, number: u64) {
+        let Some(index) = self.feeds.iter().position(|feed| feed.id == from) else { return };
+        let feed = &mut self.feeds[index];
+        if let Some((_, next)) = feed.poll.take_if(|(poll, _)| *poll == number)
+            && (self.first..next).zip(&self.entries).any(|(_, it)| it.lacking & 1 << index != 0)
+        {
+            feed.next = self.first;
+        }
+    }
+
+    /// Polls the replicas that are late. Returns them, each with the ticks for which it has lacked
+    /// the same complete round. Time does not count while a large message `is_moving` to a replica.
+    pub(super) fn on_tick(
+        &mut self,
+        out: &mut Outbox,
+        epoch: u64,
+        is_moving: impl Fn(NodeId) -> bool,
+    ) -> Vec<(NodeId, u32)> {
+        let mut late = Vec::new();
+        for (index, feed) in self.feeds.iter_mut().enumerate() {
+            let position = self.entries.iter().position(|it| it.lacking & 1 << index != 0);
+            let oldest = position.map(|position| self.first + position as u64);
+            feed.silent = if oldest.is_some() { feed.silent.saturating_add(1) } else { 0 };
+            if oldest != feed.oldest {
+                (feed.oldest, feed.waited) = (oldest, 0);
+            }
+            let Some(oldest) = oldest else { continue };
+            if feed.waited < LATE || !is_moving(feed.id) {
+                feed.waited = feed.waited.saturating_add(1);
+                // A replica that rejects a round receives it again after each poll.
+                let is_due =
+                    feed.waited.is_power_of_two() || feed.waited.is_multiple_of(POLL_EVERY);
+                if feed.waited >= LATE && is_due {
+                    self.polls += 1;
+                    let (number, _) = *feed.poll.get_or_insert((self.polls, feed.next));
+                    out.push_back((feed.id, ReplicaMessage::Poll { number, epoch }));
+                }
+            }
+            if feed.waited.max(feed.silent) >= LATE {
+                late.push((feed.id, if oldest < self.incomplete { feed.waited } else { 0 }));
+            }
+        }
+        late
+    }
+
+    /// Makes the next round go to all replicas at once. Returns whether they all have every record
+    /// from before the previous heartbeat.
+    pub(super) fn on_heartbeat(&mut self) -> bool {
+        let end = self.end();
+        self.feeds.iter_mut().for_each(|feed| feed.is_renewed = false);
+        std::mem::replace(&mut self.checkpoint, end) <= self.first
+            && self.feeds.iter().all(|feed| feed.has_answered && !feed.has_gap)
+    }
+
+    fn end(&self) -> u64 {
+        self.first + self.entries.len() as u64
+    }
+
+    fn entry(&mut self, number: u64) -> Option<&mut Entry> {
+        self.entries.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
+    }
+
+    /// Drops the complete rounds that all replicas have, or that exceed the limit.
+    fn trim(&mut self) {
+        while self.first < self.incomplete
+            && let Some(entry) =
+                self.entries.pop_front_if(|it| it.lacking == 0 || self.bytes > MAX_BYTES)
+        {
+            self.first += 1;
+            self.bytes -= entry.bytes;
+            for (index, feed) in self.feeds.iter_mut().enumerate() {
+                feed.has_gap |= entry.lacking & 1 << index != 0;
+            }
+        }
+    }
+}
+
+impl Feed {
+    fn new(id: NodeId) -> Self {
+        Self {
+            id,
+            link: None,
+            next: 0,
+            poll: None,
+            oldest: None,
+            waited: 0,
+            silent: 0,
+            is_renewed: false,
+            has_answered: false,
+            has_gap: false,
+        }
+    }
+
+    /// Begins again if the link has changed. Returns whether there is one.
+    fn follow_link(&mut self, cx: &Cx<'_>) -> bool {
+        let link = cx.mesh.link_to(self.id);
+        if link != self.link {
+            (self.link, self.next, self.poll) = (link, 0, None);
+        }
+        link.is_some()
+    }
+}
+
+const MAX_BYTES: usize = 16 << 20;
+/// The memory of a record or a round, besides keys and values.
+const ITEM_BYTES: usize = 256;
+/// Bytes in the send queue of a link from which rounds wait here. Requests stop far earlier.
+const MAX_QUEUED: usize = 2 << 20;
+/// For how long rounds are collected for a replica that the majority does not need.
+const DELAY: Duration = Duration::from_millis(25);
+/// In ticks.
+const LATE: u32 = 2;
+const POLL_EVERY: u32 = 8;
