@@ -12,7 +12,7 @@ use rs2p_wire::{Message, SubFlag, Value};
 
 pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
-    for (seed, story) in (1..).zip([join, operations, lost_range]) {
+    for (seed, story) in (1..).zip([join, operations, lost_range, late_requests]) {
         let sim = Sim::new(seed, Network::default());
         story(&mut Net { sim, sent: sent.clone(), config: ChordConfig::default() });
     }
@@ -74,13 +74,27 @@ fn operations(net: &mut Net) {
     // The fifth writer of a key needs its counter.
     for number in 1..=5 {
         let client = net.add(id(number), false);
-        net.call(client, |client, cx| client.del(cx, "door")).unwrap();
+        net.call(client, |client, cx| client.set(cx, "door", &1.into())).unwrap();
     }
     net.sim.pause(member);
+    net.begin(ada, |ada, cx| ada.get(cx, "colour")).unwrap();
     net.call(bob, |bob, cx| bob.get(cx, "colour")).unwrap();
     net.sim.resume(member);
     net.sim.run_for(3 * SECOND);
     net.call(member, Chord::unjoin);
+}
+
+/// The client `ada` deletes an absent key, waits for a read, and writes a large value.
+fn late_requests(net: &mut Net) {
+    let bob = net.add("bob".parse().unwrap(), true);
+    let ada = net.add("ada".parse().unwrap(), false);
+    net.sim.run_for(5 * SECOND);
+    net.call(ada, |ada, cx| ada.del(cx, "colour")).unwrap();
+    net.sim.pause(bob);
+    net.begin(ada, |ada, cx| ada.get(cx, "colour")).unwrap();
+    net.sim.run_for(SECOND + SECOND / 5);
+    net.sim.resume(bob);
+    net.call(ada, |ada, cx| ada.set(cx, "colour", &"x".repeat(20_000).into())).unwrap();
 }
 
 /// The only replica of a range fails, and that of another one pauses.
