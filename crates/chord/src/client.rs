@@ -13,7 +13,7 @@ use rs2p_wire::RawValue;
 use self::copies::Copies;
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, TooManyOperations, Unavailable, WriteError};
-use crate::event::{Acknowledgement, ChordEvent, Path};
+use crate::event::{self, Acknowledgement, ChordEvent, Path};
 use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Reply};
 use crate::space::{Signed, Slot, Table, WriteId};
 
@@ -25,6 +25,8 @@ pub(crate) struct Client {
     /// attempts only if a client has one write per key in progress.
     queues: BTreeMap<Bytes, VecDeque<(Operation, Op)>>,
     explanations: BTreeMap<RequestId, Vec<Path>>,
+    /// The reads that end with an entry, and the expiries that their owners have reported.
+    entries: BTreeMap<RequestId, Option<Time>>,
     copies: Copies,
     count: usize,
 }
@@ -41,6 +43,7 @@ struct Operation {
 enum Kind {
     Get,
     List,
+    Count,
     Explain(Slot),
     Write(Bytes),
     /// Reads the value, and deletes it if it is still the same. So only one client obtains it, and
@@ -66,14 +69,33 @@ impl Client {
         Ok(self.run(cx, calls, operation, op))
     }
 
-    pub(crate) fn list(
+    pub(crate) fn entry(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &[u8],
+    ) -> Result<RequestId, ReadError> {
+        let request = self.get(cx, calls, key, cx.config.timeout)?;
+        self.entries.insert(request, None);
+        Ok(request)
+    }
+
+    /// Lists the keys with a prefix, or `counts` them.
+    pub(crate) fn scan(
         &mut self,
         cx: &mut Cx<'_>,
         calls: &mut Calls,
         from: NodeId,
+        prefix: &[u8],
+        counts: bool,
     ) -> Result<RequestId, ReadError> {
-        let operation = self.admit::<ReadError>(cx, Kind::List)?;
-        Ok(self.run(cx, calls, operation, Op::List { from }))
+        let op = match (prefix, counts) {
+            ([], false) => Op::List { from },
+            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts },
+        };
+        let operation =
+            self.admit::<ReadError>(cx, if counts { Kind::Count } else { Kind::List })?;
+        Ok(self.run(cx, calls, operation, op))
     }
 
     pub(crate) fn explain(
@@ -148,7 +170,14 @@ impl Client {
             },
             Err(duplicate) => duplicate.into(),
         };
-        let event = match (&operation.kind, call.result.map(|reply| reply.answer)) {
+        let answer = call.result.map(|reply| match reply.answer {
+            Answer::Expiring { value, expiry } => {
+                self.entries.entry(request).and_modify(|known| *known = expiry.time());
+                Answer::Value { value }
+            }
+            answer => answer,
+        });
+        let event = match (&operation.kind, answer) {
             (Kind::Get, Ok(Answer::Value { value })) => {
                 ChordEvent::Read { request, result: Ok(Some(value.to_value())) }
             }
@@ -160,6 +189,10 @@ impl Client {
                 ChordEvent::Listed { request, result: Ok((keys, next)) }
             }
             (Kind::List, other) => ChordEvent::Listed { request, result: Err(failed(other)) },
+            (Kind::Count, Ok(Answer::Counted { count, next })) => {
+                ChordEvent::Counted { request, result: Ok((count, next)) }
+            }
+            (Kind::Count, other) => ChordEvent::Counted { request, result: Err(failed(other)) },
             (
                 Kind::Pop(key),
                 Ok(
@@ -207,7 +240,14 @@ impl Client {
 
     fn finish(&mut self, cx: &mut Cx<'_>, event: Option<ChordEvent>) {
         self.count -= usize::from(event.is_some());
-        cx.events.extend(event);
+        cx.events.extend(event.map(|event| match event {
+            ChordEvent::Read { request, result } if self.entries.contains_key(&request) => {
+                let expiry = self.entries.remove(&request).flatten();
+                let result = result.map(|found| found.map(|value| event::Entry { value, expiry }));
+                ChordEvent::Entry { request, result }
+            }
+            event => event,
+        }));
     }
 
     fn on_path(&mut self, cx: &mut Cx<'_>, request: RequestId, slot: Slot, reply: Option<Reply>) {

@@ -53,6 +53,12 @@ pub(crate) enum Timer {
     Leave,
     /// Something that concerns legacy peers is due.
     Legacy,
+    /// An owner deletes the values that have expired.
+    Expiry,
+    /// A request for a lock takes its next step.
+    Locks,
+    /// An owner counts the leases of its locks.
+    Grants,
 }
 
 impl Cx<'_> {

@@ -1,10 +1,11 @@
 //! Events, and the results of operations.
 
 use bytes::Bytes;
-use rs2p_base::{NodeId, RequestId};
+use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::Value;
 
 use crate::error::{ReadError, WriteError};
+use crate::lock_state::LockState;
 use crate::space::{Position, Range, Table, Version};
 
 /// An event of a [`Chord`](crate::Chord).
@@ -44,6 +45,13 @@ pub enum ChordEvent {
         /// The value; `None` if the key is absent.
         result: Result<Option<Value>, ReadError>,
     },
+    /// A read of a value and its expiry has ended.
+    Entry {
+        /// The id of the operation.
+        request: RequestId,
+        /// `None` if the key is absent.
+        result: Result<Option<Entry>, ReadError>,
+    },
     /// A write has ended.
     Written {
         /// The id of the operation.
@@ -57,6 +65,20 @@ pub enum ChordEvent {
         request: RequestId,
         /// Keys, and the point from which to continue; `None` at the end of the ring.
         result: Result<(Vec<Bytes>, Option<NodeId>), ReadError>,
+    },
+    /// The number of keys in a part of the ring.
+    Counted {
+        /// The id of the operation.
+        request: RequestId,
+        /// The number, and the point from which to continue; `None` at the end of the ring.
+        result: Result<(u64, Option<NodeId>), ReadError>,
+    },
+    /// The state of a request for a lock has changed.
+    Lock {
+        /// The id of the request.
+        request: RequestId,
+        /// Its new state.
+        state: LockState,
     },
     /// The routes to a key's positions.
     Explained {
@@ -94,6 +116,16 @@ pub struct Acknowledgement<V = Option<Value>> {
     pub value: V,
 }
 
+/// A value, and when it expires.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The value.
+    pub value: Value,
+    /// The [network time](rs2p_mesh::Mesh::network_time) at which the owner deletes it.
+    pub expiry: Option<Time>,
+}
+
 /// The route to a key's position in one table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -114,6 +146,8 @@ impl ChordEvent {
             Self::Read { request, .. }
             | Self::Written { request, .. }
             | Self::Listed { request, .. }
+            | Self::Entry { request, .. }
+            | Self::Counted { request, .. }
             | Self::Place { request, .. }
             | Self::Explained { request, .. } => Some(*request),
             Self::Left { request, .. } => *request,
@@ -121,6 +155,7 @@ impl ChordEvent {
             | Self::Delete { .. }
             | Self::Joined
             | Self::Leased { .. }
+            | Self::Lock { .. }
             | Self::Unread
             | Self::Unsaved => None,
         }

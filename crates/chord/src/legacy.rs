@@ -25,6 +25,7 @@ mod reconciler;
 mod view;
 mod vote;
 
+use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::{PeerInfo, Received};
 
@@ -153,6 +154,13 @@ impl Legacy {
                 self.effects.push_back(Effect::Answer(route, self.keys.list(*from)));
                 true
             }
+            Op::Scan { from, prefix, counts } => {
+                let answer = self.keys.list(*from).scanned(prefix, *counts);
+                self.effects.push_back(Effect::Answer(route, answer));
+                true
+            }
+            // Legacy peers would keep the value for ever.
+            Op::Write { change: Change::SetExpiring { .. }, .. } => false,
             op => self.direct.start(cx, &mut self.links, route, op),
         }
     }
@@ -181,6 +189,13 @@ impl Legacy {
             }
         }
         Some(call)
+    }
+
+    /// This node has deleted a value that had expired.
+    pub(crate) fn on_expired(&mut self, cx: &mut Cx<'_>, key: &Bytes) {
+        if self.presence.is_present() {
+            self.keys.announce(cx, key, true);
+        }
     }
 
     /// A request of this module has ended. Each part recognises the numbers of its own.

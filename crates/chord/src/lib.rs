@@ -99,12 +99,16 @@ mod context;
 mod deprecated;
 mod error;
 mod event;
+mod expiries;
 mod legacy;
 mod limits;
+mod lock_state;
+mod locks;
 mod mirrors;
 #[cfg(feature = "plain")]
 mod net;
 mod node;
+mod options;
 mod replica;
 mod ring;
 mod route;
@@ -118,13 +122,15 @@ pub use deprecated::{Spot, Stretch};
 pub use error::{
     KeyTooLong, NotReachable, ReadError, Refusal, TooManyOperations, Unavailable, WriteError,
 };
-pub use event::{Acknowledgement, ChordEvent, Path};
+pub use event::{Acknowledgement, ChordEvent, Entry, Path};
+pub use lock_state::{LockError, LockState};
 #[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
     Items, Keys, Page, Values,
 };
 pub use node::{Chord, ChordNode};
+pub use options::WriteOptions;
 pub use ring::{Ring, Step, View, between};
 pub use space::{Contact, Lease, Position, Range, Signed, Table, distance};
 #[doc(hidden)]
@@ -147,8 +153,8 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
-    EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError, StartError,
-    Stopped, StreamConfig, Transport,
+    EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
+    StartError, Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};

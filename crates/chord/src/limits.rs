@@ -15,6 +15,12 @@ pub(crate) const FULL: PeerLimit = PeerLimit::new(
      Rust: `ChordConfig::max_records`, `ChordConfig::max_bytes`)",
 );
 
+pub(crate) const LOCKS: PeerLimit = PeerLimit::new(
+    "chord.locks",
+    "refused a request for a lock, because too many hold or wait for the locks of this node",
+    "let fewer callers wait at a time, or add members",
+);
+
 pub(crate) const KEYS: PeerLimit = PeerLimit::new(
     "chord.max_keys",
     "ignored an announced key, because this node remembers too many",

@@ -2,8 +2,10 @@
 
 mod bootstrap;
 mod builder;
+mod dictionary;
 #[cfg(feature = "net")]
 mod disk;
+mod lock;
 mod place;
 mod ready;
 mod socket;

@@ -8,6 +8,7 @@
 
 mod chord;
 mod lifecycle;
+mod locks;
 mod operations;
 mod records;
 mod view;
@@ -22,13 +23,15 @@ use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::error::Unavailable;
+use crate::expiries::Expiries;
 use crate::legacy::{Effect, Legacy};
+use crate::locks::{Grants, Requests};
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::replica::{REPLICA, Replica};
 use crate::ring::{Member, Neighbours, Peers, RING, Reach};
 use crate::route::{
-    self, Answer, Caller, Calls, Completed, Fingers, Locator, NextHop, Op, REPLY, REQUEST, Reply,
-    Request, Route,
+    self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
+    REQUEST, Reply, Request, Route,
 };
 use crate::space::Wire;
 
@@ -38,6 +41,9 @@ const CAPABILITY: Capability = Capability::new(2);
 struct Node {
     lifecycle: Lifecycle,
     client: Client,
+    locks: Requests,
+    grants: Grants,
+    expiries: Expiries,
     replica: Replica,
     mirrors: Mirrors,
     legacy: Legacy,
@@ -121,7 +127,16 @@ impl Node {
             (NextHop::Local, op) if self.mirrors.delays(cx, &mut self.calls, &self.replica, op) => {
                 self.answer(cx, request.route, Answer::NotReady);
             }
+            (NextHop::Local, Op::Lock { .. }) => {
+                let Request { route, op, .. } = request;
+                if let Some((route, op)) = self.grants.intercept(cx, &mut self.replica, route, op) {
+                    self.replica.serve(cx, &self.peers, route, op);
+                }
+            }
             (NextHop::Local, _) => {
+                if let Some(key) = Expiries::before(cx, &mut self.replica, &request.op) {
+                    self.legacy.on_expired(cx, &key);
+                }
                 let (legacy, _, view) = self.legacy();
                 if let Some((route, op)) = legacy.intercept(cx, view, request.route, request.op) {
                     self.replica.serve(cx, &self.peers, route, op);
@@ -160,7 +175,12 @@ impl Node {
 
     fn deliver(&mut self, cx: &mut Cx<'_>, reply: Reply) {
         if reply.route.hops.first() == Some(&cx.id) {
-            self.calls.on_reply(cx, reply);
+            match reply.answer {
+                Answer::Lock { answer: LockAnswer::Next { ticket } } => {
+                    self.locks.on_next(cx, &mut self.calls, ticket)
+                }
+                _ => self.calls.on_reply(cx, reply),
+            }
         } else {
             route::send_reply(cx, &mut self.peers, &reply);
         }
@@ -173,6 +193,9 @@ impl Node {
             self.fingers.add_shortcut(cx, &mut self.peers, reply);
         }
         match call.caller {
+            Caller::Client if matches!(call.op, Op::Lock { .. }) => {
+                self.locks.on_completed(cx, &mut self.calls, call)
+            }
             Caller::Client => {
                 if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
                     self.client.on_completed(cx, &mut self.calls, call);
@@ -189,7 +212,9 @@ impl Node {
     /// Passes the effects of each module to the next one, until there are none.
     fn flush(&mut self, cx: &mut Cx<'_>) {
         loop {
-            if let Some((route, answer)) = self.replica.poll_answer() {
+            if let Some((route, answer)) =
+                self.replica.poll_answer().or_else(|| self.grants.poll_answer())
+            {
                 self.answer(cx, route, answer);
             } else if let Some(call) = self.calls.poll_completed() {
                 self.on_completed(cx, call);
@@ -220,7 +245,8 @@ impl Node {
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
                     self.answer(cx, route, answer);
                 } else if !self.flush_legacy(cx) {
-                    return;
+                    self.grants.flush(cx, &self.replica);
+                    return self.expiries.flush(cx, &self.replica);
                 }
             }
         }
@@ -247,7 +273,15 @@ impl Node {
             Timer::Rounds => {}
             Timer::Leave => replica.hand_off(),
             Timer::Legacy => legacy.on_timer(cx),
+            Timer::Expiry => {
+                for key in self.expiries.on_timer(cx, replica) {
+                    legacy.on_expired(cx, &key);
+                }
+            }
+            Timer::Locks => self.locks.on_timer(cx, calls),
+            Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Heartbeat => {
+                self.expiries.on_heartbeat();
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
                 self.mirrors.on_heartbeat(cx, replica);

@@ -44,6 +44,7 @@ use self::parked::{Admission, Parked};
 use self::planner::Planner;
 use self::promises::{Group, Promises};
 pub(crate) use self::server::Notice;
+pub(crate) use self::server::Owned;
 use self::server::Server;
 use self::transfer::Transfers;
 use crate::config::Partition;

@@ -1,6 +1,7 @@
 //! The identifier space and what is stored in it. Nothing here has state or sends messages.
 
 mod contact;
+mod expiry;
 mod lease;
 mod position;
 mod range;
@@ -11,6 +12,7 @@ mod wire;
 mod writers;
 
 pub use contact::Contact;
+pub(crate) use expiry::{Expiry, LOCK_PREFIX, lock_key};
 pub use lease::Lease;
 pub(crate) use lease::Permission;
 pub use position::{Position, Table, distance};

@@ -85,6 +85,7 @@ const CHORD: Layers = &[
     &["deprecated"],
     &["net"],
     &["node"],
+    &["expiries", "locks"],
     &["mirrors"],
     &["client", "replica", "legacy"],
     &["route"],
@@ -92,7 +93,7 @@ const CHORD: Layers = &[
     // Types that the layers above share.
     &["context"],
     &["event", "status"],
-    &["space"],
+    &["lock_state", "options", "space"],
     &["config", "error", "limits"],
 ];
 

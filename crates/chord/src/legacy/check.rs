@@ -258,6 +258,7 @@ impl Check {
         let key = held.key.clone().or_else(|| self.key());
         (content.is_some() || key != held.key).then(|| Record {
             key,
+            expiry: held.expiry.filter(|_| content.is_none()),
             value: content.unwrap_or_else(|| held.value.clone()),
             tie: held.tie.saturating_add(1),
             ..held.clone()

@@ -101,7 +101,7 @@ impl Keys {
 
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, number: u64, answer: Option<&Answer>) {
         if let Some((home, attempts)) = self.reads.remove(&number) {
-            let has_value = matches!(answer, Some(Answer::Value { .. }));
+            let has_value = matches!(answer, Some(Answer::Value { .. } | Answer::Expiring { .. }));
             // An announcement can overtake its stores.
             if attempts < ATTEMPTS
                 && self

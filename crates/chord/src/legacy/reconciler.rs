@@ -89,7 +89,11 @@ impl Reconciler {
             Op::Flush { .. } => {
                 (!is_busy && self.slots.len() >= WINDOW).then_some(Answer::NotReady)
             }
-            Op::Write { key: Some(_), change: Change::Set { .. }, .. } => return Some((route, op)),
+            Op::Write {
+                key: Some(_),
+                change: Change::Set { .. } | Change::SetExpiring { .. },
+                ..
+            } => return Some((route, op)),
             // A legacy peer can forward a store of this node back to it.
             Op::Write { change: Change::Set { value }, .. }
                 if !is_busy
@@ -271,9 +275,13 @@ fn cost(op: &Op) -> usize {
         0
     };
     let values = match op {
-        Op::Write { change: Change::Set { value } | Change::Merge { delta: value }, .. } => {
-            value.len()
-        }
+        Op::Write {
+            change:
+                Change::Set { value }
+                | Change::SetExpiring { value, .. }
+                | Change::Merge { delta: value },
+            ..
+        } => value.len(),
         Op::Write { change: Change::Swap { expected, value }, .. } => {
             expected.iter().chain(value).map(RawValue::len).sum()
         }

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 use crate::error::{NotReachable, ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
+use crate::lock_state::LockError;
 use crate::net::builder::ChordBuilder;
 use crate::net::walk::{Items, Keys, Values};
 use crate::node::Chord;
@@ -160,7 +161,7 @@ impl ChordSocket {
     }
 
     /// Replaces the value of a key if it is `expected`; otherwise returns `None`. In both arguments,
-    /// `None` stands for an absent key. Waits and cancels as [`set`](Self::set).
+    /// `None` stands for an absent key. The key keeps its expiry. Waits and cancels as [`set`](Self::set).
     ///
     /// ```
     /// # #[tokio::main]
@@ -247,7 +248,7 @@ impl ChordSocket {
     }
 
     /// Merges entries into the map of a key, or creates the map, and returns the result. Concurrent
-    /// deltas are all applied. Waits and cancels as [`set`](Self::set).
+    /// deltas are all applied, and the key keeps its expiry. Waits and cancels as [`set`](Self::set).
     ///
     /// # Errors
     /// The value is not a map; or as [`set`](Self::set).
@@ -298,7 +299,7 @@ impl ChordSocket {
     /// meanwhile may or may not appear.
     #[must_use]
     pub fn keys(&self) -> Keys {
-        Keys::new(self.clone())
+        self.keys_with("")
     }
 
     /// All values, in no order. Some are fetched at the same time.
@@ -403,6 +404,9 @@ impl ChordSocket {
                 ChordEvent::Read { .. }
                 | ChordEvent::Written { .. }
                 | ChordEvent::Listed { .. }
+                | ChordEvent::Entry { .. }
+                | ChordEvent::Counted { .. }
+                | ChordEvent::Lock { .. }
                 | ChordEvent::Unread
                 | ChordEvent::Unsaved => None,
                 event => Some(event.clone()),
@@ -487,7 +491,7 @@ impl ChordSocket {
         }
     }
 
-    async fn write(
+    pub(crate) async fn write(
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, WriteError>,
     ) -> Result<Acknowledgement, ChordError> {
@@ -522,6 +526,9 @@ pub enum ChordError {
     /// A write is not acknowledged.
     #[error(transparent)]
     Write(#[from] WriteError),
+    /// A lock was not taken.
+    #[error(transparent)]
+    Lock(#[from] LockError),
     /// A [typed](ChordSocket::typed) value cannot be converted.
     #[cfg(feature = "serde")]
     #[error(transparent)]

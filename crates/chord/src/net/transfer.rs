@@ -12,6 +12,7 @@ use crate::error::{Refusal, WriteError};
 use crate::event::Acknowledgement;
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::net::walk::{self, Page};
+use crate::options::WriteOptions;
 use crate::space::Signed;
 
 impl ChordSocket {
@@ -39,12 +40,26 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         value: &Value,
     ) -> Result<Option<Acknowledgement>, ChordError> {
+        self.import_with(key, value, WriteOptions::new()).await
+    }
+
+    /// As [`import`](Self::import), with options: an item that [expires](Page::expiries) needs
+    /// [`expire_at`](WriteOptions::expire_at).
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub async fn import_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+        options: WriteOptions,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
         let key = key.as_ref();
-        let mut result = self.set(key, value.clone()).await;
+        let mut result = self.set_with(key, value.clone(), options).await;
         // A long import should outlast a takeover, and writing the same value again does no harm.
         for _ in 0..RETRIES {
             if matches!(result, Err(ChordError::Write(WriteError::NotAcknowledged { .. }))) {
-                result = self.set(key, value.clone()).await;
+                result = self.set_with(key, value.clone(), options).await;
             }
         }
         if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result

@@ -1,34 +1,39 @@
 //! Iteration over all keys, and bulk writes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 use rs2p_mesh::Stopped;
 use rs2p_wire::Value;
 use tokio::task::{JoinError, JoinSet};
 
-use crate::event::ChordEvent;
+use crate::event::{ChordEvent, Entry};
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::space::{Slot, Table};
 
 /// Concurrent operations of one iteration or bulk write.
-const AT_ONCE: usize = 32;
+pub(crate) const AT_ONCE: usize = 32;
 
 const PAGE_KEYS: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
 
 impl ChordSocket {
-    /// All keys that begin with a prefix, in no order, with their values. It lists all keys of the
-    /// ring, as [`keys`](Self::keys) does, and fetches only the values of those that match.
+    /// As [`keys`](Self::keys), for those that begin with a prefix. Every owner is asked, but sends no others.
+    #[must_use]
+    pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Keys {
+        let (socket, prefix) = (self.clone(), Bytes::copy_from_slice(prefix.as_ref()));
+        Keys { socket, prefix, ready: VecDeque::new(), next: Next::Start, listing: JoinSet::new() }
+    }
+
+    /// As [`keys_with`](Self::keys_with), with their values, in no order.
     #[must_use]
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
-        let prefix = Bytes::copy_from_slice(prefix.as_ref());
-        Items { keys: self.keys(), prefix, fetching: JoinSet::new() }
+        Items { keys: self.keys_with(prefix), fetching: JoinSet::new() }
     }
 }
 
@@ -36,6 +41,7 @@ impl ChordSocket {
 #[derive(Debug)]
 pub struct Keys {
     socket: ChordSocket,
+    prefix: Bytes,
     ready: VecDeque<Bytes>,
     next: Next,
     /// The request for the keys at `next`, while it is in progress.
@@ -51,13 +57,9 @@ enum Next {
 }
 
 impl Keys {
-    pub(crate) fn new(socket: ChordSocket) -> Self {
-        Self { socket, ready: VecDeque::new(), next: Next::Start, listing: JoinSet::new() }
-    }
-
     /// The keys whose home is at or after a point.
     pub(crate) fn starting_at(socket: ChordSocket, point: NodeId) -> Self {
-        Self { next: Next::At(point), ..Self::new(socket) }
+        Self { next: Next::At(point), ..socket.keys() }
     }
 
     /// The next key; `None` at the end. Cancel safe.
@@ -77,9 +79,11 @@ impl Stream for Keys {
                 Next::End => return Poll::Ready(None),
             };
             if self.listing.is_empty() {
-                let socket = self.socket.clone();
+                let (socket, prefix) = (self.socket.clone(), self.prefix.clone());
                 let runtime = socket.mesh().node().runtime().clone();
-                let list = async move { socket.request(|chord, cx| chord.list(cx, from)).await };
+                let list = async move {
+                    socket.request(|chord, cx| chord.list_prefix(cx, prefix, from)).await
+                };
                 self.listing.spawn_on(list, &runtime);
             }
             let part = ready!(self.listing.poll_join_next(cx));
@@ -101,7 +105,6 @@ impl Stream for Keys {
 #[derive(Debug)]
 pub struct Items {
     keys: Keys,
-    prefix: Bytes,
     /// A read returns `None` if its key was deleted meanwhile.
     fetching: JoinSet<Result<Option<(Bytes, Value)>, ChordError>>,
 }
@@ -127,8 +130,7 @@ impl Stream for Items {
             let mut is_listing = false;
             while self.fetching.len() < AT_ONCE {
                 match Pin::new(&mut self.keys).poll_next(cx)? {
-                    Poll::Ready(Some(key)) if key.starts_with(&self.prefix) => self.fetch(key),
-                    Poll::Ready(Some(_)) => {}
+                    Poll::Ready(Some(key)) => self.fetch(key),
                     end => {
                         is_listing = end.is_pending();
                         break;
@@ -169,7 +171,7 @@ impl Stream for Values {
 }
 
 /// The result of a task. Only the end of the node's runtime cancels it.
-fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, ChordError> {
+pub(crate) fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, ChordError> {
     task.unwrap_or_else(|error| {
         resume(error);
         Err(Stopped.into())
@@ -182,6 +184,8 @@ fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, Chord
 pub struct Page {
     /// Keys and their values. A page can be empty without being the last one.
     pub items: Vec<(Bytes, Value)>,
+    /// The [network times](rs2p_mesh::Mesh::network_time) at which some of these values expire.
+    pub expiries: BTreeMap<Bytes, Time>,
     /// The argument for the next page; `None` after the last one.
     pub next: Option<Bytes>,
 }
@@ -191,7 +195,8 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
         Some(key) => Keys::starting_at(socket.clone(), Slot::of(Table::HOME, key).point()),
         None => socket.keys(),
     };
-    let (mut page, mut count, mut bytes) = (Page { items: Vec::new(), next: None }, 0, 0);
+    let mut page = Page { items: Vec::new(), expiries: BTreeMap::new(), next: None };
+    let (mut count, mut bytes) = (0, 0);
     while count < PAGE_KEYS && bytes < PAGE_BYTES {
         // The sizes of values are unknown, so the reads at a time rise only while they are small.
         let at_once = (count + 2).min(AT_ONCE).min(PAGE_KEYS - count);
@@ -202,17 +207,18 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
                 Some(key) => {
                     page.next = Some(key.clone());
                     let (socket, index) = (socket.clone(), reads.len());
-                    reads.spawn(async move { (index, socket.get(&key).await, key) });
+                    reads.spawn(async move { (index, socket.entry(&key).await, key) });
                 }
                 None => is_last = true,
             }
         }
         let mut values = reads.join_all().await;
         values.sort_by_key(|(index, ..)| *index);
-        for (_, value, key) in values {
+        for (_, entry, key) in values {
             count += 1;
             // A key without a value was deleted meanwhile.
-            if let Some(value) = value? {
+            if let Some(Entry { value, expiry }) = entry? {
+                page.expiries.extend(expiry.map(|time| (key.clone(), time)));
                 bytes += key.len() + weight(&value);
                 page.items.push((key, value));
             }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use rs2p_base::{NodeId, RequestId};
+use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_mesh::Context;
 use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
 use crate::context::Cx;
-use crate::error::{NotReachable, ReadError, WriteError};
+use crate::error::{NotReachable, ReadError, Refusal, WriteError};
+use crate::options::{When, WriteOptions};
 use crate::route::Change;
 use crate::space::{Signed, ZERO};
 
@@ -47,6 +48,18 @@ impl Chord {
         self.enter(cx, |node, cx| node.client.get(cx, &mut node.calls, key.as_ref(), timeout))
     }
 
+    /// As [`get`](Self::get), with the expiry of the value. Ends with [`Entry`](crate::ChordEvent::Entry).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn entry(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.entry(cx, &mut node.calls, key.as_ref()))
+    }
+
     /// Lists some keys in the order of their homes, from a point or from the beginning of the ring.
     /// Ends with [`Listed`](crate::ChordEvent::Listed).
     ///
@@ -57,7 +70,36 @@ impl Chord {
         cx: &mut Context<'_, Self>,
         from: Option<NodeId>,
     ) -> Result<RequestId, ReadError> {
-        self.enter(cx, |node, cx| node.client.list(cx, &mut node.calls, from.unwrap_or(ZERO)))
+        self.list_prefix(cx, "", from)
+    }
+
+    /// As [`list`](Self::list), for the keys that begin with a prefix. The owner sends no others.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn list_prefix(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        prefix: impl AsRef<[u8]>,
+        from: Option<NodeId>,
+    ) -> Result<RequestId, ReadError> {
+        let (from, prefix) = (from.unwrap_or(ZERO), prefix.as_ref());
+        self.enter(cx, |node, cx| node.client.scan(cx, &mut node.calls, from, prefix, false))
+    }
+
+    /// As [`list_prefix`](Self::list_prefix), but the owner only counts the keys. Ends with
+    /// [`Counted`](crate::ChordEvent::Counted).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn count(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        prefix: impl AsRef<[u8]>,
+        from: Option<NodeId>,
+    ) -> Result<RequestId, ReadError> {
+        let (from, prefix) = (from.unwrap_or(ZERO), prefix.as_ref());
+        self.enter(cx, |node, cx| node.client.scan(cx, &mut node.calls, from, prefix, true))
     }
 
     /// Finds the route to each position of a key. Ends with [`Explained`](crate::ChordEvent::Explained).
@@ -83,6 +125,29 @@ impl Chord {
         value: &Value,
     ) -> Result<RequestId, WriteError> {
         self.write(cx, key.as_ref(), |cx| Ok(Change::Set { value: encode(cx, value)? }))
+    }
+
+    /// As [`set`](Self::set), with options for this write.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set). A [signed](Signed) record cannot expire.
+    pub fn set_with(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        let (time, is_relative) = match options.expiry {
+            None => return self.set(cx, key, value),
+            Some(_) if Signed::is_key(key.as_ref()) => return Err(Refusal::Invalid.into()),
+            Some(When::After(ttl)) => (Time::default() + ttl, true),
+            Some(When::At(time)) => (time, false),
+        };
+        let millis = time.as_millis();
+        self.write(cx, key.as_ref(), |cx| {
+            Ok(Change::SetExpiring { value: encode(cx, value)?, millis, is_relative })
+        })
     }
 
     /// Deletes a key. Ends with [`WriteError::Absent`] if it has no value.

@@ -9,14 +9,18 @@ use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::route::{Answer, Change};
-use crate::space::{Execution, Lookup, Range, Record, Signed, Version, WriteId, ZERO};
+use crate::space::{Execution, Expiry, Lookup, Range, Record, Signed, Version, WriteId, ZERO};
 use crate::storage::Store;
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
+    let expiry = held.and_then(Record::expiry).filter(|_| key.is_some());
     // No node could verify a record that came without its key.
     held.filter(|record| record.key.is_some() || !key.is_some_and(Signed::is_key))
         .and_then(|record| record.value.clone())
-        .map_or(Answer::Absent, |value| Answer::Value { value })
+        .map_or(Answer::Absent, |value| match expiry {
+            Some(expiry) => Answer::Expiring { value, expiry },
+            None => Answer::Value { value },
+        })
 }
 
 /// Executes a write on a record, unless an earlier attempt has done so.
@@ -56,7 +60,11 @@ pub(super) fn write(
             (first, value.flatten())
         }
         Lookup::New => {
+            let expiry = record.expiry();
             let is_applied = change.apply(&mut record.value, &cx.limits());
+            if is_applied {
+                record.expiry = change.expiry(cx, expiry);
+            }
             if is_versioned {
                 // A write whose condition fails is remembered too, or a late attempt could succeed. But
                 // it must not raise the value above one that the other side of a partition has written.
@@ -114,10 +122,16 @@ fn has_full_history(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
         || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS
 }
 
-/// Lists keys from a point up to the end of the owner's range, or of the ring.
-pub(super) fn list(store: &Store, from: NodeId, end: NodeId) -> Answer {
+/// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring.
+pub(super) fn list(
+    store: &Store,
+    from: NodeId,
+    end: NodeId,
+    prefix: &[u8],
+    counts: bool,
+) -> Answer {
     let mut next = Some(end).filter(|end| *end > from);
-    let (mut keys, mut bytes): (Vec<Bytes>, _) = (Vec::new(), 0);
+    let (mut keys, mut bytes, mut count): (Vec<Bytes>, _, _) = (Vec::new(), 0, 0);
     for (scanned, (slot, record)) in
         store.iter(Range { from, to: next.unwrap_or(ZERO) }, None).enumerate()
     {
@@ -127,12 +141,18 @@ pub(super) fn list(store: &Store, from: NodeId, end: NodeId) -> Answer {
             next = Some(slot.point());
             break;
         }
-        if let Some(key) = record.key().filter(|_| slot.is_home() && !record.is_tombstone()) {
-            bytes += key.len();
-            keys.push(key.clone());
+        if let Some(key) = record.key().filter(|_| slot.is_home() && !record.is_tombstone())
+            && key.starts_with(prefix)
+            && record.expiry() != Some(Expiry::LOCK)
+        {
+            count += 1;
+            if !counts {
+                bytes += key.len();
+                keys.push(key.clone());
+            }
         }
     }
-    Answer::Listed { keys, next }
+    if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } }
 }
 
 /// A claim without a quorum takes the time as its epoch, and so skips more epochs than this.

@@ -1,11 +1,14 @@
 //! Serves operations while this node has a lease.
 
+mod owned;
+
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
 
+pub(crate) use self::owned::Owned;
 use super::execute;
 use super::message::{Ack, Outbox};
 use super::owner::{Answers, Owner, Waiting};
@@ -108,7 +111,9 @@ impl Server {
         cx.counts.served += 1;
         let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
         let (slot, answer) = match op {
-            Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } => return Err(route),
+            Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } | Op::Lock { .. } => {
+                return Err(route);
+            }
             Op::Inquire { attempt, .. } => {
                 self.answers.push_back((route, Answer::Missing { attempt }));
                 return Ok(());
@@ -135,7 +140,10 @@ impl Server {
                 let Ok(held) = store.load(slot) else { return Err(route) };
                 (Some(slot), Answer::Record { record: held.map(Cow::into_owned) })
             }
-            Op::List { from } => (None, execute::list(store, from, lease.range.to)),
+            Op::List { from } => (None, execute::list(store, from, lease.range.to, &[], false)),
+            Op::Scan { from, prefix, counts } => {
+                (None, execute::list(store, from, lease.range.to, &prefix, counts))
+            }
             Op::Write { slot, key, id, change } => {
                 let Ok(held) = store.load(slot) else { return Err(route) };
                 let mut record = held.map(Cow::into_owned).unwrap_or_default();

@@ -238,9 +238,12 @@ impl Calls {
             }
             (Answer::Forgotten, _) => return self.complete(number, Err(Unavailable::Forgotten)),
             // The caller decodes the value, which takes many times its size.
-            (Answer::Value { value } | Answer::Written { value: Some(value), .. }, _)
-                if value.len() > cx.config.max_value.max(cx.limits().items as usize) =>
-            {
+            (
+                Answer::Value { value }
+                | Answer::Expiring { value, .. }
+                | Answer::Written { value: Some(value), .. },
+                _,
+            ) if value.len() > cx.config.max_value.max(cx.limits().items as usize) => {
                 return self.complete(number, Err(Unavailable::InvalidReply));
             }
             (answer, op) => {

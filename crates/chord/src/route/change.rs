@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rs2p_base::Time;
 use rs2p_wire::{Limits, RawValue, Value, text_bytes, write_values};
 
 use super::message::Change;
+use crate::context::Cx;
+use crate::space::Expiry;
 
 impl Change {
     /// Whether it fails on an absent key.
@@ -17,7 +20,7 @@ impl Change {
         let canonical =
             |value: &Option<RawValue>| value.as_ref().map(|it| RawValue::canonical(&it.element()));
         let new = match self {
-            Self::Set { value } => Some(Some(value.clone())),
+            Self::Set { value } | Self::SetExpiring { value, .. } => Some(Some(value.clone())),
             Self::Delete => held.is_some().then_some(None),
             Self::Merge { delta } => merge(held.as_ref(), delta, limits).map(Some),
             Self::Swap { expected, value } => {
@@ -25,6 +28,18 @@ impl Change {
             }
         };
         new.map(|new| *held = new).is_some()
+    }
+
+    /// The expiry of a record to which it has been applied, and which `held` this one.
+    pub(crate) fn expiry(&self, cx: &Cx<'_>, held: Option<Expiry>) -> Option<Expiry> {
+        match *self {
+            Self::Set { .. } | Self::Delete | Self::Swap { value: None, .. } => None,
+            Self::Merge { .. } | Self::Swap { .. } => held,
+            Self::SetExpiring { millis, is_relative, .. } => {
+                let start = if is_relative { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
+                Some(Expiry::at(Time::from_millis(start.saturating_add(millis))))
+            }
+        }
     }
 }
 

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_wire::RawValue;
 
+use super::lock::{LockAnswer, LockStep, Ticket};
 use crate::error::Refusal;
 use crate::ring::Neighbours;
-use crate::space::{Contact, Record, Slot, Version, WriteId, wire_enum, wire_struct};
+use crate::space::{Contact, Expiry, Record, Slot, Version, WriteId, wire_enum, wire_struct};
 
 /// The sub-flag of a [`Request`].
 pub(crate) const REQUEST: u64 = 0x2c;
@@ -98,6 +99,19 @@ pub(crate) enum Op {
         slot: Slot,
         key: Option<Bytes>,
     },
+    /// As [`List`](Self::List), for the keys with a prefix. If it `counts`, only their number is sent.
+    Scan {
+        from: NodeId,
+        prefix: Bytes,
+        counts: bool,
+    },
+    /// A step of a request for the lock `name`, whose record is in the slot.
+    Lock {
+        slot: Slot,
+        name: Bytes,
+        ticket: Ticket,
+        step: LockStep,
+    },
 }
 
 /// What a write does.
@@ -116,6 +130,12 @@ pub(crate) enum Change {
     Swap {
         expected: Option<RawValue>,
         value: Option<RawValue>,
+    },
+    /// The value expires after `millis` if that `is_relative`, and otherwise at this network time.
+    SetExpiring {
+        value: RawValue,
+        millis: u64,
+        is_relative: bool,
     },
 }
 
@@ -178,6 +198,19 @@ pub(crate) enum Answer {
     },
     /// An earlier attempt of the write was executed, but its result is no longer known.
     Forgotten,
+    /// Replaces [`Value`](Self::Value) for a read that names its key.
+    Expiring {
+        value: RawValue,
+        expiry: Expiry,
+    },
+    /// `next` is as in [`Listed`](Self::Listed).
+    Counted {
+        count: u64,
+        next: Option<NodeId>,
+    },
+    Lock {
+        answer: LockAnswer,
+    },
 }
 
 impl Op {
@@ -188,6 +221,7 @@ impl Op {
             Self::Get { .. }
                 | Self::Write { .. }
                 | Self::List { .. }
+                | Self::Scan { .. }
                 | Self::Offer { .. }
                 | Self::Fetch { .. }
         )
@@ -200,13 +234,28 @@ impl Op {
             | Self::Adopt { point, .. }
             | Self::Inquire { point, .. }
             | Self::Supersede { point, .. }
+            | Self::Scan { from: point, .. }
             | Self::List { from: point } => *point,
             Self::Get { slot, .. }
             | Self::Write { slot, .. }
             | Self::Check { slot, .. }
             | Self::Offer { slot, .. }
+            | Self::Lock { slot, .. }
             | Self::Flush { slot, .. }
             | Self::Fetch { slot } => slot.point(),
+        }
+    }
+}
+
+impl Answer {
+    /// Turns a listing into the answer to a [`Scan`](Op::Scan).
+    pub(crate) fn scanned(self, prefix: &[u8], counts: bool) -> Self {
+        let Self::Listed { mut keys, next } = self else { return self };
+        keys.retain(|key| key.starts_with(prefix));
+        if counts {
+            Self::Counted { count: keys.len() as u64, next }
+        } else {
+            Self::Listed { keys, next }
         }
     }
 }
@@ -236,6 +285,8 @@ wire_enum!(Op {
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
+    14 => Scan { from, prefix, counts },
+    15 => Lock { slot, name, ticket, step },
     28 => Inquire { point, attempt },
     29 => Check { slot, key },
 });
@@ -244,6 +295,7 @@ wire_enum!(Change {
     1 => Delete {},
     2 => Merge { delta },
     3 => Swap { expected, value },
+    4 => SetExpiring { value, millis, is_relative },
 });
 wire_enum!(Answer {
     0 => Found { neighbours },
@@ -258,6 +310,9 @@ wire_enum!(Answer {
     9 => Accepted { is_replica },
     10 => Record { record },
     12 => Superseded { end },
+    16 => Expiring { value, expiry },
+    17 => Counted { count, next },
+    18 => Lock { answer },
     28 => Pending { is_moving },
     29 => Missing { attempt },
     34 => Checked { has_value },

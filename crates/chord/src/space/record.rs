@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use rs2p_base::Time;
-use rs2p_wire::RawValue;
+use rs2p_wire::{Element, MessageWriter, RawValue};
 
+use super::expiry::Expiry;
 use super::signed::Signed;
 use super::slot::Slot;
-use super::wire::wire_struct;
+use super::wire::{Wire, wire_struct};
 use super::writers::Writers;
 
 /// The place of a write among all writes of its key. The higher version wins.
@@ -30,6 +31,7 @@ pub struct Record {
     /// Decides between equal versions, which separate rings and legacy peers can cause.
     pub(crate) tie: u64,
     pub(crate) writers: Writers,
+    pub(crate) expiry: Option<Expiry>,
 }
 
 impl Record {
@@ -40,6 +42,12 @@ impl Record {
 
     pub(crate) fn is_tombstone(&self) -> bool {
         self.value.is_none()
+    }
+
+    /// When the value ends by itself. Signed records cannot be deleted.
+    pub(crate) fn expiry(&self) -> Option<Expiry> {
+        self.expiry
+            .filter(|_| self.value.is_some() && !self.key.as_deref().is_some_and(Signed::is_key))
     }
 
     /// Whether it follows another record by a write of a legacy peer, which keeps the version.
@@ -80,8 +88,33 @@ pub(crate) struct Rank {
 }
 
 wire_struct!(Version { epoch, counter });
-wire_struct!(Record { version, key, value, tie, writers });
 wire_struct!(Rank { sequence, version, tie });
+
+/// The expiry is left out unless there is one.
+impl Wire for Record {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(5 + usize::from(self.expiry.is_some()), |writer| {
+            self.version.write(writer);
+            self.key.write(writer);
+            self.value.write(writer);
+            self.tie.write(writer);
+            self.writers.write(writer);
+            self.expiry.iter().for_each(|expiry| expiry.write(writer));
+        });
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        Some(Self {
+            version: Wire::read(fields.next()?)?,
+            key: Wire::read(fields.next()?)?,
+            value: Wire::read(fields.next()?)?,
+            tie: Wire::read(fields.next()?)?,
+            writers: Wire::read(fields.next()?)?,
+            expiry: fields.next().map_or(Some(None), Wire::read)?,
+        })
+    }
+}
 
 /// The highest epoch or counter that a node accepts. Honest nodes stay far below it, whatever their
 /// clocks say. It rises with time, so a hostile node cannot use up the numbers.

@@ -25,6 +25,15 @@ impl<'a> Held<'a> {
         self.0.record.rank()
     }
 
+    pub(crate) fn expiry(self) -> Option<crate::space::Expiry> {
+        self.0.record.expiry()
+    }
+
+    /// The record as the index has it: a large value can be a [`placeholder`].
+    pub(crate) fn indexed(self) -> &'a Record {
+        &self.0.record
+    }
+
     pub(crate) fn is_tombstone(self) -> bool {
         self.0.record.is_tombstone()
     }

@@ -12,12 +12,14 @@ use super::values::Values;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
-use crate::space::{Range, Record, Slot};
+use crate::space::{Expiry, Range, Record, Slot};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     records: BTreeSet<BySlot>,
     changes: BTreeMap<u64, Arc<Entry>>,
+    /// The changes that have stored an expiring value in a home.
+    expiring: BTreeSet<(Expiry, u64)>,
     head: u64,
     /// Bytes of keys and small values.
     own_bytes: usize,
@@ -101,6 +103,14 @@ impl Store {
         before_zero.chain(after_zero).map(|it| (it.entry.slot, Held(&it.entry)))
     }
 
+    /// The homes whose values expire, in that order, from a place in it on.
+    pub(crate) fn expiring(
+        &self,
+        from: (Expiry, u64),
+    ) -> impl Iterator<Item = ((Expiry, u64), Slot)> {
+        self.expiring.range(from..).filter_map(|it| Some((*it, self.changes.get(&it.1)?.slot)))
+    }
+
     /// The slots whose last change came after this one, each with the number of that change.
     pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
         self.changes
@@ -174,6 +184,7 @@ impl Store {
         self.last_row = self.last_row.max(row);
         self.note_epoch(record.version.epoch);
         self.tombstones += usize::from(record.is_tombstone());
+        self.expiring.extend(record.expiry().filter(|_| slot.is_home()).map(|it| (it, self.head)));
         let entry = Entry { slot, record, large, change: self.head, row };
         self.own_bytes += entry.own_bytes();
         if let Some(replaced) = self.index(entry) {
@@ -190,6 +201,9 @@ impl Store {
 
     fn subtract(&mut self, entry: &Entry) {
         self.changes.remove(&entry.change);
+        if let Some(expiry) = entry.record.expiry() {
+            self.expiring.remove(&(expiry, entry.change));
+        }
         self.own_bytes -= entry.own_bytes();
         self.tombstones -= usize::from(entry.record.is_tombstone());
         entry.large.iter().for_each(|large| self.values.release(large.id));

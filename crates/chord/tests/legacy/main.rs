@@ -4,6 +4,7 @@
 
 mod bench;
 mod client;
+mod expiry;
 mod keys;
 mod limits;
 mod member;

@@ -1,0 +1,63 @@
+//! What a node reports about a request for a lock.
+
+use std::time::Duration;
+
+use rs2p_base::Time;
+use rs2p_mesh::DuplicateId;
+use thiserror::Error;
+
+use crate::error::{KeyTooLong, Refusal, Unavailable};
+
+/// The state of a request of [`Chord::lock`](crate::Chord::lock).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LockState {
+    /// The request waits for its turn, or for the answer of the owner.
+    Waiting,
+    /// The request has the lock.
+    Held {
+        /// The fencing token.
+        token: u64,
+        /// The lock is lost at this time of the node's own clock, unless a renewal is confirmed before.
+        until: Time,
+    },
+    /// Others have had the lock for as long as the request could wait.
+    Busy,
+    /// The lock cannot be granted.
+    Failed(LockError),
+    /// No renewal was confirmed in time, or the owner knows another holder.
+    Lost,
+    /// The request is ending, and the owner has not confirmed that yet.
+    Releasing,
+    /// The request has ended, or never existed.
+    Ended,
+}
+
+/// Why a lock was not taken.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum LockError {
+    /// The owner of the lock has not answered in time.
+    #[error("the request for the lock was not answered within {} s: {reason}", .after.as_secs_f64())]
+    Unavailable {
+        /// The timeout.
+        after: Duration,
+        /// Why the last attempt failed.
+        reason: Unavailable,
+    },
+    /// Too many requests hold or wait for locks: on this node, or at the owner of this lock.
+    #[error("too many calls hold or wait for locks: try again when some have ended")]
+    TooManyWaiters,
+    /// Most of the lease has passed when the answer of the owner arrives.
+    #[error("the lease of the lock ends before its owner can confirm it: choose a longer lease")]
+    LeaseTooShort,
+    /// The owner cannot store the holder.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The key is over a limit.
+    #[error(transparent)]
+    Key(#[from] KeyTooLong),
+    /// Another node runs with this node's id.
+    #[error(transparent)]
+    DuplicateId(#[from] DuplicateId),
+}

@@ -1,0 +1,250 @@
+//! This node as the owner of locks. The record of a lock names its holder, and the owner counts the lease in memory.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use rs2p_base::{Deadlines, Time};
+use rs2p_wire::{RawValue, Value};
+
+use super::queues::{Queues, Waiter};
+use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE};
+use crate::context::{Cx, Timer};
+use crate::error::Refusal;
+use crate::limits;
+use crate::replica::{Owned, Replica};
+use crate::route::{Answer, LockAnswer, LockStep, Op, Route, Ticket};
+use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, lock_key};
+
+#[derive(Debug, Default)]
+pub(crate) struct Grants {
+    /// Of the lease under which this node has begun to count.
+    epoch: Option<u64>,
+    /// The tokens and turns that it has given out in this epoch.
+    issued: u64,
+    /// Advances with ticks. The clock of the node can jump ahead, which must not end a lease.
+    stopwatch: Time,
+    last_tick: Option<Time>,
+    /// When the lease of each holder ends, by the stopwatch.
+    leases: Deadlines<Slot>,
+    queues: Queues,
+    /// The last requests that have ended. A late attempt of theirs would block the lock for a whole lease.
+    ended: VecDeque<Ticket>,
+    wakes: VecDeque<(Route, Answer)>,
+}
+
+/// The value of a lock's record.
+#[derive(Clone, Copy, Debug)]
+struct Holder {
+    ticket: Ticket,
+    token: u64,
+    lease: Duration,
+}
+
+impl Grants {
+    /// Executes an operation on a lock. Returns any other, and one that this node cannot answer now.
+    pub(crate) fn intercept(
+        &mut self,
+        cx: &mut Cx<'_>,
+        replica: &mut Replica,
+        route: Route,
+        op: Op,
+    ) -> Option<(Route, Op)> {
+        let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
+        self.follow_lease(replica);
+        let Some(mut owned) = replica.owned(cx, slot) else { return Some((route, op)) };
+        let (key, holder) = (lock_key(name), owned.record().and_then(Holder::of));
+        if Slot::of(Table::HOME, &key) != slot {
+            owned.answer(cx, route, Answer::Refused { reason: Refusal::Invalid });
+            return None;
+        }
+        owned.set_key(key);
+        let answer = match (step, holder) {
+            (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
+            (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
+            (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
+                let Some(number) = self.next_number(&mut owned) else { return Some((route, op)) };
+                let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);
+                let turn = self.queues.remove(slot, ticket).or(turn).unwrap_or(number);
+                if holder.is_none() && self.queues.is_first(slot, turn) {
+                    self.grant(cx, &mut owned, Holder { ticket, token: number, lease })
+                } else if waits {
+                    let (route, until) = (Some(route.clone()), self.stopwatch + 3 * POLL);
+                    Ok(self.enqueue(cx, slot, Waiter { ticket, turn, route, until }))
+                } else {
+                    Ok(self.end(ticket))
+                }
+            }
+            _ => Ok(LockAnswer::NotHeld),
+        };
+        self.review(&owned);
+        let refused = |reason| Answer::Refused { reason };
+        owned.answer(cx, route, answer.map_or_else(refused, |answer| Answer::Lock { answer }));
+        None
+    }
+
+    pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
+        self.wakes.pop_front()
+    }
+
+    pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
+        self.follow_lease(replica);
+        // A tick that seems this late may be early, after a jump of the clock.
+        if self.last_tick.take().is_some_and(|last| cx.now.since(last) < CLOCK_JUMP) {
+            self.stopwatch = self.stopwatch + TICK;
+        }
+        let mut changed = self.queues.prune(self.stopwatch);
+        while let Some(slot) = self.leases.pop_due(self.stopwatch) {
+            let is_own = replica.lease().is_some_and(|lease| lease.range.contains(slot.point()));
+            match replica.owned(cx, slot) {
+                Some(mut owned) if owned.expiry() == Some(Expiry::LOCK) => {
+                    changed.extend(owned.write(cx, None).is_ok().then_some(slot));
+                }
+                None if is_own => self.leases.set(slot, Some(self.stopwatch + TICK)),
+                _ => {}
+            }
+        }
+        for slot in changed {
+            if let Some(owned) = replica.owned(cx, slot) {
+                self.review(&owned);
+            }
+        }
+    }
+
+    pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
+        self.follow_lease(replica);
+        if self.last_tick.is_none() && !(self.leases.is_empty() && self.queues.is_empty()) {
+            self.last_tick = Some(cx.now);
+            cx.wake(Timer::Grants, TICK);
+        }
+    }
+
+    /// Counts all leases from their beginning in a new epoch: another owner may have renewed them meanwhile.
+    fn follow_lease(&mut self, replica: &Replica) {
+        let lease = replica.lease();
+        if self.epoch == lease.map(|it| it.epoch) {
+            return;
+        }
+        (self.epoch, self.issued, self.leases) = (lease.map(|it| it.epoch), 0, Deadlines::new());
+        let Some(lease) = lease else { return };
+        for (slot, record) in replica.lock_records() {
+            if lease.range.contains(slot.point())
+                && let Some(holder) = Holder::of(record)
+            {
+                self.restart(slot, holder);
+            }
+        }
+    }
+
+    fn grant(
+        &mut self,
+        cx: &mut Cx<'_>,
+        owned: &mut Owned<'_>,
+        holder: Holder,
+    ) -> Result<LockAnswer, Refusal> {
+        if self.leases.len() >= MAX_HOLDERS {
+            cx.refuse(&limits::LOCKS, None);
+            return Ok(LockAnswer::Crowded);
+        }
+        owned.write(cx, Some((holder.to_value()?, Expiry::LOCK)))?;
+        Ok(self.restart(owned.slot(), holder))
+    }
+
+    fn renew(
+        &mut self,
+        cx: &mut Cx<'_>,
+        owned: &mut Owned<'_>,
+        holder: Holder,
+    ) -> Result<LockAnswer, Refusal> {
+        // An earlier owner may have left an incomplete grant to another request, which must not win later.
+        if !owned.is_of_this_epoch() {
+            owned.write(cx, Some((holder.to_value()?, Expiry::LOCK)))?;
+        }
+        Ok(self.restart(owned.slot(), holder))
+    }
+
+    fn release(
+        &mut self,
+        cx: &mut Cx<'_>,
+        owned: &mut Owned<'_>,
+        ticket: Ticket,
+        holder: Option<Holder>,
+    ) -> Result<LockAnswer, Refusal> {
+        self.queues.remove(owned.slot(), ticket);
+        if holder.is_some_and(|holder| holder.ticket == ticket) {
+            owned.write(cx, None)?;
+        }
+        Ok(self.end(ticket))
+    }
+
+    fn enqueue(&mut self, cx: &mut Cx<'_>, slot: Slot, waiter: Waiter) -> LockAnswer {
+        let turn = waiter.turn;
+        if self.queues.insert(slot, waiter) {
+            return LockAnswer::Queued { turn };
+        }
+        cx.refuse(&limits::LOCKS, None);
+        LockAnswer::Crowded
+    }
+
+    fn end(&mut self, ticket: Ticket) -> LockAnswer {
+        if self.ended.len() >= MAX_ENDED {
+            self.ended.pop_front();
+        }
+        self.ended.push_back(ticket);
+        LockAnswer::NotHeld
+    }
+
+    fn restart(&mut self, slot: Slot, holder: Holder) -> LockAnswer {
+        // The current tick has begun already.
+        self.leases.set(slot, Some(self.stopwatch + holder.lease + TICK));
+        LockAnswer::Held { token: holder.token }
+    }
+
+    /// Wakes the first waiter of a free lock. Begins to count for a holder whose record has come from another node.
+    fn review(&mut self, owned: &Owned<'_>) {
+        let slot = owned.slot();
+        match owned.record().and_then(Holder::of) {
+            Some(holder) if self.leases.get(&slot).is_none() => {
+                self.restart(slot, holder);
+            }
+            Some(_) => {}
+            None => {
+                self.leases.set(slot, None);
+                self.wakes.extend(self.queues.wake(slot));
+            }
+        }
+    }
+
+    /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
+    fn next_number(&mut self, owned: &mut Owned<'_>) -> Option<u64> {
+        let first = self.epoch?.checked_mul(PER_EPOCH)?;
+        if self.issued + 1 >= PER_EPOCH {
+            owned.request_epoch();
+            return None;
+        }
+        self.issued += 1;
+        Some(first + self.issued)
+    }
+}
+
+impl Holder {
+    fn of(record: &Record) -> Option<Self> {
+        let value = record.value.as_ref().filter(|_| record.expiry == Some(Expiry::LOCK))?;
+        let [client, number, token, lease] = value.element().as_array_of()?.map(|it| it.as_u64());
+        let lease = Duration::from_millis(lease?).min(LONGEST_LEASE);
+        Some(Self { ticket: Ticket { client: client?, number: number? }, token: token?, lease })
+    }
+
+    fn to_value(self) -> Result<RawValue, Refusal> {
+        let Self { ticket, token, lease } = self;
+        let fields = [ticket.client, ticket.number, token, lease.as_millis() as u64];
+        RawValue::new(&Value::from_iter(fields), &UNLIMITED).map_err(|_| Refusal::Invalid)
+    }
+}
+
+const TICK: Duration = Duration::from_millis(100);
+/// The smallest step by which the clock of the driver jumps.
+const CLOCK_JUMP: Duration = Duration::from_secs(1);
+/// Leaves 42 of a token's 63 bits to the epoch, which can be a time in milliseconds.
+const PER_EPOCH: u64 = 1 << 21;
+const MAX_HOLDERS: usize = 65_536;
+const MAX_ENDED: usize = 256;

@@ -1,0 +1,162 @@
+//! The rest of a dictionary's methods: defaults, expiry, and operations on all keys or a prefix.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::net::Stopped;
+use rs2p_wire::Value;
+use tokio::task::JoinSet;
+
+use crate::error::{ReadError, WriteError};
+use crate::event::{Acknowledgement, ChordEvent, Entry};
+use crate::net::socket::{ChordError, ChordSocket};
+use crate::net::walk::{AT_ONCE, outcome};
+use crate::options::WriteOptions;
+use crate::space::Signed;
+
+impl ChordSocket {
+    /// The value of a key; or `default` if there is none, or the owner does not answer within `timeout`. This is
+    /// `get` of py2p and js2p. Use [`get_or`](Self::get_or) if an outage must not look like an absent key.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), except for the timeout.
+    pub async fn get_or_within(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Into<Value>,
+        timeout: Duration,
+    ) -> Result<Value, ChordError> {
+        match self.get_within(key, timeout).await {
+            Ok(None) | Err(ChordError::Read(ReadError::Unavailable { .. })) => Ok(default.into()),
+            Ok(Some(value)) => Ok(value),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// As [`get`](Self::get), with the time at which the value expires.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, ChordError> {
+        match self.request(|chord, cx| chord.entry(cx, key)).await? {
+            ChordEvent::Entry { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// As [`set`](Self::set), with options for this write.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use rs2p_chord::WriteOptions;
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
+    /// node.set_with("members/ada", "online", while_alive).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`set`](Self::set). A [signed](Signed) record cannot expire.
+    pub async fn set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        options: WriteOptions,
+    ) -> Result<Acknowledgement, ChordError> {
+        let value = value.into();
+        self.write(|chord, cx| chord.set_with(cx, key, &value, options)).await
+    }
+
+    /// The value of a key. If it has none, sets it to `default` and returns that. Concurrent calls all return the
+    /// value of the first. If the future is dropped, the key may be set all the same.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get) and [`set`](Self::set).
+    pub async fn setdefault(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Into<Value>,
+    ) -> Result<Value, ChordError> {
+        let (key, default) = (key.as_ref(), default.into());
+        loop {
+            if let Some(value) = self.get(key).await? {
+                return Ok(value);
+            }
+            if self.compare_and_set(key, None, Some(default.clone())).await?.is_some() {
+                return Ok(default);
+            }
+        }
+    }
+
+    /// How many keys there are. One owner after the other counts its own, so this is no snapshot. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first owner that does not answer.
+    pub async fn len(&self) -> Result<usize, ChordError> {
+        self.count_prefix("").await
+    }
+
+    /// Whether there are no keys.
+    ///
+    /// # Errors
+    /// As [`len`](Self::len).
+    pub async fn is_empty(&self) -> Result<bool, ChordError> {
+        Ok(self.keys().next().await.transpose()?.is_none())
+    }
+
+    /// As [`len`](Self::len), for the keys that begin with a prefix.
+    ///
+    /// # Errors
+    /// As [`len`](Self::len).
+    pub async fn count_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, ChordError> {
+        let (prefix, mut from, mut total) = (prefix.as_ref(), None, 0_u64);
+        loop {
+            let part = self.request(|chord, cx| chord.count(cx, prefix, from)).await?;
+            let ChordEvent::Counted { result, .. } = part else { return Err(Stopped.into()) };
+            let (count, next) = result?;
+            total = total.saturating_add(count);
+            // Stop after one pass around the ring.
+            if next <= from {
+                return Ok(usize::try_from(total).unwrap_or(usize::MAX));
+            }
+            from = next;
+        }
+    }
+
+    /// Deletes all keys, some of them at the same time, and returns their number. [Signed](Signed) records and locks
+    /// stay, and so can keys that are set meanwhile. If the future is dropped, some of the keys may be deleted.
+    ///
+    /// # Errors
+    /// As [`len`](Self::len) and [`set`](Self::set), for the first that fails; other keys may have been deleted.
+    pub async fn clear(&self) -> Result<usize, ChordError> {
+        self.clear_prefix("").await
+    }
+
+    /// As [`clear`](Self::clear), for the keys that begin with a prefix.
+    ///
+    /// # Errors
+    /// As [`clear`](Self::clear).
+    pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, ChordError> {
+        let (mut keys, mut deleting, mut count) = (self.keys_with(prefix), JoinSet::new(), 0);
+        loop {
+            while deleting.len() < AT_ONCE
+                && let Some(key) = keys.next().await.transpose()?
+            {
+                if !Signed::is_key(&key) {
+                    deleting.spawn_on(self.clone().discard(key), self.mesh().node().runtime());
+                }
+            }
+            let Some(deleted) = deleting.join_next().await else { return Ok(count) };
+            count += usize::from(outcome(deleted)?);
+        }
+    }
+
+    /// Deletes a key. Returns whether it had a value.
+    async fn discard(self, key: Bytes) -> Result<bool, ChordError> {
+        match self.del(key).await {
+            Err(ChordError::Write(WriteError::Absent)) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+}

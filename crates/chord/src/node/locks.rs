@@ -1,0 +1,45 @@
+//! The operations by which users take and release locks.
+
+use std::time::Duration;
+
+use rs2p_base::RequestId;
+use rs2p_mesh::Context;
+
+use super::chord::Chord;
+use crate::lock_state::{LockError, LockState};
+
+/// Locks.
+impl Chord {
+    /// Requests the lock of a key: see `ChordSocket::lock`. [`ChordEvent::Lock`](crate::ChordEvent::Lock) reports each
+    /// change of the request. It becomes [`Busy`](LockState::Busy) once others have had the lock for `wait`.
+    ///
+    /// End every request with [`unlock`](Self::unlock) or [`abandon_lock`](Self::abandon_lock), whatever its state.
+    ///
+    /// # Errors
+    /// The key is too long, too many requests are open, or another node has this id.
+    pub fn lock(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<RequestId, LockError> {
+        self.enter(cx, |node, cx| node.locks.lock(cx, &mut node.calls, key.as_ref(), lease, wait))
+    }
+
+    /// The state of a request for a lock.
+    #[must_use]
+    pub fn lock_state(&self, request: RequestId) -> LockState {
+        self.node.locks.state(request)
+    }
+
+    /// Ends a request: releases its lock, or leaves the queue.
+    pub fn unlock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.enter(cx, |node, cx| node.locks.unlock(cx, &mut node.calls, request));
+    }
+
+    /// Ends a request, but lets the lease of its lock run out. No node gets the lock before.
+    pub fn abandon_lock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.enter(cx, |node, cx| node.locks.abandon(cx, &mut node.calls, request));
+    }
+}

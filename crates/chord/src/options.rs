@@ -1,0 +1,45 @@
+//! Options of one write.
+
+use std::time::Duration;
+
+use rs2p_base::Time;
+
+/// Options of [`Chord::set_with`](crate::Chord::set_with).
+///
+/// ```
+/// # use std::time::Duration;
+/// let session = rs2p_chord::WriteOptions::new().expire_after(Duration::from_secs(60));
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteOptions {
+    pub(crate) expiry: Option<When>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum When {
+    After(Duration),
+    At(Time),
+}
+
+impl WriteOptions {
+    /// A value that stays.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The owner of the key deletes the value this long after it has executed the write, unless the key is set
+    /// again before. Deltas and `compare_and_set` keep that time.
+    #[must_use]
+    pub fn expire_after(mut self, ttl: Duration) -> Self {
+        self.expiry = Some(When::After(ttl));
+        self
+    }
+
+    /// As [`expire_after`](Self::expire_after), at a [network time](rs2p_mesh::Mesh::network_time).
+    #[must_use]
+    pub fn expire_at(mut self, time: Time) -> Self {
+        self.expiry = Some(When::At(time));
+        self
+    }
+}

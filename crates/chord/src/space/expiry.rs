@@ -1,0 +1,50 @@
+//! When a record ends by itself: at a time, or with the lease of a lock.
+
+use std::num::NonZeroU64;
+
+use bytes::Bytes;
+use rs2p_base::Time;
+use rs2p_wire::{Element, MessageWriter};
+
+use super::wire::Wire;
+
+/// The network time at which the owner deletes a value, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Expiry(NonZeroU64);
+
+impl Expiry {
+    /// Marks the record of a lock. No clock ends it, but the owner does when the holder stops renewing it.
+    pub(crate) const LOCK: Self = Self(NonZeroU64::MAX);
+
+    pub(crate) fn at(time: Time) -> Self {
+        Self(NonZeroU64::new(time.as_millis().min(LATEST)).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// `None` for a lock.
+    pub(crate) fn time(self) -> Option<Time> {
+        (self != Self::LOCK).then(|| Time::from_millis(self.0.get().min(LATEST)))
+    }
+
+    pub(crate) fn has_passed(self, now: Time) -> bool {
+        self.time().is_some_and(|time| time <= now)
+    }
+}
+
+impl Wire for Expiry {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.unsigned(self.0.get());
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        NonZeroU64::new(element.as_u64()?).map(Self)
+    }
+}
+
+/// The key of the record that names the holder of a lock.
+pub(crate) fn lock_key(name: &[u8]) -> Bytes {
+    [LOCK_PREFIX, name].concat().into()
+}
+
+pub(crate) const LOCK_PREFIX: &[u8] = b"rs2p:lock/";
+/// In the year 4199, which exports and calendars can still represent.
+const LATEST: u64 = 1 << 46;

@@ -1,0 +1,131 @@
+//! Values that expire.
+
+use std::time::Duration;
+
+use rs2p_base::Time;
+use rs2p_chord::{ChordEvent, Refusal, Table, WriteError, WriteOptions};
+use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::Value;
+
+use crate::network::{Net, SECOND, both_modes};
+
+fn set_for(net: &mut Net, node: NodeIndex, key: &str, ttl: Duration) {
+    let (value, options) = (Value::Map(Vec::new()), WriteOptions::new().expire_after(ttl));
+    net.change(node, |chord, cx| chord.set_with(cx, key, &value, options)).unwrap();
+}
+
+fn expiry(net: &mut Net, node: NodeIndex, key: &str) -> Option<Time> {
+    net.call(node, |chord, cx| chord.entry(cx, key)).unwrap().unwrap();
+    let until = net.sim.elapsed() + 12 * SECOND;
+    let entry = std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
+        ChordEvent::Entry { result, .. } => Some(result),
+        _ => None,
+    });
+    entry.unwrap().unwrap().unwrap().expiry
+}
+
+fn copies_with_value(net: &Net, key: &str) -> usize {
+    net.holders(Table::HOME, key).iter().filter(|(_, record)| record.value.is_some()).count()
+}
+
+#[test]
+fn the_owner_deletes_a_value_on_time_although_nobody_reads_it() {
+    for config in both_modes() {
+        let mut net = Net::settled(4, 1, &config);
+        let client = net.ring_from("session")[3];
+        set_for(&mut net, client, "session", 10 * SECOND);
+        net.run_for(9 * SECOND);
+        assert_eq!(copies_with_value(&net, "session"), 3);
+        net.run_for(3 * SECOND / 2);
+        assert_eq!(copies_with_value(&net, "session"), 0);
+        assert_eq!(net.get(client, "session"), Ok(None));
+        assert!(net.keys(client).is_empty());
+    }
+}
+
+#[test]
+fn deltas_and_swaps_keep_the_expiry_and_other_writes_end_it() {
+    let mut net = Net::settled(3, 2, &both_modes()[1]);
+    let node = net.ring()[0];
+    let keys = ["deleted", "merged", "set", "swapped"];
+    keys.iter().for_each(|key| set_for(&mut net, node, key, 20 * SECOND));
+    let before = keys.map(|key| expiry(&mut net, node, key));
+    assert!(before.iter().all(Option::is_some));
+    net.run_for(5 * SECOND);
+    net.change(node, |chord, cx| chord.del(cx, "deleted")).unwrap();
+    for key in ["deleted", "merged"] {
+        net.change(node, |chord, cx| chord.apply_delta(cx, key, vec![(1.into(), 2.into())]))
+            .unwrap();
+    }
+    net.set(node, "set", 1).unwrap();
+    let (old, new) = (Value::Map(Vec::new()), Value::from(1));
+    net.change(node, |chord, cx| chord.compare_and_set(cx, "swapped", Some(&old), Some(&new)))
+        .unwrap();
+    assert_eq!(keys.map(|key| expiry(&mut net, node, key)), [None, before[1], None, before[3]]);
+    net.run_for(20 * SECOND);
+    assert_eq!(net.keys(node), ["deleted", "set"]);
+}
+
+#[test]
+fn a_new_owner_deletes_the_values_that_it_inherits() {
+    for config in both_modes() {
+        let mut net = Net::settled(4, 3, &config);
+        let ring = net.ring_from("session");
+        set_for(&mut net, ring[3], "session", 30 * SECOND);
+        net.sim.crash(ring[0], Crash::Process);
+        net.run_for(20 * SECOND);
+        assert!(net.get(ring[3], "session").unwrap().is_some());
+        net.run_for(11 * SECOND);
+        assert_eq!(copies_with_value(&net, "session"), 0);
+    }
+}
+
+#[test]
+fn an_expired_value_does_not_return_with_an_owner_whose_clock_is_behind() {
+    let mut net = Net::settled(4, 4, &both_modes()[1]);
+    let ring = net.ring_from("session");
+    set_for(&mut net, ring[3], "session", 15 * SECOND);
+    net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 16 * SECOND);
+    assert_eq!(net.get(ring[3], "session"), Ok(None));
+    net.sim.crash(ring[0], Crash::Process);
+    assert_eq!(net.get(ring[3], "session"), Ok(None));
+}
+
+#[test]
+fn operations_never_see_a_value_whose_time_has_passed() {
+    let mut net = Net::settled(1, 5, &both_modes()[0]);
+    let node = net.ring()[0];
+    let (value, past) = (Value::from(1), WriteOptions::new().expire_at(Time::from_secs(1)));
+    net.call(node, |chord, cx| chord.set_with(cx, "old", &value, past)).unwrap().unwrap();
+    assert_eq!(net.get(node, "old"), Ok(None));
+    // The timer has passed that time by now, and has to come back for it.
+    set_for(&mut net, node, "brief", SECOND);
+    net.run_for(2 * SECOND);
+    net.change(node, |chord, cx| chord.set_with(cx, "older", &value, past)).unwrap();
+    net.run_for(7 * SECOND);
+    assert!(net.keys(node).is_empty());
+}
+
+#[test]
+fn an_expiry_survives_a_restart() {
+    let config = &both_modes()[0];
+    let mut net = Net::settled(1, 6, config);
+    let node = net.ring()[0];
+    set_for(&mut net, node, "short", 10 * SECOND);
+    set_for(&mut net, node, "long", 1_000 * SECOND);
+    let (before, disk) = (expiry(&mut net, node, "long"), net.snapshot(node));
+    net.sim.crash(node, Crash::Process);
+    net.run_for(20 * SECOND);
+    net.restart(node, config, &disk);
+    net.run_for(20 * SECOND);
+    assert_eq!(net.keys(node), ["long"]);
+    assert_eq!(expiry(&mut net, node, "long"), before);
+}
+
+#[test]
+fn a_signed_key_cannot_expire() {
+    let mut net = Net::settled(1, 7, &both_modes()[0]);
+    let (node, options) = (net.ring()[0], WriteOptions::new().expire_after(SECOND));
+    let set = net.call(node, |chord, cx| chord.set_with(cx, "rs2p:signed/a/b", &1.into(), options));
+    assert_eq!(set.unwrap(), Err(WriteError::Refused(Refusal::Invalid)));
+}

@@ -1,0 +1,227 @@
+//! Locks: one holder, rising tokens, and waiters in turn.
+
+use std::time::Duration;
+
+use rs2p_base::RequestId;
+use rs2p_chord::{ChordConfig, LockError, LockState, Table};
+use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
+
+use crate::network::{Net, SECOND, both_modes};
+
+const RECORD: &str = "rs2p:lock/job";
+const LEASE: Duration = Duration::from_secs(10);
+
+type Request = (NodeIndex, RequestId);
+
+/// A consistent ring, and its members beginning with the owner of the lock and its replicas.
+fn ring(members: usize, seed: u64) -> (Net, Vec<NodeIndex>) {
+    let net = Net::settled(members, seed, &both_modes()[1]);
+    let ring = net.ring_from(RECORD);
+    (net, ring)
+}
+
+fn lock(net: &mut Net, node: NodeIndex, wait: Option<Duration>) -> Request {
+    (node, net.call(node, |chord, cx| chord.lock(cx, "job", LEASE, wait)).unwrap().unwrap())
+}
+
+fn unlock(net: &mut Net, (node, request): Request) {
+    net.call(node, |chord, cx| chord.unlock(cx, request));
+}
+
+fn state(net: &Net, (node, request): Request) -> LockState {
+    net.chord(node).lock_state(request)
+}
+
+fn token(net: &Net, request: Request) -> Option<u64> {
+    if let LockState::Held { token, .. } = state(net, request) { Some(token) } else { None }
+}
+
+/// Runs until a request has stopped waiting, and returns how long that took. No `rival` may hold the lock then.
+#[track_caller]
+fn wait(net: &mut Net, request: Request, rivals: &[Request]) -> Duration {
+    let began = net.sim.elapsed();
+    while state(net, request) == LockState::Waiting {
+        assert!(net.sim.elapsed() < began + 60 * SECOND, "it waits for ever");
+        net.run_for(SECOND / 100);
+    }
+    assert!(rivals.iter().all(|rival| token(net, *rival).is_none()));
+    net.sim.elapsed() - began
+}
+
+#[track_caller]
+fn hold(net: &mut Net, node: NodeIndex) -> (Request, u64) {
+    let request = lock(net, node, None);
+    wait(net, request, &[]);
+    (request, token(net, request).unwrap())
+}
+
+#[test]
+fn waiters_get_the_lock_in_turn_and_without_polling() {
+    for config in both_modes() {
+        let mut net = Net::settled(4, 1, &config);
+        let ring = net.ring();
+        let mut requests = Vec::new();
+        for number in 0..12 {
+            requests.push(lock(&mut net, ring[number * 3 % 4], None));
+            net.run_for(SECOND / 4);
+        }
+        net.run_for(3 * LEASE);
+        let (mut last, mut waited) = (0, Duration::ZERO);
+        for (at, request) in requests.iter().enumerate() {
+            waited += wait(&mut net, *request, &requests[at + 1..]);
+            assert!(std::mem::replace(&mut last, token(&net, *request).unwrap()) < last);
+            unlock(&mut net, *request);
+        }
+        assert!(waited < 12 * SECOND / 3, "{waited:?}");
+        net.run_for(SECOND);
+        assert!(requests.iter().all(|request| state(&net, *request) == LockState::Ended));
+    }
+}
+
+#[test]
+fn a_request_gives_up_after_its_wait_and_leaves_the_queue() {
+    let (mut net, ring) = ring(3, 2);
+    let (holder, _) = hold(&mut net, ring[1]);
+    for limit in [Duration::ZERO, 5 * SECOND / 2] {
+        let request = lock(&mut net, ring[2], Some(limit));
+        let waited = wait(&mut net, request, &[]);
+        assert_eq!(state(&net, request), LockState::Busy);
+        assert!((limit..limit + SECOND / 2).contains(&waited), "{waited:?}");
+    }
+    let cancelled = lock(&mut net, ring[2], None);
+    unlock(&mut net, cancelled);
+    unlock(&mut net, holder);
+    net.run_for(SECOND);
+    let request = lock(&mut net, ring[0], Some(Duration::ZERO));
+    wait(&mut net, request, &[]);
+    assert!(token(&net, request).is_some());
+}
+
+#[test]
+fn a_holder_that_is_cut_off_loses_the_lock_before_another_gets_it() {
+    // The holder is the owner of the lock, one of its replicas, or neither.
+    for (seed, place) in [(3, 0), (4, 1), (5, 4)] {
+        let (mut net, ring) = ring(5, seed);
+        let (holder, first) = hold(&mut net, ring[place]);
+        let waiter = lock(&mut net, ring[3], None);
+        net.run_for(SECOND);
+        let _stays = net.sim.partition(&[ring[place]]);
+        wait(&mut net, waiter, &[holder]);
+        assert_eq!(state(&net, holder), LockState::Lost);
+        assert!(token(&net, waiter).unwrap() > first);
+        let minority = lock(&mut net, ring[place], None);
+        wait(&mut net, minority, &[]);
+        assert!(matches!(state(&net, minority), LockState::Failed(LockError::Unavailable { .. })));
+    }
+}
+
+#[test]
+fn holder_and_waiters_keep_their_places_when_the_owner_fails() {
+    let (mut net, ring) = ring(5, 6);
+    let (holder, first) = hold(&mut net, ring[3]);
+    let waiters = [4, 2, 1].map(|place| {
+        net.run_for(SECOND / 4);
+        lock(&mut net, ring[place], None)
+    });
+    net.run_for(SECOND);
+    net.sim.crash(ring[0], Crash::Process);
+    net.run_for(3 * LEASE);
+    assert_eq!(token(&net, holder), Some(first));
+    unlock(&mut net, holder);
+    for (at, waiter) in waiters.iter().enumerate() {
+        wait(&mut net, *waiter, &waiters[at + 1..]);
+        assert!(token(&net, *waiter).unwrap() > first);
+        unlock(&mut net, *waiter);
+    }
+}
+
+#[test]
+fn a_new_owner_frees_the_lock_of_a_dead_holder_unasked() {
+    let (mut net, ring) = ring(4, 7);
+    hold(&mut net, ring[0]);
+    net.sim.crash(ring[0], Crash::Process);
+    let is_held =
+        |net: &Net| net.holders(Table::HOME, RECORD).iter().any(|it| it.1.value.is_some());
+    net.run_for(LEASE);
+    assert!(is_held(&net));
+    net.run_for(LEASE);
+    assert!(!is_held(&net));
+}
+
+#[test]
+fn a_clock_that_jumps_ahead_ends_no_lease() {
+    let (mut net, ring) = ring(3, 8);
+    let (holder, first) = hold(&mut net, ring[1]);
+    let waiter = lock(&mut net, ring[2], None);
+    for _ in 0..5 {
+        net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 2 * LEASE);
+        net.run_for(SECOND);
+        assert_eq!((token(&net, holder), token(&net, waiter)), (Some(first), None));
+    }
+}
+
+#[test]
+fn an_abandoned_lock_stays_for_its_lease_and_a_dead_waiter_for_seconds() {
+    let (mut net, ring) = ring(5, 9);
+    let ((node, request), _) = hold(&mut net, ring[3]);
+    net.call(node, |chord, cx| chord.abandon_lock(cx, request));
+    lock(&mut net, ring[4], None);
+    net.run_for(SECOND / 2);
+    let waiter = lock(&mut net, node, None);
+    net.run_for(LEASE - SECOND);
+    net.sim.crash(ring[4], Crash::Process);
+    let waited = wait(&mut net, waiter, &[]);
+    assert!(token(&net, waiter).is_some() && (SECOND..4 * SECOND).contains(&waited), "{waited:?}");
+}
+
+#[test]
+fn tokens_rise_after_the_record_of_the_lock_is_forgotten() {
+    let config = ChordConfig { tombstone_age: 10 * SECOND, ..both_modes()[1].clone() };
+    let mut net = Net::settled(4, 10, &config);
+    let (ring, mut last) = (net.ring_from(RECORD), 0);
+    for fails in [false, true, false] {
+        let (holder, token) = hold(&mut net, ring[3]);
+        assert!(std::mem::replace(&mut last, token) < token);
+        unlock(&mut net, holder);
+        net.run_for(60 * SECOND);
+        assert!(net.holders(Table::HOME, RECORD).is_empty());
+        if fails {
+            net.sim.crash(ring[0], Crash::Process);
+        }
+    }
+}
+
+#[test]
+fn a_lock_is_independent_of_its_key_and_is_not_listed() {
+    let (mut net, ring) = ring(3, 11);
+    let (holder, first) = hold(&mut net, ring[1]);
+    assert!(net.keys(ring[2]).is_empty());
+    net.set(ring[2], "job", 1).unwrap();
+    net.change(ring[2], |chord, cx| chord.del(cx, "job")).unwrap();
+    net.run_for(2 * LEASE);
+    assert_eq!(token(&net, holder), Some(first));
+}
+
+#[test]
+fn waiters_are_limited_at_the_owner_and_at_their_node() {
+    let (mut net, ring) = ring(1, 12);
+    let requests = Vec::from_iter((0..4_096).map(|_| lock(&mut net, ring[0], None)));
+    net.run_for(SECOND / 10);
+    let refused = LockState::Failed(LockError::TooManyWaiters);
+    assert_eq!(requests.iter().position(|it| state(&net, *it) == refused), Some(1 + 1_024));
+    let more = net.call(ring[0], |chord, cx| chord.lock(cx, "other", LEASE, None));
+    assert_eq!(more, Some(Err(LockError::TooManyWaiters)));
+}
+
+#[test]
+fn a_lease_that_is_shorter_than_the_round_trips_is_an_error() {
+    let latency = Latency::uniform(SECOND / 4, SECOND / 4);
+    let mut net = Net::within(13, Network { latency, ..Network::default() });
+    let ring =
+        [true, false].map(|joins| net.join(&ChordConfig { joins, ..ChordConfig::default() }));
+    net.run_for(5 * SECOND);
+    let request = net.call(ring[1], |chord, cx| chord.lock(cx, "job", SECOND, None));
+    let request = (ring[1], request.unwrap().unwrap());
+    wait(&mut net, request, &[]);
+    assert_eq!(state(&net, request), LockState::Failed(LockError::LeaseTooShort));
+}

@@ -1,0 +1,84 @@
+//! Defaults, prefixes, expiry and locks on real sockets.
+#![cfg(feature = "net")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+use std::time::Duration;
+
+use rs2p_chord::{ChordError, ChordSocket, LockError, Time, Value, WriteOptions};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// A member and a client. Operations outlast an overloaded machine.
+async fn pair() -> [ChordSocket; 2] {
+    let builder = || ChordSocket::builder().timeout(Duration::from_secs(60));
+    let member = builder().start().await.unwrap();
+    let client = builder().joins(false).start().await.unwrap();
+    client.connect(member.address().unwrap()).await.unwrap();
+    [member, client]
+}
+
+#[tokio::test]
+async fn owners_filter_count_and_clear_keys_by_prefix() {
+    let [member, client] = pair().await;
+    assert!(client.is_empty().await.unwrap());
+    member.update((0..600).map(|number| (format!("users/{number}"), number))).await.unwrap();
+    member.set("config/colour", "green").await.unwrap();
+    member.del("users/7").await.unwrap();
+    let guard = client.lock("config/colour", HOUR).await.unwrap();
+    assert_eq!(client.len().await.unwrap(), 600);
+    assert_eq!(client.count_prefix("users/").await.unwrap(), 599);
+    let mut keys = client.keys_with("config/");
+    assert_eq!(keys.next().await.unwrap().unwrap(), "config/colour");
+    assert!(keys.next().await.is_none());
+    assert_eq!(client.clear_prefix("users/").await.unwrap(), 599);
+    assert_eq!(client.clear().await.unwrap(), 1);
+    assert!(client.is_empty().await.unwrap() && guard.is_held());
+}
+
+#[tokio::test]
+async fn concurrent_defaults_agree() {
+    let [member, client] = pair().await;
+    let (one, two) = tokio::join!(member.setdefault("id", 1), client.setdefault("id", 2));
+    assert_eq!(one.as_ref().unwrap(), &two.unwrap());
+    assert_eq!(client.setdefault("id", 3).await.unwrap(), one.unwrap());
+}
+
+#[tokio::test]
+async fn only_get_or_within_returns_its_fallback_after_a_timeout() {
+    let brief = Duration::from_millis(20);
+    let alone = ChordSocket::builder().joins(false).timeout(brief).start().await.unwrap();
+    assert_eq!(alone.get_or_within("key", 7, brief).await.unwrap(), Value::from(7));
+    assert!(alone.get_or_within([0; 2_000], 7, brief).await.is_err());
+    assert!(alone.get_or("key", 7).await.is_err());
+    let lock = alone.lock("key", HOUR).await;
+    assert!(matches!(lock, Err(ChordError::Lock(LockError::Unavailable { .. }))));
+}
+
+#[tokio::test]
+async fn pages_and_imports_keep_the_expiry() {
+    let [member, client] = pair().await;
+    let time = Time::from_secs(1 << 33);
+    client.import_with("brief", &1.into(), WriteOptions::new().expire_at(time)).await.unwrap();
+    client.set("lasting", 2).await.unwrap();
+    assert_eq!(member.entry("brief").await.unwrap().unwrap().expiry, Some(time));
+    let page = client.page(None).await.unwrap();
+    assert_eq!((page.items.len(), page.expiries), (2, [("brief".into(), time)].into()));
+    assert_eq!(client.pop("brief").await.unwrap().unwrap().value, Value::from(1));
+}
+
+#[tokio::test]
+async fn a_guard_excludes_until_it_is_dropped_released_or_its_node_stops() {
+    let [member, client] = pair().await;
+    let first = member.lock("job", HOUR).await.unwrap();
+    assert!(client.try_lock("job", HOUR).await.unwrap().is_none());
+    assert!(member.lock_within("job", HOUR, Duration::from_millis(10)).await.unwrap().is_none());
+    let token = first.token();
+    let (second, ()) = tokio::join!(client.lock("job", HOUR), async { drop(first) });
+    let second = second.unwrap();
+    assert!(second.is_held() && second.token() > token);
+    second.release().await;
+    let third = client.lock("job", HOUR).await.unwrap();
+    client.close().await.unwrap();
+    third.lost().await;
+    assert!(member.try_lock("job", HOUR).await.unwrap().is_none());
+}
