@@ -29,6 +29,14 @@ pub enum ReadError {
     /// Too many operations are in progress.
     #[error(transparent)]
     Busy(#[from] TooManyOperations),
+    /// The node has too many watches.
+    #[error(
+        "this node has {limit} watches already: end some, or watch a shorter prefix instead of many"
+    )]
+    TooManyWatches {
+        /// The limit.
+        limit: usize,
+    },
 }
 
 /// Why a write failed. The value is unchanged, unless the variant says otherwise.

@@ -12,12 +12,13 @@ use crate::space::{Position, Range, Table, Version};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ChordEvent {
-    /// A node has announced a new key. Nodes do so only while legacy peers are present.
+    /// A key has obtained a value, and had none before. A node emits this while it
+    /// [subscribes](crate::Chord::subscribe_keys), and while its network has legacy peers.
     Add {
         /// The key.
         key: Bytes,
     },
-    /// A node has announced a deletion. Nodes do so only while legacy peers are present.
+    /// A key was deleted, or has expired. It is emitted like [`Add`](Self::Add).
     Delete {
         /// The key.
         key: Bytes,
@@ -90,6 +91,19 @@ pub enum ChordEvent {
     /// Acknowledgements wait until the node's records are on the disk: see
     /// [`Chord::acknowledge_saved`](crate::Chord::acknowledge_saved). The driver should save them.
     Unsaved,
+    /// A watch has [events](crate::Chord::take_watched), or its [start](crate::Chord::watch_started) is decided.
+    Watched {
+        /// The id of the watch.
+        watch: RequestId,
+    },
+    /// The [start](crate::Chord::watch_started) of the subscription to keys is decided. It is also
+    /// emitted with each heartbeat, so that a driver notices streams that have been dropped.
+    Subscribed,
+    /// The subscription to keys has ended at a limit, such as [`max_keys`](crate::ChordConfig::max_keys).
+    Unsubscribed {
+        /// The cause, for people.
+        reason: String,
+    },
     /// The node needs values from its disk. The driver should call
     /// [`Chord::take_reads`](crate::Chord::take_reads).
     Unread,
@@ -153,6 +167,9 @@ impl ChordEvent {
             Self::Left { request, .. } => *request,
             Self::Add { .. }
             | Self::Delete { .. }
+            | Self::Watched { .. }
+            | Self::Subscribed
+            | Self::Unsubscribed { .. }
             | Self::Joined
             | Self::Leased { .. }
             | Self::Lock { .. }

@@ -115,6 +115,7 @@ mod route;
 mod space;
 mod status;
 mod storage;
+mod watch;
 
 pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
@@ -127,7 +128,7 @@ pub use lock_state::{LockError, LockState};
 #[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
-    Items, Keys, Page, Values,
+    Items, Keys, Page, Values, Watch,
 };
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;
@@ -139,13 +140,14 @@ pub use status::{ChordCounts, ChordStatus, Membership};
 pub use storage::RestoreError;
 #[doc(hidden)]
 pub use storage::{MemoryStorage, Storage, StorageChanges};
+pub use watch::KeySubscription;
 
 // What stands in signatures of this crate, so that its users need no other one.
 pub use rs2p_mesh::{
-    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
-    IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
-    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
-    SeedRefusal, SendError, Time, Value, VersionMismatch,
+    Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,
+    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent,
+    MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
+    SeedRefusal, SendError, Time, Value, VersionMismatch, WatchEvent,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{

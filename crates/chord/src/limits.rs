@@ -27,6 +27,18 @@ pub(crate) const KEYS: PeerLimit = PeerLimit::new(
     "delete keys (in Rust: `ChordConfig::max_keys`)",
 );
 
+pub(crate) const WATCHES: PeerLimit = PeerLimit::new(
+    "chord.watches",
+    "let a subscriber poll, because too many wait for changes at this node",
+    "use fewer watches, and start nodes with -q unless their events are read",
+);
+
+pub(crate) const WATCHED_KEYS: PeerLimit = PeerLimit::new(
+    "chord.watched_keys",
+    "ended a watch, or the events `add` and `delete`, because there are too many keys to follow",
+    "watch a longer prefix, and start the node with -q (in Rust: `ChordConfig::max_keys`)",
+);
+
 pub(crate) const LEGACY_WRITES: PeerLimit = PeerLimit::new(
     "chord.legacy_writes",
     "dropped a write of a legacy peer, because too many are in progress",

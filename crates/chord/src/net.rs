@@ -13,8 +13,10 @@ mod transfer;
 #[cfg(feature = "serde")]
 mod typed;
 mod walk;
+mod watch;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};
 pub use socket::{ChordError, ChordSocket};
 pub use walk::{Items, Keys, Page, Values};
+pub use watch::Watch;

@@ -12,6 +12,7 @@ mod locks;
 mod operations;
 mod records;
 mod view;
+mod watches;
 
 use rs2p_base::{Capability, NodeId, Time};
 use rs2p_mesh::{PeerInfo, PeerKind, Received};
@@ -34,6 +35,7 @@ use crate::route::{
     REQUEST, Reply, Request, Route,
 };
 use crate::space::Wire;
+use crate::watch::{Publisher, Watches};
 
 const CAPABILITY: Capability = Capability::new(2);
 
@@ -44,6 +46,8 @@ struct Node {
     locks: Requests,
     grants: Grants,
     expiries: Expiries,
+    watches: Watches,
+    publisher: Publisher,
     replica: Replica,
     mirrors: Mirrors,
     legacy: Legacy,
@@ -133,6 +137,10 @@ impl Node {
                     self.replica.serve(cx, &self.peers, route, op);
                 }
             }
+            (NextHop::Local, Op::Watch { poll }) => {
+                let poll = poll.clone();
+                self.publisher.serve(cx, &self.peers, &mut self.replica, request.route, poll);
+            }
             (NextHop::Local, _) => {
                 if let Some(key) = Expiries::before(cx, &mut self.replica, &request.op) {
                     self.legacy.on_expired(cx, &key);
@@ -204,6 +212,7 @@ impl Node {
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
             Caller::Replica => self.replica.on_completed(cx, &mut self.calls, &call),
             Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
+            Caller::Watch => self.watches.on_completed(cx, call, self.legacy.is_present()),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
             Caller::Locator => Locator::on_completed(cx, &mut self.member, &mut self.peers, call),
         }
@@ -224,6 +233,8 @@ impl Node {
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
                     Effect::Complete(call) => self.client.on_completed(cx, &mut self.calls, *call),
                 }
+            } else if let Some((route, poll)) = self.publisher.poll_released(&mut self.replica) {
+                self.publisher.serve(cx, &self.peers, &mut self.replica, route, poll);
             } else if self.peers.take_changed() {
                 self.member.review(cx, &mut self.peers);
                 self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
@@ -240,11 +251,12 @@ impl Node {
                 let (member, has_legacy) = (&self.member, self.legacy.is_present());
                 self.replica.flush(cx, &mut self.peers, &mut self.calls, member, has_legacy);
                 self.mirrors.flush(cx, &mut self.calls, &mut self.replica, has_legacy);
+                self.watches.flush(cx, &mut self.calls);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
                     self.dispatch(cx, request, first);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
                     self.answer(cx, route, answer);
-                } else if !self.flush_legacy(cx) {
+                } else if !self.flush_legacy(cx) && !self.publisher.is_due(&mut self.replica) {
                     self.grants.flush(cx, &self.replica);
                     return self.expiries.flush(cx, &self.replica);
                 }
@@ -285,6 +297,8 @@ impl Node {
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
                 self.mirrors.on_heartbeat(cx, replica);
+                self.publisher.on_heartbeat(cx.now, replica);
+                self.watches.on_heartbeat(cx);
                 peers.release_unused(cx);
                 fingers.prune_shortcuts(peers);
                 cx.wake_around(Timer::Heartbeat, cx.config.stabilise());

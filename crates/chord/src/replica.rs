@@ -39,13 +39,14 @@ use self::handoff::Handoff;
 pub(crate) use self::message::REPLICA;
 use self::message::{Outbox, ReplicaMessage, Report};
 use self::orphans::Orphans;
-use self::owner::Owner;
+use self::owner::{Owner, Waiting};
 use self::parked::{Admission, Parked};
 use self::planner::Planner;
 use self::promises::{Group, Promises};
 pub(crate) use self::server::Notice;
 pub(crate) use self::server::Owned;
 use self::server::Server;
+pub(crate) use self::server::Written;
 use self::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
@@ -137,14 +138,41 @@ impl Replica {
             }
             Admission::Parked => return,
         };
-        let other = self.planner.owner_of(op.point());
+        let point = op.point();
         if let Err(route) = self.server.serve(cx, peers, &mut self.store, route, op) {
-            self.server
-                .answers
-                .push_back((route, other.map_or(Answer::NotReady, |to| Answer::Moved { to })));
+            self.reject(route, point);
         }
         self.needs_review |=
             self.claim.is_none() && self.server.owner().is_some_and(|it| it.is_outdated);
+    }
+
+    /// Sends an answer that shows the records of this moment, when the lease permits that.
+    pub(crate) fn answer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        route: Route,
+        point: NodeId,
+        answer: Answer,
+    ) {
+        match self.server.admit(cx, peers, point) {
+            Some(permission) => {
+                self.server.answer(cx, permission, Waiting { point, route, answer })
+            }
+            None => self.reject(route, point),
+        }
+    }
+
+    /// Lets the client try again, at the owner of the point if that is known.
+    pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
+        let answer =
+            self.planner.owner_of(point).map_or(Answer::NotReady, |to| Answer::Moved { to });
+        self.server.answers.push_back((route, answer));
+    }
+
+    /// The new records of homes within the lease. They are collected while this is `Some`.
+    pub(crate) fn written(&mut self) -> &mut Option<Vec<Written>> {
+        &mut self.server.written
     }
 
     pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {

@@ -85,7 +85,7 @@ const CHORD: Layers = &[
     &["deprecated"],
     &["net"],
     &["node"],
-    &["expiries", "locks"],
+    &["expiries", "locks", "watch"],
     &["mirrors"],
     &["client", "replica", "legacy"],
     &["route"],

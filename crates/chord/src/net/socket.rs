@@ -380,7 +380,8 @@ impl ChordSocket {
         }
     }
 
-    /// Subscribes to the events of the DHT.
+    /// Subscribes to the events of the DHT. While such a stream exists, the node follows all keys of the
+    /// ring for [`Add`](ChordEvent::Add) and [`Delete`](ChordEvent::Delete): see [`subscribed`](Self::subscribed).
     ///
     /// # Errors
     /// The node has stopped.
@@ -397,7 +398,10 @@ impl ChordSocket {
             ChordEvent::Add { key } | ChordEvent::Delete { key } => key.len(),
             _ => 0,
         };
-        let known = |event: &NodeEvent<AnyEvent>| {
+        let keys = self.chord.with(Chord::subscribe_keys)?;
+        let known = move |event: &NodeEvent<AnyEvent>| {
+            // The node drops this closure after the stream, and the subscription with it.
+            let _ = &keys;
             let NodeEvent::Protocol(event) = event else { return None };
             match event.of::<Chord>()? {
                 // The caller of the operation, or the store, receives these.
@@ -408,6 +412,8 @@ impl ChordSocket {
                 | ChordEvent::Counted { .. }
                 | ChordEvent::Lock { .. }
                 | ChordEvent::Unread
+                | ChordEvent::Watched { .. }
+                | ChordEvent::Subscribed
                 | ChordEvent::Unsaved => None,
                 event => Some(event.clone()),
             }

@@ -150,6 +150,7 @@ impl Owner {
             // Other answers share their bytes with a record.
             let round = self.open_round(match &waiting.answer {
                 Answer::Listed { keys, .. } => size_of_val(&keys[..]),
+                Answer::Changes { changes } => changes.size(),
                 _ => 0,
             });
             round.is_urgent = true;

@@ -29,6 +29,7 @@ pub(super) struct Server {
     tombstones: Tombstones,
     pub(super) results: Results,
     pub(super) answers: Answers,
+    pub(super) written: Option<Vec<Written>>,
     /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
     owed: Vec<Slot>,
     pub(super) notices: VecDeque<Notice>,
@@ -43,6 +44,15 @@ pub(crate) enum Notice {
     Written { home: Slot, key: Bytes, replaces_legacy: bool },
     /// This node has a new lease. The owners of some parts have failed, or all of their replicas.
     Leased { inherited: Vec<Range>, lost: Vec<Range> },
+}
+
+/// A new record of a home, and what it replaces.
+#[derive(Debug)]
+pub(crate) struct Written {
+    pub(crate) slot: Slot,
+    pub(crate) record: Record,
+    pub(crate) before: Version,
+    pub(crate) had_value: bool,
 }
 
 impl Server {
@@ -98,20 +108,15 @@ impl Server {
             self.answers.push_back((route, answer));
             return Ok(());
         }
-        let permission = lease.may_answer(point, cx.now, cx.config.partition);
-        // A node that was alone first merges with the ring that it has just met.
-        let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
-        if permission == Permission::Denied
-            || owner.is_busy()
-            || is_merging
-            || !self.owed.is_empty()
-        {
-            return Err(route);
-        }
+        let Some(permission) = self.admit(cx, peers, point) else { return Err(route) };
         cx.counts.served += 1;
         let is_replica = route.hops.first().is_some_and(|id| owner.group.contains(*id));
         let (slot, answer) = match op {
-            Op::Find { .. } | Op::Adopt { .. } | Op::Flush { .. } | Op::Lock { .. } => {
+            Op::Find { .. }
+            | Op::Adopt { .. }
+            | Op::Flush { .. }
+            | Op::Lock { .. }
+            | Op::Watch { .. } => {
                 return Err(route);
             }
             Op::Inquire { attempt, .. } => {
@@ -137,6 +142,9 @@ impl Server {
                 (Some(slot), execute::get(held.as_deref(), key.as_deref()))
             }
             Op::Fetch { slot } => {
+                if self.confirm(cx, store, slot, lease.epoch).is_err() {
+                    return Err(route);
+                }
                 let Ok(held) = store.load(slot) else { return Err(route) };
                 (Some(slot), Answer::Record { record: held.map(Cow::into_owned) })
             }
@@ -193,6 +201,22 @@ impl Server {
         Ok(())
     }
 
+    /// Whether this node can answer for a point.
+    pub(super) fn admit(&self, cx: &Cx<'_>, peers: &Peers, point: NodeId) -> Option<Permission> {
+        let lease = self.owner().filter(|owner| !owner.is_busy() && self.owed.is_empty())?.lease;
+        // A node that was alone first merges with the ring that it has just met.
+        let is_merging = lease.range.from == lease.range.to && peers.has_strangers();
+        let permission = lease.may_answer(point, cx.now, cx.config.partition);
+        (permission != Permission::Denied && !is_merging).then_some(permission)
+    }
+
+    /// Sends an answer when all writes so far are complete.
+    pub(super) fn answer(&mut self, cx: &mut Cx<'_>, permission: Permission, waiting: Waiting) {
+        let Some(owner) = &mut self.owner else { return };
+        cx.counts.served += 1;
+        owner.answer(cx.now, &mut self.answers, permission, None, waiting);
+    }
+
     /// Stores a record if it wins. Within the lease, it is replicated before any answer shows it.
     pub(super) fn absorb(
         &mut self,
@@ -206,6 +230,12 @@ impl Server {
             slot.is_home() && !record.is_legacy_write(store.get(slot).map(Held::rank));
         let replaces_legacy = store.get(slot).is_some_and(|held| !held.is_native());
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
+        let written = (self.written.is_some() && slot.is_home()).then(|| Written {
+            slot,
+            record: record.clone(),
+            before: store.get(slot).map(Held::version).unwrap_or_default(),
+            had_value: store.get(slot).is_some_and(|it| it.key().is_some() && !it.is_tombstone()),
+        });
         let is_new = store.merge(cx, slot, record.clone())?;
         if is_new {
             self.results.note(&record);
@@ -220,6 +250,9 @@ impl Server {
                 owner.is_outdated |= record.version.epoch > owner.lease.epoch;
                 let written = |key| Notice::Written { home: slot, key, replaces_legacy };
                 self.notices.extend(record.key.clone().map(written));
+            }
+            if let Some(all) = &mut self.written {
+                all.extend(written);
             }
             owner.replicate(slot, record);
         }

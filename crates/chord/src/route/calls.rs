@@ -38,6 +38,7 @@ pub(crate) enum Caller {
     Replica,
     Mirrors,
     Legacy,
+    Watch,
 }
 
 #[derive(Debug)]
@@ -172,7 +173,9 @@ impl Calls {
         };
         let route = Route { number, is_retry: call.timeouts > 0, hops: vec![cx.id] };
         let request = Request { route, to: call.moved_to, op };
-        self.wake_after(cx, number, LATE);
+        let is_held = matches!(&request.op, Op::Watch { poll } if poll.may_wait);
+        let is_held = is_held && !request.route.is_retry;
+        self.wake_after(cx, number, if is_held { HELD_TIMEOUT } else { LATE });
         Some((request, first))
     }
 
@@ -260,7 +263,11 @@ impl Calls {
         let call = self.calls.get_mut(&number);
         let Some(call) = call.filter(|call| matches!(call.state, State::Sent(_))) else { return };
         // No user waits for the others.
-        let doublings = if matches!(call.caller, Caller::Client | Caller::Legacy) { 0 } else { 4 };
+        let doublings = if matches!(call.caller, Caller::Client | Caller::Legacy | Caller::Watch) {
+            0
+        } else {
+            4
+        };
         let pause = FIRST_PAUSE * (1 << (call.rejections + doublings).min(6 + doublings / 2));
         if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
             (call.step, call.is_uncertain) = (Step::Operation, true);
@@ -342,6 +349,8 @@ impl Call {
 /// From when the first hop has to show that it is alive.
 const LATE: Duration = Duration::from_millis(250);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// For a request that the owner holds: a little more than the default time between two heartbeats.
+pub(crate) const HELD_TIMEOUT: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 /// In timeouts.
 const DETOUR_AFTER: u32 = 3;

@@ -5,6 +5,7 @@ use rs2p_base::{Endpoint, NodeId};
 use rs2p_wire::RawValue;
 
 use super::lock::{LockAnswer, LockStep, Ticket};
+use super::watch::{Changes, Poll};
 use crate::error::Refusal;
 use crate::ring::Neighbours;
 use crate::space::{Contact, Expiry, Record, Slot, Version, WriteId, wire_enum, wire_struct};
@@ -112,6 +113,10 @@ pub(crate) enum Op {
         ticket: Ticket,
         step: LockStep,
     },
+    /// Asks for the changes of keys. The owner can hold it until it has some.
+    Watch {
+        poll: Poll,
+    },
 }
 
 /// What a write does.
@@ -211,6 +216,9 @@ pub(crate) enum Answer {
     Lock {
         answer: LockAnswer,
     },
+    Changes {
+        changes: Changes,
+    },
 }
 
 impl Op {
@@ -224,6 +232,7 @@ impl Op {
                 | Self::Scan { .. }
                 | Self::Offer { .. }
                 | Self::Fetch { .. }
+                | Self::Watch { .. }
         )
     }
 
@@ -236,6 +245,7 @@ impl Op {
             | Self::Supersede { point, .. }
             | Self::Scan { from: point, .. }
             | Self::List { from: point } => *point,
+            Self::Watch { poll } => poll.range.from,
             Self::Get { slot, .. }
             | Self::Write { slot, .. }
             | Self::Check { slot, .. }
@@ -285,6 +295,7 @@ wire_enum!(Op {
     6 => Adopt { point, contact },
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
+    10 => Watch { poll },
     14 => Scan { from, prefix, counts },
     15 => Lock { slot, name, ticket, step },
     28 => Inquire { point, attempt },
@@ -310,6 +321,7 @@ wire_enum!(Answer {
     9 => Accepted { is_replica },
     10 => Record { record },
     12 => Superseded { end },
+    13 => Changes { changes },
     16 => Expiring { value, expiry },
     17 => Counted { count, next },
     18 => Lock { answer },

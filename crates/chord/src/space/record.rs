@@ -83,8 +83,15 @@ impl Record {
 pub(crate) struct Rank {
     /// Of a signed record. It comes first, so that no node can bring back an older one.
     sequence: Option<u64>,
-    version: Version,
+    pub(crate) version: Version,
     tie: u64,
+}
+
+impl Rank {
+    /// Whether the two differ at most in their epochs, as after a read has made a record final.
+    pub(crate) fn is_same_write(self, other: Self) -> bool {
+        self == Self { version: Version { epoch: self.version.epoch, ..other.version }, ..other }
+    }
 }
 
 wire_struct!(Version { epoch, counter });

@@ -117,6 +117,11 @@ impl Writers {
         self.0.iter().any(|last| last.writer >> 32 == tie)
     }
 
+    /// Whether the write that gave the record this counter was applied.
+    pub(crate) fn has_applied(&self, counter: u64) -> bool {
+        self.0.iter().any(|last| last.counter == counter && last.is_applied)
+    }
+
     fn index_of(&self, writer: u64) -> usize {
         self.0.iter().position(|last| last.writer == writer).unwrap_or(self.0.len())
     }

@@ -27,3 +27,4 @@ mod rounds;
 mod sequences;
 mod signed;
 mod stale_reads;
+mod watch;

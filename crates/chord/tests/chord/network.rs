@@ -18,6 +18,8 @@ pub(crate) struct Net {
     reads: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, ReadError>>,
     writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
     left: BTreeMap<(NodeIndex, RequestId), usize>,
+    /// The events for new and deleted keys.
+    pub(crate) events: Vec<(NodeIndex, ChordEvent)>,
     /// Disks of the nodes that have one.
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
     /// The options of new nodes, if they keep their values on disk.
@@ -69,6 +71,7 @@ impl Net {
             reads: BTreeMap::new(),
             writes: BTreeMap::new(),
             left: BTreeMap::new(),
+            events: Vec::new(),
             disks: BTreeMap::new(),
             paged: None,
         }
@@ -191,6 +194,11 @@ impl Net {
                 }
                 ChordEvent::Left { request: Some(request), lost } => {
                     self.left.insert((node, request), lost);
+                }
+                ChordEvent::Add { .. }
+                | ChordEvent::Delete { .. }
+                | ChordEvent::Unsubscribed { .. } => {
+                    self.events.push((node, event));
                 }
                 _ => {}
             }

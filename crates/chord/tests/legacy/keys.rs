@@ -64,3 +64,25 @@ fn js2p_does_not_receive_the_deletion_of_a_key_that_was_announced_as_text() {
     bench.del("key").unwrap();
     assert_eq!(peers.map(|peer| bench.payloads(peer, SubFlag::Notify).len()), [0, 1]);
 }
+
+#[test]
+fn a_subscription_does_not_repeat_announcements() {
+    let mut bench = Bench::member();
+    // The bench runs the node twice.
+    let mut subscriptions = Vec::new();
+    bench.call(|chord, cx| subscriptions.push(chord.subscribe_keys(cx)));
+    let mut events = Vec::new();
+    for (key, has_legacy_peer) in [("before", false), ("meanwhile", true)] {
+        has_legacy_peer.then(|| bench.join(Kind::Py2p));
+        bench.clear();
+        bench.set(key, 1);
+        bench.del(key).unwrap();
+        events.extend(bench.chord_events().into_iter().filter_map(|event| match event {
+            ChordEvent::Add { key } => Some((key, true)),
+            ChordEvent::Delete { key } => Some((key, false)),
+            _ => None,
+        }));
+    }
+    let expected = [("before", true), ("before", false), ("meanwhile", true), ("meanwhile", false)];
+    assert_eq!(events, expected.map(|(key, is_new)| (key.into(), is_new)));
+}

@@ -1,0 +1,95 @@
+//! How a subscriber asks an owner for changes, and the answer.
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
+
+use crate::space::{Range, Rank, wire_struct};
+
+/// Asks for the changes of keys whose homes lie in a range.
+#[derive(Clone, Debug)]
+pub(crate) struct Poll {
+    /// The owner of its first point answers, up to the end of its lease.
+    pub(crate) range: Range,
+    pub(crate) prefix: Bytes,
+    /// From the last answer.
+    pub(crate) cursor: Option<Cursor>,
+    /// Where a listing of the keys continues.
+    pub(crate) list_from: Option<NodeId>,
+    /// Otherwise only new and deleted keys are of interest.
+    pub(crate) wants_values: bool,
+    /// Whether the owner may hold the request until it has a change, or its next heartbeat.
+    pub(crate) may_wait: bool,
+}
+
+/// A place in the journal of an owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    pub(crate) journal: u64,
+    /// The number of the next entry.
+    pub(crate) position: u64,
+}
+
+/// The answer to a [`Poll`].
+#[derive(Clone, Debug)]
+pub(crate) struct Changes {
+    /// The end and the epoch of the owner's lease.
+    pub(crate) end: NodeId,
+    pub(crate) epoch: u64,
+    pub(crate) cursor: Cursor,
+    /// The cursor of the request was of no use, so `page` begins a new listing.
+    pub(crate) is_reset: bool,
+    pub(crate) entries: Vec<Entry>,
+    /// The keys as they are after `entries`.
+    pub(crate) page: Option<Page>,
+}
+
+/// A new record of a key.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) key: Bytes,
+    pub(crate) rank: Rank,
+    pub(crate) had_value: bool,
+    pub(crate) has_value: bool,
+    /// Whether a write was applied. A failed condition and a new epoch also give a new record.
+    pub(crate) is_write: bool,
+    /// Only if it is small, and wanted.
+    pub(crate) value: Option<RawValue>,
+}
+
+/// A part of a listing.
+#[derive(Clone, Debug)]
+pub(crate) struct Page {
+    pub(crate) keys: Vec<(Bytes, Rank)>,
+    /// Where to continue; `None` at the end of the range.
+    pub(crate) next: Option<NodeId>,
+}
+
+impl Poll {
+    /// The part of the range for which an owner answers whose lease has this end.
+    pub(crate) fn covered(&self, end: NodeId) -> Range {
+        self.range.before(end).unwrap_or(self.range)
+    }
+}
+
+impl Changes {
+    /// Bytes of memory.
+    pub(crate) fn size(&self) -> usize {
+        let listed = self.page.iter().flat_map(|page| &page.keys);
+        let listed = listed.map(|it| size_of_val(it) + it.0.len());
+        self.entries.iter().map(Entry::size).chain(listed).sum()
+    }
+}
+
+impl Entry {
+    /// Bytes of memory.
+    pub(crate) fn size(&self) -> usize {
+        size_of::<Self>() + self.key.len() + self.value.as_ref().map_or(0, RawValue::len)
+    }
+}
+
+wire_struct!(Poll { range, prefix, cursor, list_from, wants_values, may_wait });
+wire_struct!(Cursor { journal, position });
+wire_struct!(Changes { end, epoch, cursor, is_reset, entries, page });
+wire_struct!(Entry { key, rank, had_value, has_value, is_write, value });
+wire_struct!(Page { keys, next });

@@ -1,0 +1,98 @@
+//! How far a subscriber is with the keys of one owner.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+
+use crate::error::ReadError;
+use crate::route::Cursor;
+
+/// A range of the ring. It ends where the next part begins.
+#[derive(Debug)]
+pub(super) struct Part {
+    /// The node that has sent the cursor.
+    pub(super) owner: Option<NodeId>,
+    pub(super) cursor: Option<Cursor>,
+    /// Where the listing continues.
+    pub(super) list_from: Option<NodeId>,
+    pub(super) first: FirstListing,
+    /// The request for changes that is in progress.
+    pub(super) call: Option<u64>,
+    /// Values to fetch before the next such request, and the number of fetches in progress.
+    pub(super) unread: BTreeMap<Bytes, Read>,
+    pub(super) reading: usize,
+    /// Whether all keys have been reported since the last reset.
+    pub(super) is_in_sync: bool,
+    /// Whether the last request has had no answer, and the error if that is reported.
+    pub(super) is_late: bool,
+    pub(super) failure: Option<ReadError>,
+}
+
+/// Tells the keys that were there before the subscription from those that have changed since.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FirstListing {
+    /// No listing has passed this point yet. `None` once one has reached the end of the part.
+    pub(super) unlisted: Option<NodeId>,
+    /// The epoch of the first answer.
+    pub(super) epoch: Option<u64>,
+    /// Whether changes since then have been missed.
+    pub(super) has_gap: bool,
+}
+
+/// Why a value has to be fetched.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Read {
+    /// The counter of the record that the owner has named; `None` if its listing lacks the key.
+    pub(super) counter: Option<u64>,
+    /// Otherwise that record is older than the subscription.
+    pub(super) is_change: bool,
+    /// Whether to report the value even if it is the known one.
+    pub(super) is_write: bool,
+}
+
+impl Part {
+    pub(super) fn new(first: FirstListing) -> Self {
+        Self {
+            owner: None,
+            cursor: None,
+            list_from: None,
+            first,
+            call: None,
+            unread: BTreeMap::new(),
+            reading: 0,
+            is_in_sync: false,
+            is_late: false,
+            failure: None,
+        }
+    }
+
+    /// Gives up the points from `at` on, which another owner has.
+    pub(super) fn split_off(&mut self, at: NodeId) -> Self {
+        let unlisted = self.first.unlisted.map(|point| point.max(at));
+        self.first.unlisted.take_if(|point| *point >= at);
+        self.list_from.take_if(|point| *point >= at);
+        Self::new(FirstListing { unlisted, ..self.first })
+    }
+
+    /// Whether nothing is lost if a new listing of a larger part replaces this one.
+    pub(super) fn can_merge(&self) -> bool {
+        self.first.unlisted.is_none() && self.reading == 0
+    }
+
+    /// Forgets the cursor. The next listing finds whatever has not been reported.
+    pub(super) fn restart(&mut self) {
+        (self.cursor, self.list_from, self.is_in_sync) = (None, None, false);
+        self.unread.clear();
+    }
+}
+
+impl FirstListing {
+    pub(super) fn at(from: NodeId) -> Self {
+        Self { unlisted: Some(from), epoch: None, has_gap: false }
+    }
+
+    pub(super) fn has_passed(&self, point: NodeId) -> bool {
+        self.unlisted.is_none_or(|unlisted| point < unlisted)
+    }
+}

@@ -1,0 +1,275 @@
+//! Compares what owners send with what a subscriber has reported, and reports the differences.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher as _};
+use std::mem;
+
+use bytes::Bytes;
+use rs2p_base::{NodeId, RequestId};
+use rs2p_mesh::{Change, WatchEvent};
+use rs2p_wire::RawValue;
+
+use super::part::{Part, Read};
+use crate::context::Cx;
+use crate::event::ChordEvent;
+use crate::route::Entry;
+use crate::space::{Range, Rank, Record, Table, ZERO};
+
+#[derive(Debug)]
+pub(super) struct Reporter {
+    interest: Interest,
+    /// Whether events for new and deleted keys are dropped.
+    pub(super) is_muted: bool,
+    /// The keys that have a value, in the order of the ring.
+    known: BTreeMap<Place, Option<Box<Seen>>>,
+    /// What waits for the reader of a watch.
+    queue: Vec<Report>,
+    bytes: usize,
+}
+
+/// What a subscriber reports.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Interest {
+    /// New and deleted keys, as events of the node.
+    Keys,
+    /// Changes of values, to the reader of a watch.
+    Values { watch: RequestId, with_current: bool },
+}
+
+/// The first 64 bits of the home of a key, and the key.
+type Place = (u64, Box<[u8]>);
+
+/// The last record of a key that a watch has received.
+#[derive(Debug)]
+struct Seen {
+    rank: Rank,
+    /// `None` if the value has not been fetched.
+    digest: Option<u64>,
+}
+
+/// An event whose value is not decoded yet.
+#[derive(Debug)]
+enum Report {
+    Value { key: Bytes, value: RawValue, is_change: bool },
+    Other(WatchEvent),
+}
+
+impl Reporter {
+    pub(super) fn new(interest: Interest) -> Self {
+        Self { interest, is_muted: false, known: BTreeMap::new(), queue: Vec::new(), bytes: 0 }
+    }
+
+    pub(super) fn wants_values(&self) -> bool {
+        matches!(self.interest, Interest::Values { .. })
+    }
+
+    pub(super) fn keys(&self) -> usize {
+        self.known.len()
+    }
+
+    /// Whether the reader has to take some events before more are requested.
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= MAX_QUEUED
+    }
+
+    pub(super) fn take(&mut self) -> Vec<WatchEvent> {
+        self.bytes = 0;
+        mem::take(&mut self.queue).into_iter().map(Report::into_event).collect()
+    }
+
+    pub(super) fn on_entry(&mut self, cx: &mut Cx<'_>, part: &mut Part, entry: Entry) {
+        let Entry { key, rank, had_value, has_value, is_write, value } = entry;
+        let home = home(&key);
+        let place = place(home, &key);
+        // A fetch can be ahead of the journal.
+        let is_outdated = self.rank(&place).is_some_and(|seen| seen >= rank);
+        let is_unchanged = had_value && has_value && !is_write;
+        if is_outdated || is_unchanged && !part.first.has_passed(home) {
+            return;
+        }
+        if let Some(Some(Seen { rank: seen, digest: None })) =
+            self.known.get_mut(&place).map(Option::as_deref_mut)
+            && is_unchanged
+        {
+            return *seen = rank;
+        }
+        let earlier = part.unread.remove(&key);
+        let is_write = is_write || earlier.is_some_and(|read| read.is_write);
+        let read = Read { counter: Some(rank.version.counter), is_change: true, is_write };
+        match value {
+            _ if !has_value => self.remove(cx, &place, key),
+            _ if !self.wants_values() => self.add(cx, place, key, true),
+            Some(value) => self.compare(cx, place, key, rank, value, read),
+            None => drop(part.unread.insert(key, read)),
+        }
+    }
+
+    /// `keys` are all that have a value in the range.
+    pub(super) fn on_page(
+        &mut self,
+        cx: &mut Cx<'_>,
+        part: &mut Part,
+        range: Range,
+        keys: Vec<(Bytes, Rank)>,
+    ) {
+        let listed: BTreeSet<&[u8]> = keys.iter().map(|(key, _)| &key[..]).collect();
+        let gone = self.within(range).filter(|(_, key)| !listed.contains(&key[..]));
+        for place in gone.cloned().collect::<Vec<_>>() {
+            let key = Bytes::copy_from_slice(&place.1);
+            if self.wants_values() {
+                // Only a read makes the deletion final.
+                part.unread.insert(key, Read { counter: None, is_change: true, is_write: false });
+            } else {
+                self.remove(cx, &place, key);
+            }
+        }
+        // After a gap, a record of the first epoch can be older or newer than the subscription. A
+        // watch must not miss it, and events must not call all keys of the range new.
+        let first = part.first;
+        let recent = first.epoch.filter(|_| first.has_gap);
+        let recent = recent.map(|epoch| epoch.saturating_add(u64::from(!self.wants_values())));
+        for (key, rank) in keys {
+            let home = home(&key);
+            let place = place(home, &key);
+            let is_change =
+                first.has_passed(home) || recent.is_some_and(|epoch| rank.version.epoch >= epoch);
+            if !self.wants_values() {
+                self.add(cx, place, key, is_change);
+            } else if let (false, Interest::Values { with_current: false, .. }) =
+                (is_change, self.interest)
+            {
+                self.known.entry(place).or_insert(Some(Box::new(Seen { rank, digest: None })));
+            } else if self.rank(&place) != Some(rank) {
+                let read = Read { counter: Some(rank.version.counter), is_change, is_write: false };
+                part.unread.entry(key).or_insert(read);
+            }
+        }
+    }
+
+    pub(super) fn on_fetched(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: Bytes,
+        mut read: Read,
+        record: Option<Record>,
+    ) {
+        let place = place(home(&key), &key);
+        match record.and_then(|record| Some((record.rank(), record.value?))) {
+            Some((rank, value)) => {
+                read.is_change |= read.counter != Some(rank.version.counter);
+                self.compare(cx, place, key, rank, value, read);
+            }
+            None if read.counter.is_none() => self.remove(cx, &place, key),
+            // The deletion is in the journal, perhaps after other values.
+            None => {}
+        }
+    }
+
+    /// Emits the event that lets a driver look at the subscription.
+    pub(super) fn wake(&self, cx: &mut Cx<'_>) {
+        cx.events.push(match self.interest {
+            Interest::Keys => ChordEvent::Subscribed,
+            Interest::Values { watch, .. } => ChordEvent::Watched { watch },
+        });
+    }
+
+    /// All ranges have been compared, except those that `gap` describes.
+    pub(super) fn on_caught_up(&mut self, cx: &mut Cx<'_>, gap: Option<String>) {
+        self.push(cx, 0, Report::Other(WatchEvent::CaughtUp { gap }));
+    }
+
+    /// Forgets all keys, and reports that nothing follows.
+    pub(super) fn end(&mut self, cx: &mut Cx<'_>, reason: String) {
+        self.known.clear();
+        if self.wants_values() {
+            self.push(cx, 0, Report::Other(WatchEvent::Missed { reason }));
+        } else {
+            cx.events.push(ChordEvent::Unsubscribed { reason });
+        }
+    }
+
+    fn rank(&self, place: &Place) -> Option<Rank> {
+        Some(self.known.get(place)?.as_ref()?.rank)
+    }
+
+    /// The known keys of a range that does not wrap around.
+    fn within(&self, range: Range) -> impl Iterator<Item = &Place> {
+        let first = range.from.to_words()[0];
+        let last = if range.to == ZERO { u64::MAX } else { range.to.to_words()[0] };
+        let places = self.known.range((first, Box::default())..).map(|(place, _)| place);
+        places
+            .take_while(move |(bits, _)| *bits <= last)
+            .filter(move |(bits, key)| first < *bits && *bits < last || range.contains(home(key)))
+    }
+
+    fn add(&mut self, cx: &mut Cx<'_>, place: Place, key: Bytes, is_change: bool) {
+        if self.known.insert(place, None).is_none() && is_change && !self.is_muted {
+            cx.events.push(ChordEvent::Add { key });
+        }
+    }
+
+    fn remove(&mut self, cx: &mut Cx<'_>, place: &Place, key: Bytes) {
+        self.known.remove(place);
+        if self.wants_values() {
+            let size = key.len();
+            self.push(cx, size, Report::Other(WatchEvent::Changed(Change::new(key, None), None)));
+        } else if !self.is_muted {
+            cx.events.push(ChordEvent::Delete { key });
+        }
+    }
+
+    fn compare(
+        &mut self,
+        cx: &mut Cx<'_>,
+        place: Place,
+        key: Bytes,
+        rank: Rank,
+        value: RawValue,
+        Read { is_change, is_write, .. }: Read,
+    ) {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(value.as_bytes());
+        let digest = Some(hasher.finish());
+        let before = self.known.insert(place, Some(Box::new(Seen { rank, digest }))).flatten();
+        let differs = |seen: Box<Seen>| match seen.digest {
+            Some(_) => seen.digest != digest,
+            None => !rank.is_same_write(seen.rank),
+        };
+        if is_write || before.is_none_or(differs) {
+            self.push(cx, key.len() + value.len(), Report::Value { key, value, is_change });
+        }
+    }
+
+    fn push(&mut self, cx: &mut Cx<'_>, size: usize, report: Report) {
+        if !self.wants_values() {
+            return;
+        }
+        if self.queue.is_empty() {
+            self.wake(cx);
+        }
+        self.bytes += size_of::<Report>() + size;
+        self.queue.push(report);
+    }
+}
+
+impl Report {
+    fn into_event(self) -> WatchEvent {
+        match self {
+            Self::Value { key, value, is_change } => {
+                let event = if is_change { WatchEvent::Changed } else { WatchEvent::Current };
+                event(Change::new(key, Some(value.to_value())), None)
+            }
+            Self::Other(event) => event,
+        }
+    }
+}
+
+fn home(key: &[u8]) -> NodeId {
+    Table::HOME.position(key).point()
+}
+
+fn place(home: NodeId, key: &[u8]) -> Place {
+    (home.to_words()[0], key.into())
+}
+
+const MAX_QUEUED: usize = 1 << 20;

@@ -1,0 +1,279 @@
+//! This node as a subscriber: it follows each owner of the ring.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+use rs2p_mesh::WatchEvent;
+
+use super::journal::MAX_VALUE;
+use super::part::{FirstListing, Part, Read};
+use super::reporter::{Interest, Reporter};
+use crate::context::Cx;
+use crate::error::{ReadError, Unavailable};
+
+use crate::limits;
+use crate::ring::Peers;
+use crate::route::{Answer, Caller, Calls, Changes, Completed, HELD_TIMEOUT, Op, Poll};
+use crate::space::{Range, Slot, Table, ZERO};
+
+#[derive(Debug)]
+pub(super) struct Subscription {
+    prefix: Bytes,
+    reporter: Reporter,
+    /// By their first points. They cover the ring from zero on, until the subscription ends.
+    parts: BTreeMap<NodeId, Part>,
+    /// The parts that may have something to send.
+    due: BTreeSet<NodeId>,
+    /// Requests in progress, with their parts.
+    polls: BTreeMap<u64, NodeId>,
+    reads: BTreeMap<u64, (NodeId, Bytes, Read)>,
+    start: Option<Result<(), ReadError>>,
+    /// Whether the last report of having caught up had a gap; `None` if another one is due.
+    reported: Option<bool>,
+    /// Whether a part has changed in a way on which those two depend.
+    needs_review: bool,
+}
+
+impl Subscription {
+    pub(super) fn new(peers: &Peers, prefix: Bytes, interest: Interest) -> Self {
+        // Their answers name the other owners. In a small ring, all are asked at once.
+        let due: BTreeSet<_> = peers.members().chain([ZERO]).collect();
+        Self {
+            prefix,
+            reporter: Reporter::new(interest),
+            parts: due.iter().map(|from| (*from, Part::new(FirstListing::at(*from)))).collect(),
+            due,
+            polls: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            start: None,
+            reported: None,
+            needs_review: false,
+        }
+    }
+
+    /// `Ok` once all owners have answered: each later write is reported as a change. An error
+    /// while one of them does not.
+    pub(super) fn start(&self) -> Option<Result<(), ReadError>> {
+        self.start.clone()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    pub(super) fn take(&mut self) -> Vec<WatchEvent> {
+        self.reporter.take()
+    }
+
+    pub(super) fn awaits(&self, call: u64) -> bool {
+        self.polls.contains_key(&call) || self.reads.contains_key(&call)
+    }
+
+    pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed, is_muted: bool) {
+        self.reporter.is_muted = is_muted;
+        let sender = call.result.as_ref().ok().and_then(|reply| reply.route.hops.last().copied());
+        let answer = call.result.map(|reply| reply.answer);
+        let read = self.reads.remove(&call.number);
+        let from = self.polls.remove(&call.number).or(read.as_ref().map(|it| it.0));
+        let Some((from, part)) = from.and_then(|it| Some((it, self.parts.get_mut(&it)?))) else {
+            return;
+        };
+        self.due.insert(from);
+        part.call = None;
+        part.reading -= usize::from(read.is_some());
+        match (call.op, answer, read) {
+            (Op::Watch { poll }, Ok(Answer::Changes { changes }), _)
+                if is_valid(cx, &poll, &changes) =>
+            {
+                self.on_changes(cx, sender, &poll, changes);
+            }
+            (_, Ok(Answer::Record { record }), Some((_, key, read)))
+                if record.as_ref().is_none_or(|it| it.size() <= max_size(cx)) =>
+            {
+                // Another owner continues no journal of this one.
+                if sender == part.owner {
+                    self.reporter.on_fetched(cx, key, read, record);
+                } else {
+                    part.restart();
+                    self.needs_review = true;
+                }
+            }
+            // An owner with slow heartbeats holds a request for longer.
+            (Op::Watch { poll }, Err(_), _) if poll.may_wait => part.is_late = true,
+            (_, answer, read) => {
+                if read.is_some() {
+                    part.restart();
+                }
+                let reason = answer.err().unwrap_or(Unavailable::InvalidReply);
+                part.failure = Some(ReadError::Unavailable { after: cx.config.timeout, reason });
+                (part.is_late, self.needs_review) = (true, true);
+            }
+        }
+        let limit = cx.config.max_keys;
+        if self.reporter.keys() > limit {
+            self.end(cx, format!("there are more than {limit} keys to follow"));
+        } else if self.parts.len() > MAX_PARTS {
+            self.end(cx, format!("there are more than {MAX_PARTS} owners to follow"));
+        }
+    }
+
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, calls: &mut Calls) {
+        if mem::take(&mut self.needs_review) {
+            self.review(cx);
+        }
+        if self.due.is_empty() || self.reporter.is_full() {
+            return;
+        }
+        for from in mem::take(&mut self.due) {
+            if !self.send(cx, calls, from) {
+                self.due.insert(from);
+            }
+        }
+        if mem::take(&mut self.needs_review) {
+            self.review(cx);
+        }
+    }
+
+    /// Starts the next requests of a part. Returns `false` if some have to wait.
+    fn send(&mut self, cx: &Cx<'_>, calls: &mut Calls, from: NodeId) -> bool {
+        let range = self.range(from);
+        let Some(part) = self.parts.get_mut(&from) else { return true };
+        // A reader may wait for the start, which a full queue would prevent.
+        if self.start.is_none() && part.first.epoch.is_some() && self.reporter.wants_values() {
+            return false;
+        }
+        while self.reads.len() < MAX_READS
+            && let Some((key, read)) = part.unread.pop_first()
+        {
+            let op = Op::Fetch { slot: Slot::of(Table::HOME, &key) };
+            let call = calls.start(cx, Caller::Watch, op, cx.config.timeout);
+            self.reads.insert(call, (from, key, read));
+            part.reading += 1;
+        }
+        if part.unread.is_empty() && part.reading == 0 && part.call.is_none() {
+            let is_in_sync = part.cursor.is_some() && part.list_from.is_none();
+            self.needs_review |= mem::replace(&mut part.is_in_sync, is_in_sync) != is_in_sync;
+            let may_wait = is_in_sync && !part.is_late;
+            let poll = Poll {
+                range,
+                prefix: self.prefix.clone(),
+                cursor: part.cursor,
+                list_from: part.list_from,
+                wants_values: self.reporter.wants_values(),
+                may_wait,
+            };
+            let timeout = if may_wait { HELD_TIMEOUT } else { cx.config.timeout };
+            let call = calls.start(cx, Caller::Watch, Op::Watch { poll }, timeout);
+            part.call = Some(call);
+            self.polls.insert(call, from);
+        }
+        part.unread.is_empty()
+    }
+
+    fn on_changes(&mut self, cx: &mut Cx<'_>, owner: Option<NodeId>, poll: &Poll, it: Changes) {
+        let (from, covered) = (poll.range.from, poll.covered(it.end));
+        // The next request has the same cursor, or a larger range.
+        if self.reporter.is_full() || it.is_reset && self.merge(Range { from, to: it.end }) {
+            return;
+        }
+        let Some(part) = self.parts.get_mut(&from) else { return };
+        let rest = (covered != poll.range).then(|| part.split_off(covered.to));
+        self.needs_review |= part.failure.take().is_some() || it.is_reset || rest.is_some();
+        if it.is_reset {
+            part.restart();
+            part.list_from = Some(from);
+            part.first.has_gap = part.first.epoch.is_some();
+            part.first.epoch.get_or_insert(it.epoch);
+        }
+        (part.owner, part.cursor, part.is_late) = (owner, Some(it.cursor), false);
+        for entry in it.entries {
+            self.reporter.on_entry(cx, part, entry);
+        }
+        if let Some((page, from)) = it.page.zip(part.list_from) {
+            let range = Range { from, to: page.next.unwrap_or(covered.to) };
+            self.reporter.on_page(cx, part, range, page.keys);
+            part.list_from = page.next;
+            part.first.unlisted = part.first.unlisted.zip(page.next).map(|(old, new)| old.max(new));
+        }
+        if let Some(rest) = rest {
+            self.parts.insert(covered.to, rest);
+            self.due.insert(covered.to);
+        }
+    }
+
+    /// Extends a part over the following ones in the range of its owner. Returns whether it has grown.
+    fn merge(&mut self, owned: Range) -> bool {
+        let parts = self.parts.range(owned.from..);
+        let merged = parts.take_while(|(from, part)| owned.contains(**from) && part.can_merge());
+        let merged: Vec<_> = merged.skip(1).map(|(from, _)| *from).collect();
+        for from in &merged {
+            self.parts.remove(from).and_then(|part| self.polls.remove(&part.call?));
+        }
+        if !merged.is_empty() {
+            self.parts.entry(owned.from).and_modify(Part::restart);
+            self.needs_review = true;
+        }
+        !merged.is_empty()
+    }
+
+    /// Reports the start, and that all owners that answer have been compared.
+    fn review(&mut self, cx: &mut Cx<'_>) {
+        if self.has_ended() {
+            return;
+        }
+        let failure = self.parts.values().find_map(|part| part.failure.clone());
+        let has_started = self.parts.values().all(|part| part.first.epoch.is_some());
+        let start = if has_started { Some(Ok(())) } else { failure.clone().map(Err) };
+        if start.is_some() && mem::replace(&mut self.start, start) != self.start {
+            self.reporter.wake(cx);
+        }
+        if !self.parts.values().all(|part| part.is_in_sync || part.failure.is_some()) {
+            self.reported = None;
+        } else if self.reported.replace(failure.is_some()) != Some(failure.is_some()) {
+            let gap = failure.map(|error| format!("a part of the ring does not answer: {error}"));
+            if let Some(gap) = gap.as_ref().filter(|_| self.reporter.wants_values()) {
+                tracing::warn!("a watch is delayed, because {gap}");
+            }
+            self.reporter.on_caught_up(cx, gap);
+        }
+    }
+
+    fn end(&mut self, cx: &mut Cx<'_>, reason: String) {
+        cx.refuse(&limits::WATCHED_KEYS, None);
+        self.reporter.end(cx, reason);
+        self.start = Some(Ok(()));
+        self.parts.clear();
+        self.polls.clear();
+        self.reads.clear();
+    }
+
+    fn range(&self, from: NodeId) -> Range {
+        let next = self.parts.range((Bound::Excluded(from), Bound::Unbounded)).next();
+        Range { from, to: next.map_or(ZERO, |(to, _)| *to) }
+    }
+}
+
+/// Whether an answer is within the limits, names only the keys that were asked for, and moves on.
+fn is_valid(cx: &Cx<'_>, poll: &Poll, changes: &Changes) -> bool {
+    let covered = poll.covered(changes.end);
+    let from = poll.list_from.filter(|_| !changes.is_reset).unwrap_or(covered.from);
+    let next = changes.page.as_ref().and_then(|page| page.next);
+    let listed = changes.page.iter().flat_map(|page| &page.keys).map(|(key, _)| key);
+    let mut keys = changes.entries.iter().map(|entry| &entry.key).chain(listed);
+    let mut values = changes.entries.iter().filter_map(|entry| entry.value.as_ref());
+    (changes.is_reset || poll.cursor.is_some())
+        && next.is_none_or(|next| next > from && covered.contains(next))
+        && keys.all(|key| key.len() <= cx.config.max_key && key.starts_with(&poll.prefix))
+        && values.all(|value| value.len() <= MAX_VALUE)
+}
+
+/// Bytes of a record whose value may be decoded.
+fn max_size(cx: &Cx<'_>) -> usize {
+    cx.config.max_value.max(cx.limits().items as usize).saturating_add(cx.config.max_key)
+}
+
+const MAX_READS: usize = 32;
+const MAX_PARTS: usize = 16_384;
