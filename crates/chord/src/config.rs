@@ -8,14 +8,20 @@ pub struct ChordConfig {
     /// Whether the node joins the ring when it starts, and stores data. Otherwise, or if it cannot
     /// be dialled, it is a client ("leeching"). Default `true`.
     pub joins: bool,
-    /// Whether the node creates a ring if none of its peers has one. By default (`None`), it does so
-    /// only if it has no seeds. If all nodes have seeds, set it on one of them.
+    /// Whether the node creates a ring if none of its peers has one. By default (`None`), a node with
+    /// availability does so if it has no seeds. One with consistency first listens for five seconds, and
+    /// needs the answer of most of its seeds that they have no ring either.
+    ///
+    /// Consistent rings never merge, so set `Some(true)` only for the first start of a new ring: the node
+    /// would create another one after the loss of its store.
     pub creates: Option<bool>,
-    /// What a range does without a majority of its replicas. Use the same on all nodes.
+    /// What a range does without a majority of its replicas. A member needs the mode of its ring and its
+    /// store. A client with availability also uses a consistent ring, with the guarantees of that.
     pub partition: Partition,
     /// How long reads and writes may take. Default 10 s, as in py2p and js2p.
     pub timeout: Duration,
     /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
+    /// A member needs the number of its ring and its store.
     pub replicas: usize,
     /// Length of the successor list. The ring survives if fewer neighbours fail at once; with n
     /// nodes, 2 log₂ n is safe. From 2 to 64. Default 16.
@@ -60,11 +66,14 @@ pub struct ChordOptions {
     /// The memory in which a node with a store keeps the values that it has used last, in bytes. It reads other values
     /// of 256 bytes or more from its file. Any size works, also 0. Default 32 MiB.
     pub cache_bytes: usize,
+    /// Addresses that the application connects to itself, but that count as seeds for the
+    /// [creation](ChordConfig::creates) of a ring. Default none.
+    pub extra_seeds: Vec<rs2p_base::Endpoint>,
 }
 
 impl Default for ChordOptions {
     fn default() -> Self {
-        Self { mirrors: true, follows_disk: true, cache_bytes: 32 << 20 }
+        Self { mirrors: true, follows_disk: true, cache_bytes: 32 << 20, extra_seeds: Vec::new() }
     }
 }
 

@@ -37,6 +37,10 @@ pub(crate) enum Timer {
     Stabilise,
     /// The node looks up its own id: to join, or to find another ring.
     Locate,
+    /// A node without a ring counts the time for which it has listened for one.
+    Listen,
+    /// A seed or a lost neighbour is dialled again.
+    Redial,
     /// A member looks up a finger.
     Finger,
     /// A request is sent again, or times out.

@@ -119,6 +119,12 @@ pub enum Unavailable {
     /// This node has no link to a member that is nearer to the key.
     #[error("no storing node is reachable: connect to one, or start one without seeds")]
     NoRoute,
+    /// The only members among this node's peers belong to [another ring](crate::OtherRing).
+    #[error(
+        "the reachable members belong to a ring with another mode, number of replicas or id: the \
+         status of this node has the details"
+    )]
+    OtherRing,
     /// The request or its reply was lost, or the owner is waiting for its replicas.
     #[error("the owner of the key does not reply")]
     NoReply,

@@ -133,10 +133,13 @@ pub use net::{
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;
 pub use ring::{Ring, Step, View, between};
-pub use space::{Contact, Lease, Position, Range, Signed, Table, distance};
+pub use space::{
+    Contact, Lease, OtherRing, OtherSettings, Position, Range, RingId, RingSettings, Signed, Table,
+    distance,
+};
 #[doc(hidden)]
 pub use space::{Record, Slot, Version};
-pub use status::{ChordCounts, ChordStatus, Membership};
+pub use status::{ChordCounts, ChordStatus, Membership, NotServing};
 pub use storage::RestoreError;
 #[doc(hidden)]
 pub use storage::{MemoryStorage, Storage, StorageChanges};

@@ -8,6 +8,7 @@ mod disk;
 mod lock;
 mod place;
 mod ready;
+mod seeds;
 mod socket;
 mod transfer;
 #[cfg(feature = "serde")]

@@ -7,6 +7,8 @@
 //! ```
 
 mod chord;
+mod creation;
+mod health;
 mod lifecycle;
 mod locks;
 mod operations;
@@ -19,11 +21,11 @@ use rs2p_mesh::{PeerInfo, PeerKind, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
 pub use self::chord::{Chord, ChordNode};
+use self::health::Renewals;
 use self::lifecycle::Lifecycle;
 use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::error::Unavailable;
 use crate::expiries::Expiries;
 use crate::legacy::{Effect, Legacy};
 use crate::locks::{Grants, Requests};
@@ -41,7 +43,10 @@ const CAPABILITY: Capability = Capability::new(2);
 
 #[derive(Debug, Default)]
 struct Node {
+    /// `None` until the node has started.
+    id: Option<NodeId>,
     lifecycle: Lifecycle,
+    renewals: Renewals,
     client: Client,
     locks: Requests,
     grants: Grants,
@@ -67,24 +72,30 @@ impl Node {
         let is_direct =
             !is_broadcast && is_from_peer(cx, received) && self.peers.on_heard(cx.now, from);
         match received.sub_flag()? {
+            SubFlag::Other(RING) if is_direct => {
+                let message = Wire::read(packet)?;
+                self.lifecycle.on_message(cx, &mut self.member, &mut self.peers, from, message)
+            }
+            SubFlag::Handshake if is_direct => {
+                self.peers.on_role(from, packet.text_bytes()? == b"0")
+            }
+            // One of the two nodes may have missed a hello.
+            _ if is_direct && !self.peers.is_admitted(from) => {
+                self.lifecycle.admission.introduce(cx, from, true)
+            }
+            _ if self.peers.contains(from) && !self.peers.is_admitted(from) => {}
             SubFlag::Other(REQUEST) if is_direct => {
                 let mut request = Request::read(packet)?;
                 request.route.visit(from, cx.id)?;
                 self.dispatch(cx, request, None);
             }
             SubFlag::Other(REPLY) if is_direct => self.deliver(cx, Reply::read(packet)?),
-            SubFlag::Other(RING) if is_direct => {
-                self.member.on_message(cx, &mut self.peers, from, Wire::read(packet)?)
-            }
             SubFlag::Other(REPLICA) if is_direct => match LossMessage::read(packet) {
                 Some(losses) if self.member.ring().is_some() => self.mirrors.on_message(cx, losses),
                 Some(_) => {}
                 None => self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?),
             },
             SubFlag::Other(_) => return None,
-            SubFlag::Handshake if is_direct => {
-                self.peers.on_role(from, packet.text_bytes()? == b"0")
-            }
             SubFlag::Handshake if is_broadcast => {}
             _ => {
                 let (legacy, calls, view) = self.legacy();
@@ -154,7 +165,8 @@ impl Node {
                 let is_lone_client = self.lifecycle.is_lone_client(&self.peers)
                     && cx.config.partition == Partition::Availability;
                 if !(is_lone_client && self.legacy.serve_without_ring(cx, &request)) {
-                    self.calls.on_rejected(cx, request.route.number, Unavailable::NoRoute);
+                    let reason = self.lifecycle.no_route(&self.peers);
+                    self.calls.on_rejected(cx, request.route.number, reason);
                 }
             }
             _ => self.answer(cx, request.route, Answer::NotReady),
@@ -236,6 +248,7 @@ impl Node {
             } else if let Some((route, poll)) = self.publisher.poll_released(&mut self.replica) {
                 self.publisher.serve(cx, &self.peers, &mut self.replica, route, poll);
             } else if self.peers.take_changed() {
+                self.lifecycle.on_peers_changed(cx, &mut self.peers);
                 self.member.review(cx, &mut self.peers);
                 self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
                 self.replica.on_peers_changed();
@@ -244,7 +257,7 @@ impl Node {
                 self.lifecycle.review(
                     cx,
                     &mut self.member,
-                    &self.peers,
+                    &mut self.peers,
                     &mut self.replica,
                     &mut self.legacy,
                 );
@@ -277,6 +290,8 @@ impl Node {
             Timer::Peers => peers.on_timer(cx),
             Timer::Stabilise => member.stabilise(cx, peers),
             Timer::Locate => locator.locate(cx, member, peers, calls),
+            Timer::Listen => self.lifecycle.on_listened(cx, peers),
+            Timer::Redial => self.lifecycle.needs_redials = true,
             Timer::Finger => fingers.refresh(cx, member, peers, calls),
             Timer::Requests => calls.on_timer(cx, peers),
             Timer::Replica => replica.on_tick(cx, peers),
@@ -294,6 +309,8 @@ impl Node {
             Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Heartbeat => {
                 self.expiries.on_heartbeat();
+                self.lifecycle.admission.on_heartbeat(cx, peers);
+                self.renewals.on_heartbeat(cx.now, replica.lease());
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
                 self.mirrors.on_heartbeat(cx, replica);
@@ -312,6 +329,7 @@ impl Node {
         };
         if peer.kind == PeerKind::Rs2p && handshake.can(CAPABILITY) {
             self.peers.on_connected(cx, peer.id, handshake.address.clone());
+            self.lifecycle.admission.introduce(cx, peer.id, false);
             self.legacy.on_rs2p_connected(cx, peer.id);
         } else {
             self.legacy.on_connected(cx, peer, handshake.address.clone());

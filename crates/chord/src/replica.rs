@@ -92,6 +92,18 @@ impl Replica {
         self.server.owner().iter().flat_map(|owner| owner.group.ids()).collect()
     }
 
+    /// All nodes in the group of this node's lease.
+    pub(crate) fn group(&self) -> Vec<NodeId> {
+        self.server.owner().iter().flat_map(|owner| owner.group.ids()).collect()
+    }
+
+    /// The nodes of each group that, as far as this node knows, may have the records of a part of a range.
+    pub(crate) fn known_groups(&self, range: Range) -> Vec<Vec<NodeId>> {
+        let promises = self.acceptor.promises.report(range);
+        let within = promises.iter().filter(|(part, _)| part.overlaps(range));
+        within.flat_map(|(_, it)| it.groups()).map(|group| group.ids().collect()).collect()
+    }
+
     /// Whether this node has been part of a ring, perhaps before a restart.
     pub(crate) fn has_history(&self) -> bool {
         !self.acceptor.promises.is_empty()

@@ -1,9 +1,10 @@
 //! The state and the counters of a node, for monitoring.
 
 use rs2p_base::NodeId;
+use thiserror::Error;
 
 use crate::config::Partition;
-use crate::space::Lease;
+use crate::space::{Lease, OtherRing, RingSettings};
 
 /// A node's state at one moment, that of its mesh not included.
 #[derive(Clone, Debug)]
@@ -13,10 +14,18 @@ pub struct ChordStatus {
     pub membership: Membership,
     /// What its range does without a majority.
     pub partition: Partition,
-    /// The range for which it answers.
+    /// The id, the mode and the number of replicas of its ring.
+    pub ring: RingSettings,
+    /// The peers that store data for other rings, or want to join with other settings.
+    pub other_rings: Vec<OtherRing>,
+    /// Whether it can serve now: see [`Chord::serves`](crate::Chord::serves).
+    pub serves: Result<(), NotServing>,
+    /// The range for which it answers; `None` while no majority of the replicas confirms it.
     pub lease: Option<Lease>,
-    /// The nodes that store this range, beginning with this one.
+    /// The nodes that store this range and answer, beginning with this one.
     pub replicas: Vec<NodeId>,
+    /// The replicas of this range that do not answer.
+    pub waits_for: Vec<NodeId>,
     /// The member before this one.
     pub predecessor: Option<NodeId>,
     /// The next members, the nearest first.
@@ -45,6 +54,55 @@ pub struct ChordStatus {
     pub counts: ChordCounts,
 }
 
+/// Why a node cannot serve now.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum NotServing {
+    /// No peer is a member of a ring.
+    #[error("this node waits for a ring, because no storing node is reachable")]
+    NoRing,
+    /// The only members among its peers belong to another ring.
+    #[error(transparent)]
+    OtherRing(Box<OtherRing>),
+    /// It listens for a consistent ring before it creates one.
+    #[error("this node listens for an existing ring before it creates one")]
+    Listening,
+    /// It may not create a consistent ring, because seeds that may have one have not answered.
+    #[error(
+        "this node waits for a ring, because only {answered} of its {seeds} seeds have answered that they have none"
+    )]
+    AwaitsSeeds {
+        /// The seeds that have answered, which can include this node.
+        answered: usize,
+        /// All seeds.
+        seeds: usize,
+    },
+    /// The nodes have chosen, or are choosing, the one that creates a consistent ring.
+    #[error("this node waits for node {candidate:.8} to create the ring")]
+    Electing {
+        /// The node that has the vote of this one.
+        candidate: NodeId,
+    },
+    /// It is obtaining its place, or the records and the lease of its range.
+    #[error("this node waits for records and a lease from the previous replicas of its range")]
+    Syncing,
+    /// Half of the replicas of its range, or more, do not answer.
+    #[error("no majority of the replicas of this node's range answers: it waits for {}", names(.waits_for))]
+    NoMajority {
+        /// The replicas that do not answer.
+        waits_for: Vec<NodeId>,
+    },
+    /// The replicas answer, but have confirmed nothing for seconds, for example because their disks fail.
+    #[error(
+        "the replicas of this node's range answer, but no majority of them confirms its writes"
+    )]
+    Stalled,
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(|id| format!("{id:.8}")).collect::<Vec<_>>().join(", ")
+}
+
 /// The role of a node in the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -53,7 +111,7 @@ pub enum Membership {
     Leeching,
     /// It is looking for its place.
     Joining,
-    /// It is in the ring, and is obtaining the records and the lease of its range.
+    /// It is in the ring, and waits for the records and the lease of its range.
     Syncing,
     /// It has a lease.
     Joined,

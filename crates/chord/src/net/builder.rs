@@ -17,6 +17,7 @@ use crate::config::{ChordConfig, ChordOptions, Partition};
 use crate::net::place;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
+use crate::space::OtherSettings;
 use crate::storage::RestoreError;
 
 /// Starts a node with a DHT: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
@@ -66,7 +67,8 @@ impl ChordBuilder {
         self
     }
 
-    /// Whether the node creates a ring: see [`ChordConfig::creates`]. Default: if it has no seeds.
+    /// Whether the node creates a ring: see [`ChordConfig::creates`]. With consistency, `true` saves the
+    /// seconds for which a new node listens for an existing ring.
     #[must_use]
     pub fn creates(mut self, creates: bool) -> Self {
         self.creates = Some(creates);
@@ -179,7 +181,10 @@ fn classify(error: StartError) -> ChordStartError {
         StartError::Migration(error) => ChordStartError::Id(error),
         StartError::Restore { protocol, source } => match source.downcast() {
             Ok(error) => ChordStartError::Restore(*error),
-            Err(source) => StartError::Restore { protocol, source }.into(),
+            Err(source) => match source.downcast() {
+                Ok(error) => ChordStartError::OtherSettings(*error),
+                Err(source) => StartError::Restore { protocol, source }.into(),
+            },
         },
         error => error.into(),
     }
@@ -203,4 +208,7 @@ pub enum ChordStartError {
     /// The file contains an entry that this version cannot decode.
     #[error(transparent)]
     Restore(#[from] RestoreError),
+    /// The file belongs to a ring with another mode or number of replicas.
+    #[error(transparent)]
+    OtherSettings(#[from] OtherSettings),
 }

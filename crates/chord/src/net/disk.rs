@@ -22,6 +22,7 @@ impl Durable for Chord {
             stored.records.retain(|(name, _)| name != GROUPS);
         }
         self.keep_values_on_disk();
+        self.check_settings(&stored.records)?;
         self.restore(stored.records)?;
         self.acknowledge_saved();
         Ok(())

@@ -1,10 +1,12 @@
-//! Waits until a node has found its ring.
+//! Waits until a node has found its ring, and checks that it can serve.
+
+use std::time::Duration;
 
 use rs2p_mesh::MeshError;
 
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::node::Chord;
-use crate::status::Membership;
+use crate::status::{Membership, NotServing};
 
 impl ChordSocket {
     /// Waits until a member has [joined](Self::joined) the ring, or until a client
@@ -25,16 +27,44 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node is a client, or has stopped; or it has no peers, because its seeds refuse it or speak
-    /// another version. It still joins when that changes.
+    /// another version; or the members that it reaches have another mode or number of replicas. It still
+    /// joins when that changes.
     pub async fn joined(&self) -> Result<(), ChordError> {
-        let has_ring = |chord: &Chord| (chord.membership() != Membership::Joining).then_some(());
-        self.chord.try_wait_for(has_ring).await.map_err(not_joined)?;
+        let has_ring = |chord: &Chord| match (chord.membership(), chord.serves()) {
+            (Membership::Joining, Err(other @ NotServing::OtherRing(_))) => Some(Err(other)),
+            (Membership::Joining, _) => None,
+            _ => Some(Ok(())),
+        };
+        self.chord.try_wait_for(has_ring).await.map_err(not_joined)??;
         let outcome = |chord: &Chord| match chord.membership() {
             Membership::Joined => Some(Ok(())),
             Membership::Leeching => Some(Err(ChordError::NotJoining)),
             _ => None,
         };
         self.wait_for(outcome).await?
+    }
+
+    /// Checks that the node [can serve](Chord::serves) now. It pings the replicas of its range, which takes a round
+    /// trip, or up to two seconds if one has fallen silent. [`status`](Self::status) then shows the result as well.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// [`ChordError::NotServing`] with the reason; or the node has stopped.
+    pub async fn serves(&self) -> Result<(), ChordError> {
+        self.chord.with(|chord, cx| chord.ping_replicas(cx))?;
+        // Answers emit no event. The pauses add up to a little more than the time until a peer is suspect.
+        for millis in [1, 2, 4, 8, 16, 32].into_iter().chain([64; 32]) {
+            if !self.chord.read(Chord::awaits_replicas)? {
+                break;
+            }
+            let pause = {
+                // The caller can run on another executor.
+                let _timers = self.mesh().node().runtime().enter();
+                tokio::time::sleep(Duration::from_millis(millis))
+            };
+            pause.await;
+        }
+        Ok(self.chord.read(Chord::serves)??)
     }
 }
 

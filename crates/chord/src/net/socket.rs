@@ -60,6 +60,7 @@ impl ChordSocket {
     pub fn new(chord: Handle<Chord>) -> Self {
         // Starts the protocol if the node has not yet, so that `joined` does not take it for a client.
         let _ = chord.with(|_, _| ());
+        super::seeds::resolve_names(&chord);
         Self { chord }
     }
 
@@ -548,6 +549,9 @@ pub enum ChordError {
     /// The node finds no ring, because it [cannot join](MeshSocket::ready) the network.
     #[error(transparent)]
     Refused(MeshError),
+    /// The node cannot serve now, or finds only members of another ring.
+    #[error(transparent)]
+    NotServing(#[from] crate::status::NotServing),
     /// The node does not try to join.
     #[error("this node is a client: let it listen, and call join")]
     NotJoining,

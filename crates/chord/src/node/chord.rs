@@ -9,13 +9,14 @@ use rs2p_mesh::{Context, MeshEvent, MeshInit, MeshNode, PeerInfo, Protocol, Rece
 use rs2p_wire::{MainFlag, SubFlag};
 
 use super::Node;
-use crate::config::{ChordConfig, ChordOptions, Partition};
+use super::lifecycle::Lifecycle;
+use crate::config::{ChordConfig, ChordOptions};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::replica::REPLICA;
 use crate::ring::{RING, Ring};
 use crate::route::{REPLY, REQUEST};
-use crate::space::Lease;
+use crate::space::{Lease, RingSettings};
 use crate::status::{ChordCounts, ChordStatus, Membership};
 
 /// A node of a Chord DHT, without I/O.
@@ -35,6 +36,8 @@ pub struct Chord {
     timers: Deadlines<Timer>,
     events: Vec<ChordEvent>,
     is_upkeep_paused: bool,
+    #[cfg(feature = "plain")]
+    has_resolver: bool,
 }
 
 /// A node that runs a DHT and nothing else.
@@ -54,7 +57,7 @@ impl Chord {
     #[must_use]
     pub fn with_options(config: ChordConfig, options: ChordOptions) -> Self {
         Self {
-            node: Node::default(),
+            node: Node { lifecycle: Lifecycle::new(&config), ..Node::default() },
             signer: None,
             config,
             options,
@@ -64,6 +67,8 @@ impl Chord {
             timers: Deadlines::new(),
             events: Vec::new(),
             is_upkeep_paused: false,
+            #[cfg(feature = "plain")]
+            has_resolver: false,
         }
     }
 
@@ -85,15 +90,30 @@ impl Chord {
         self.node.replica.lease()
     }
 
+    /// The id, the mode and the number of replicas of this node's ring. A client has those of the members that it
+    /// has met.
+    #[must_use]
+    pub fn ring_settings(&self) -> RingSettings {
+        self.node.lifecycle.admission.settings()
+    }
+
     /// The state of the node, for monitoring.
     #[must_use]
     pub fn status(&self) -> ChordStatus {
         let Node { client, replica, fingers, peers, .. } = &self.node;
+        let (lease, ring) = (self.node.confirmed_lease(), self.ring_settings());
         ChordStatus {
-            membership: self.membership(),
-            partition: self.config.partition,
-            lease: self.lease(),
-            replicas: replica.replicas(),
+            membership: match self.membership() {
+                Membership::Joined if lease.is_none() => Membership::Syncing,
+                membership => membership,
+            },
+            partition: ring.partition,
+            ring,
+            other_rings: self.node.lifecycle.admission.other_rings(peers).collect(),
+            serves: self.serves(),
+            lease,
+            replicas: replica.replicas().into_iter().filter(|id| self.node.answers(*id)).collect(),
+            waits_for: self.node.waits_for(),
             predecessor: self.ring().and_then(Ring::predecessor),
             successors: self.ring().map_or(Vec::new(), |ring| ring.successors().to_vec()),
             fingers: fingers.linked(peers),
@@ -131,6 +151,9 @@ impl Chord {
         cx: &mut Context<'_, Self>,
         act: impl FnOnce(&mut Node, &mut Cx<'_>) -> R,
     ) -> R {
+        // A client follows its ring.
+        let ring = self.ring_settings();
+        (self.config.partition, self.config.replicas) = (ring.partition, ring.replicas);
         let Self { node, config, options, rng, counts, timers, events, .. } = self;
         let (now, id, incarnation) = (cx.now(), cx.id(), self.incarnation);
         act(
@@ -151,9 +174,28 @@ impl Chord {
     }
 }
 
+/// Seeds that are names.
+#[cfg(feature = "plain")]
+impl Chord {
+    /// The names whose addresses a node without a consistent ring needs. Only the first call returns them.
+    pub(crate) fn take_seed_names(&mut self) -> Vec<rs2p_base::Endpoint> {
+        let is_first = !std::mem::replace(&mut self.has_resolver, true);
+        if is_first { self.node.lifecycle.redials.take_names() } else { Vec::new() }
+    }
+
+    pub(crate) fn on_seed_resolved(
+        &mut self,
+        name: rs2p_base::Endpoint,
+        addresses: Vec<std::net::SocketAddr>,
+    ) {
+        self.node.lifecycle.redials.on_resolved(name, addresses);
+        self.node.lifecycle.needs_redials = true;
+    }
+}
+
 impl Protocol for Chord {
     const NAME: &'static str = "chord";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
     #[cfg(feature = "net")]
     const DURABILITY: Option<rs2p_mesh::Durability<Self>> = Some(rs2p_mesh::Durability::new());
     type Event = ChordEvent;
@@ -169,10 +211,8 @@ impl Protocol for Chord {
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
-        self.node.lifecycle.may_create = self.config.creates.unwrap_or(mesh.seeds.is_empty());
-        let may_follow_legacy =
-            self.config.creates.is_none() && self.config.partition == Partition::Availability;
-        self.node.lifecycle.seeds = may_follow_legacy.then_some(mesh.seeds.len());
+        let seeds = mesh.seeds.iter().chain(&self.options.extra_seeds).cloned().collect();
+        self.node.lifecycle.configure(&self.config, seeds);
     }
 
     fn set_identity(&mut self, identity: &Identity) {
@@ -184,6 +224,7 @@ impl Protocol for Chord {
         self.rng = Xoshiro256PlusPlus::seed_from_u64(self.rng.next_u64() ^ cx.now().as_millis());
         self.incarnation = self.rng.next_u64();
         self.enter(cx, |node, cx| {
+            node.id = Some(cx.id);
             node.member.greet(cx);
             cx.wake_around(Timer::Heartbeat, cx.config.stabilise());
             if cx.config.joins && cx.contact().is_some() {
@@ -229,7 +270,8 @@ impl Protocol for Chord {
     }
 
     fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &MeshEvent) {
-        if let MeshEvent::ConnectResult { request, .. } = event {
+        if let MeshEvent::ConnectResult { request, result } = event {
+            self.node.lifecycle.on_dial_ended(cx.id(), *request, result);
             self.node.peers.on_dial_ended(cx.now(), *request);
         }
     }

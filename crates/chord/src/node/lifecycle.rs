@@ -2,27 +2,48 @@
 
 use std::time::Duration;
 
-use rs2p_base::{RequestId, Time};
+use rs2p_base::{Endpoint, NodeId, RequestId, Time};
+use rs2p_mesh::ConnectError;
 
-use crate::config::Partition;
+use super::creation::{Creates, Creation};
+use crate::config::{ChordConfig, Partition};
 use crate::context::{Cx, Timer};
+use crate::error::Unavailable;
 use crate::event::ChordEvent;
 use crate::legacy::Legacy;
 use crate::replica::Replica;
-use crate::ring::{Member, Peers};
-use crate::status::Membership;
+use crate::ring::{Admission, Member, Peers, Redials, RingMessage, Role};
+use crate::space::{OtherSettings, RingId, RingSettings, wire_struct};
+use crate::status::{Membership, NotServing};
 
 #[derive(Debug, Default)]
 pub(super) struct Lifecycle {
-    /// Whether the node creates a ring if no peer has one.
-    pub(super) may_create: bool,
+    pub(super) admission: Admission,
+    pub(super) redials: Redials,
+    creation: Creation,
+    pub(super) creates: Creates,
     /// The number of seeds, until the node has met a member. Legacy peers have no ring to join, so
     /// the node also creates one when it has dialled so many of those.
-    pub(super) seeds: Option<usize>,
+    seeds: Option<usize>,
     /// Whether the user wants the node to be a member.
     wants_to_join: bool,
+    /// Whether the store is older than the settings of rings, and the node has not been a member since.
+    is_migrating: bool,
+    /// Whether something has happened on which redials depend.
+    pub(super) needs_redials: bool,
+    /// What the store has.
+    saved: Saved,
     leaving: Option<Leaving>,
 }
+
+/// What a store keeps of its ring.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Saved {
+    settings: RingSettings,
+    neighbours: Vec<Endpoint>,
+}
+
+wire_struct!(Saved { settings, neighbours });
 
 #[derive(Debug)]
 struct Leaving {
@@ -31,6 +52,73 @@ struct Leaving {
 }
 
 impl Lifecycle {
+    pub(super) fn new(config: &ChordConfig) -> Self {
+        Self { admission: Admission::new(RingSettings::of(config)), ..Self::default() }
+    }
+
+    /// `seeds`: those of the mesh, and those that the application dials.
+    pub(super) fn configure(&mut self, config: &ChordConfig, seeds: Vec<Endpoint>) {
+        let is_available = config.partition == Partition::Availability;
+        self.creates = match config.creates {
+            Some(true) => Creates::Explicitly,
+            None if !is_available || seeds.is_empty() => Creates::IfAgreed,
+            _ => Creates::Never,
+        };
+        self.seeds = (config.creates.is_none() && is_available).then_some(seeds.len());
+        if !is_available {
+            self.redials.add_seeds(seeds);
+        }
+    }
+
+    pub(super) fn check(&self, saved: &Saved) -> Result<(), OtherSettings> {
+        let (stored, configured) = (saved.settings, self.admission.settings());
+        if stored.is_like(&configured) { Ok(()) } else { Err(OtherSettings { stored, configured }) }
+    }
+
+    /// Continues in the ring of a store. `None`: it has replica groups, but so far no settings.
+    pub(super) fn resume(&mut self, saved: Option<Saved>) {
+        if let Some(saved) = saved {
+            self.admission.resume(saved.settings.id);
+            self.redials.set_neighbours(saved.neighbours.iter().cloned());
+            (self.saved, self.is_migrating) = (saved, false);
+        } else if self.admission.settings().id.is_none() {
+            self.admission.resume(Some(RingId::MIGRATED));
+            self.is_migrating = true;
+        }
+    }
+
+    /// What a store with replica groups has to keep: if that has changed, or in any case for `all`.
+    pub(super) fn take_unsaved(&mut self, all: bool) -> Option<&Saved> {
+        let settings = self.admission.settings();
+        let is_same =
+            settings == self.saved.settings && self.redials.neighbours().eq(&self.saved.neighbours);
+        if is_same && !all || self.is_migrating {
+            return None;
+        }
+        self.saved = Saved { settings, neighbours: self.redials.neighbours().cloned().collect() };
+        Some(&self.saved)
+    }
+
+    /// Why the node has no member among its peers.
+    pub(super) fn obstacle(&self, peers: &Peers) -> NotServing {
+        let settings = self.admission.settings();
+        match self.admission.other_rings(peers).find(|it| it.theirs.id.is_some()) {
+            Some(other) => NotServing::OtherRing(Box::new(other)),
+            None if self.wants_to_join && self.is_consistent() && settings.id.is_none() => {
+                self.creation.obstacle(self.creates)
+            }
+            None => NotServing::NoRing,
+        }
+    }
+
+    /// Why a request of this node has no first hop.
+    pub(super) fn no_route(&self, peers: &Peers) -> Unavailable {
+        match peers.members().next().is_none().then(|| self.obstacle(peers)) {
+            Some(NotServing::OtherRing(_)) => Unavailable::OtherRing,
+            _ => Unavailable::NoRoute,
+        }
+    }
+
     pub(super) fn membership(&self, member: &Member, replica: &Replica) -> Membership {
         match member.ring() {
             _ if self.leaving.is_some() => Membership::Leaving,
@@ -51,13 +139,60 @@ impl Lifecycle {
     }
 
     pub(super) fn join(&mut self) {
-        self.wants_to_join = true;
+        (self.wants_to_join, self.needs_redials) = (true, true);
+    }
+
+    /// Handles a ring message. Those of a peer that is not admitted only serve to admit it, or to find it alive.
+    pub(super) fn on_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        member: &mut Member,
+        peers: &mut Peers,
+        from: NodeId,
+        message: RingMessage,
+    ) {
+        if let RingMessage::Hello { hello, asks } = message {
+            peers.on_hello(from, hello);
+            self.admission.review(cx, peers);
+            if asks {
+                self.admission.introduce(cx, from, false);
+            }
+        } else if peers.is_admitted(from) {
+            self.needs_redials |= matches!(message, RingMessage::View { .. } | RingMessage::Notify);
+            member.on_message(cx, peers, from, message);
+        } else {
+            if let RingMessage::Pong { is_member } = message {
+                peers.on_role(from, is_member);
+            }
+            self.admission.introduce(cx, from, true);
+        }
+    }
+
+    pub(super) fn on_peers_changed(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        self.admission.review(cx, peers);
+        self.needs_redials = true;
+    }
+
+    pub(super) fn on_dial_ended(
+        &mut self,
+        me: NodeId,
+        request: RequestId,
+        result: &Result<NodeId, ConnectError>,
+    ) {
+        self.needs_redials |= self.redials.on_dial_ended(me, request, result);
+    }
+
+    pub(super) fn on_listened(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        if self.admission.settings().id.is_none() {
+            self.creation.on_tick(cx, peers, &self.admission);
+        }
     }
 
     /// Leaves the ring at once, but keeps serving and voting until other nodes have taken over.
     pub(super) fn leave(&mut self, cx: &mut Cx<'_>, member: &mut Member) -> RequestId {
         let request = cx.mesh.request_id();
         self.wants_to_join = false;
+        self.redials.set_neighbours([]);
         if member.ring().is_some() {
             tracing::info!("leaving the ring: handing over all records");
             self.leaving = Some(Leaving { requests: Vec::new(), deadline: cx.now + LEAVE_TIMEOUT });
@@ -74,10 +209,20 @@ impl Lifecycle {
         &mut self,
         cx: &mut Cx<'_>,
         member: &mut Member,
-        peers: &Peers,
+        peers: &mut Peers,
         replica: &mut Replica,
         legacy: &mut Legacy,
     ) {
+        let role = match member.ring() {
+            Some(_) => Role::Holder,
+            None if self.wants_to_join => Role::Applicant,
+            None => Role::Client,
+        };
+        self.admission.set_role(cx, peers, role);
+        self.is_migrating &= member.ring().is_none();
+        if std::mem::take(&mut self.needs_redials) && self.wants_to_join && self.is_consistent() {
+            self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
+        }
         let is_alone = || is_alone(peers);
         self.seeds.take_if(|_| peers.members().next().is_some());
         let handed_over =
@@ -98,30 +243,49 @@ impl Lifecycle {
         if self.leaving.is_some() {
             return cx.wake(Timer::Leave, HAND_OFF_EVERY);
         }
-        if !self.wants_to_join || member.ring().is_some() {
+        if member.ring().is_some() {
+            return;
+        }
+        let is_elected = self.is_consistent() && self.admission.settings().id.is_none() && {
+            let Self { creation, admission, redials, .. } = self;
+            creation.review(cx, peers, admission, redials, self.wants_to_join, self.creates)
+        };
+        if !self.wants_to_join {
             return;
         }
         // A former member first tries to reach its ring, and to join it like any other node.
         let has_no_ring =
             !peers.is_empty() || !cx.mesh.expects_peers() || cx.config.creates == Some(true);
-        // Records without groups come from a migrated store. Its members may all have seeds, and no ring yet.
-        let brings_records =
-            replica.store().len() > 0 && cx.config.partition == Partition::Availability;
-        if replica.has_history() && has_no_ring && is_alone() {
+        // Options that differ from those of the peers are more likely a mistake than a new ring.
+        let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
+        let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());
+        let creates = if has_history {
             // All members may have restarted. Their rings merge, and leases come from the saved groups.
+            has_no_ring && is_alone() && !(self.is_migrating && is_misplaced())
+        } else if is_consistent {
+            is_elected
+        } else {
+            // Records without groups come from a migrated store. Its members may all have seeds, and no ring yet.
+            let is_entitled = self.creates != Creates::Never
+                || replica.store().len() > 0 && has_no_ring
+                || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it);
+            is_entitled && is_alone() && !is_misplaced()
+        };
+        if creates {
+            self.admission.create(cx, peers);
+            self.is_migrating = false;
             member.create(cx);
-        } else if !replica.has_history()
-            && (self.may_create
-                || (brings_records && has_no_ring)
-                || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it))
-            && is_alone()
-        {
-            member.create(cx);
-            replica.create(cx);
+            if !has_history {
+                replica.create(cx);
+            }
         } else if !member.is_joining() {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
         }
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.admission.settings().partition == Partition::Consistency
     }
 }
 

@@ -7,6 +7,7 @@ use rs2p_mesh::Context;
 use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
+use super::creation::Creates;
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, Refusal, WriteError};
 use crate::options::{When, WriteOptions};
@@ -253,7 +254,7 @@ impl Chord {
     /// Lets the node create a ring if none of its peers has one, whatever
     /// [`creates`](crate::ChordConfig::creates) is: for a node that has discovered that it is the first.
     pub fn allow_creation(&mut self) {
-        self.node.lifecycle.may_create = true;
+        self.node.lifecycle.creates = Creates::Explicitly;
     }
 
     /// Hands over all records, and is a client from then on. Ends with [`Left`](crate::ChordEvent::Left).

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use rs2p_mesh::Context;
 
-use super::Chord;
+use super::lifecycle::Saved;
+use super::{Chord, Node};
 use crate::space::{Range, Record, Slot, Table};
-use crate::storage::{ReadEntry, RestoreError, StorageChanges, Store};
+use crate::storage::{RING, ReadEntry, RestoreError, StorageChanges, Store, find_state};
 
 /// The records of this node, and their storage.
 impl Chord {
@@ -35,12 +36,42 @@ impl Chord {
     /// these records only after it has obtained a new lease.
     ///
     /// # Errors
-    /// An entry is corrupt. Nothing was restored then.
+    /// An entry is corrupt, or belongs to a ring with another mode or number of replicas. Nothing was restored then.
     pub fn restore(
         &mut self,
         entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
     ) -> Result<(), RestoreError> {
-        self.node.replica.restore(&entries.into_iter().collect::<Vec<_>>())
+        let entries: Vec<_> = entries.into_iter().collect();
+        let other_settings = |_| RestoreError { name: Bytes::from_static(RING) };
+        let saved: Option<Saved> = find_state(&entries, RING)?;
+        saved.iter().try_for_each(|it| self.node.lifecycle.check(it)).map_err(other_settings)?;
+        self.node.replica.restore(&entries)?;
+        if saved.is_some() || self.node.replica.has_history() {
+            self.node.lifecycle.resume(saved);
+        }
+        Ok(())
+    }
+
+    /// Fails with the details if these entries belong to a ring with other settings.
+    #[cfg(feature = "net")]
+    pub(crate) fn check_settings(
+        &self,
+        entries: &[(Bytes, Vec<u8>)],
+    ) -> Result<(), crate::space::OtherSettings> {
+        let saved = find_state(entries, RING).ok().flatten();
+        saved.map_or(Ok(()), |saved| self.node.lifecycle.check(&saved))
+    }
+
+    /// The settings are saved together with the first group: groups without them pass for a migrated store.
+    fn collect_changes(&mut self, all: bool) -> StorageChanges {
+        let Node { lifecycle, replica, .. } = &mut self.node;
+        replica.store_mut().keep_changes();
+        if replica.has_history()
+            && let Some(saved) = lifecycle.take_unsaved(all)
+        {
+            replica.store_mut().set_state(RING, saved);
+        }
+        replica.take_changes(all)
     }
 
     /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
@@ -64,14 +95,14 @@ impl Chord {
     /// The entries that have changed since the last call.
     #[must_use]
     pub fn take_changes(&mut self) -> StorageChanges {
-        self.node.replica.take_changes(false)
+        self.collect_changes(false)
     }
 
     /// As [`take_changes`](Self::take_changes), with all other entries: for a storage that was lost. Saved values that
     /// the node [keeps on disk](Self::keep_values_on_disk) are missing.
     #[must_use]
     pub fn take_all(&mut self) -> StorageChanges {
-        self.node.replica.take_changes(true)
+        self.collect_changes(true)
     }
 
     /// Whether acknowledgements or values wait for [`on_saved`](Self::on_saved).

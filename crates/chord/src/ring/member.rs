@@ -129,6 +129,7 @@ impl Member {
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),
+            RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),
             RingMessage::Notify => self.on_notify(cx, peers, from),
             RingMessage::GetPlace => {
                 let ring = if let State::Member(ring) = &self.state { Some(ring) } else { None };

@@ -1,9 +1,9 @@
 //! The messages of ring maintenance and failure detection.
 
-use rs2p_base::Endpoint;
+use rs2p_base::{Endpoint, NodeId};
 
 pub(crate) use crate::context::RING;
-use crate::space::{Contact, Range, wire_enum, wire_struct};
+use crate::space::{Contact, Range, RingSettings, wire_enum, wire_struct};
 
 #[derive(Clone, Debug)]
 pub(crate) enum RingMessage {
@@ -24,6 +24,11 @@ pub(crate) enum RingMessage {
     Large,
     /// Large messages of the receiver are arriving.
     Receiving,
+    Hello {
+        hello: Hello,
+        /// Whether the receiver shall answer with its own.
+        asks: bool,
+    },
     /// Asks where a new member should be.
     GetPlace,
     Place {
@@ -31,6 +36,35 @@ pub(crate) enum RingMessage {
         /// A random member, if the sender knows only a part of the ring.
         other: Option<Endpoint>,
     },
+}
+
+/// The ring of a node, or its part in the creation of one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Hello {
+    pub(crate) ring: RingSettings,
+    pub(crate) role: Role,
+    /// Whether it has looked for a ring long enough to state that there is none.
+    pub(crate) is_ready: bool,
+    pub(crate) vote: Option<Ballot>,
+}
+
+/// How a node is bound to its ring.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It follows the settings of the members that it meets.
+    #[default]
+    Client,
+    /// It wants to join with its own settings.
+    Applicant,
+    /// It is a member, or has been one with this store.
+    Holder,
+}
+
+/// One attempt of a node to become the creator of a ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ballot {
+    pub(crate) candidate: NodeId,
+    pub(crate) number: u64,
 }
 
 /// The neighbours of a member, with their addresses.
@@ -48,9 +82,17 @@ wire_enum!(RingMessage {
     3 => View { neighbours },
     4 => Notify {},
     5 => Changed {},
+    6 => Hello { hello, asks },
     10 => GetPlace {},
     11 => Place { range, other },
     13 => Large {},
     14 => Receiving {},
 });
+wire_enum!(Role {
+    0 => Client {},
+    1 => Applicant {},
+    2 => Holder {},
+});
+wire_struct!(Hello { ring, role, is_ready, vote });
+wire_struct!(Ballot { candidate, number });
 wire_struct!(Neighbours { predecessor, successors });

@@ -10,10 +10,10 @@ use rand::seq::SliceRandom as _;
 use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
 
 use super::flow::Flow;
-use super::message::{RING, RingMessage};
+use super::message::{Hello, RING, RingMessage, Role};
 use crate::context::{Cx, Timer};
 use crate::limits;
-use crate::space::Contact;
+use crate::space::{Contact, RingSettings};
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -35,6 +35,9 @@ struct Peer {
     /// `None` until its greeting arrives.
     is_member: Option<bool>,
     was_member: bool,
+    hello: Option<Hello>,
+    /// Whether its hello names a ring that is not this node's.
+    is_foreign: bool,
     /// Whether it may have been a member of another ring.
     is_stranger: bool,
     /// For how many ticks it has owed a reply.
@@ -61,7 +64,7 @@ pub(crate) enum Reach {
     Live,
     /// There is no link yet.
     Pending,
-    /// It is suspect, or cannot be dialled.
+    /// It is suspect, cannot be dialled, or belongs to another ring.
     Dead,
 }
 
@@ -71,7 +74,16 @@ impl Peer {
     }
 
     fn is_live_member(&self) -> bool {
-        self.is_member == Some(true) && !self.is_suspect()
+        self.is_member == Some(true) && self.is_admitted() && !self.is_suspect()
+    }
+
+    /// Whether its ring is known. A member always has one.
+    fn is_introduced(&self) -> bool {
+        self.hello.is_some_and(|it| it.ring.id.is_some() || self.is_member != Some(true))
+    }
+
+    fn is_admitted(&self) -> bool {
+        self.is_introduced() && !self.is_foreign
     }
 }
 
@@ -86,7 +98,7 @@ impl Peers {
 
     pub(crate) fn reach(&self, id: NodeId) -> Reach {
         match self.peers.get(&id) {
-            Some(peer) if peer.is_suspect() => Reach::Dead,
+            Some(peer) if peer.is_suspect() || peer.is_foreign => Reach::Dead,
             Some(_) => Reach::Live,
             None if self.unreachable.contains_key(&id) => Reach::Dead,
             None => Reach::Pending,
@@ -96,6 +108,25 @@ impl Peers {
     /// Whether large messages to or from a peer are making progress. Others may be waiting behind them.
     pub(crate) fn is_transferring(&self, now: Time, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.flow.is_moving(now))
+    }
+
+    pub(crate) fn is_suspect(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(Peer::is_suspect)
+    }
+
+    /// Whether a peer owes a reply, and still has time for it.
+    pub(crate) fn is_awaited(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.owes.is_some() && !peer.is_suspect())
+    }
+
+    pub(crate) fn is_live_member(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(Peer::is_live_member)
+    }
+
+    /// The live peer that advertises an address.
+    pub(crate) fn at(&self, address: &Endpoint) -> Option<NodeId> {
+        let is_there = |peer: &Peer| peer.address.as_ref() == Some(address) && !peer.is_suspect();
+        self.peers.iter().find(|(_, peer)| is_there(peer)).map(|(id, _)| *id)
     }
 
     /// Whether a node has failed or has left the ring.
@@ -127,7 +158,9 @@ impl Peers {
     pub(crate) fn former_members(&self) -> impl Iterator<Item = NodeId> {
         self.peers
             .iter()
-            .filter(|(_, peer)| peer.was_member && peer.is_member == Some(false))
+            .filter(|(_, peer)| {
+                peer.was_member && peer.is_member == Some(false) && !peer.is_foreign
+            })
             .map(|(id, _)| *id)
     }
 
@@ -147,7 +180,7 @@ impl Peers {
 
     /// Whether a peer has appeared that may have accepted writes in another ring.
     pub(crate) fn has_strangers(&self) -> bool {
-        self.peers.values().any(|peer| peer.is_stranger && !peer.is_suspect())
+        self.peers.values().any(|peer| peer.is_stranger && !peer.is_suspect() && !peer.is_foreign)
     }
 
     /// This node has obtained a lease in view of all current members.
@@ -221,6 +254,14 @@ impl Peers {
         }
     }
 
+    /// As [`expect_reply`](Self::expect_reply), and asks for a reply at once.
+    pub(crate) fn ping(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        if self.peers.get(&id).is_some_and(|peer| peer.owes.is_none()) {
+            cx.send(id, RING, &RingMessage::Ping);
+            self.expect_reply(cx, id);
+        }
+    }
+
     pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, address: Option<Endpoint>) {
         let is_dialled = self.dials.remove(&id).is_some();
         let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
@@ -228,6 +269,8 @@ impl Peers {
             address,
             is_member: None,
             was_member: false,
+            hello: None,
+            is_foreign: false,
             is_stranger: true,
             owes: None,
             since: cx.now,
@@ -288,8 +331,8 @@ impl Peers {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         peer.heard = now;
         peer.flow.on_message();
-        // Until its role is known, it owes that.
-        if peer.is_member.is_some() {
+        // Until its role and its ring are known, it owes those.
+        if peer.is_member.is_some() && peer.hello.is_some() {
             self.has_changed |= peer.is_suspect();
             peer.owes = None;
         }
@@ -301,7 +344,7 @@ impl Peers {
             self.has_changed |= peer.is_member.replace(is_member) != Some(is_member);
             peer.is_stranger &= is_member;
             peer.was_member |= is_member;
-            peer.owes = None;
+            peer.owes = peer.owes.filter(|_| peer.hello.is_none());
         }
     }
 
@@ -377,6 +420,62 @@ impl Peers {
             self.unreachable.remove(&oldest);
         }
         self.has_changed |= self.unreachable.insert(id, now).is_none();
+    }
+}
+
+/// The rings of the peers.
+impl Peers {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.keys().copied()
+    }
+
+    pub(crate) fn hello(&self, id: NodeId) -> Option<&Hello> {
+        self.peers.get(&id)?.hello.as_ref()
+    }
+
+    pub(crate) fn hellos(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
+        self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.hello.as_ref()?)))
+    }
+
+    /// The rings of the peers that are members, or have been.
+    pub(crate) fn rings(&self) -> impl Iterator<Item = RingSettings> {
+        let held = |peer: &Peer| {
+            peer.hello.filter(|it| it.role == Role::Holder || peer.is_member == Some(true))
+        };
+        self.peers.values().filter_map(held).map(|it| it.ring).filter(|it| it.id.is_some())
+    }
+
+    /// The live peers that have the settings of this node, but no ring.
+    pub(crate) fn without_ring(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
+        self.hellos().filter(|(id, it)| it.ring.id.is_none() && self.reach(*id) == Reach::Live)
+    }
+
+    /// Whether the ring of a live peer is not known yet.
+    pub(crate) fn awaits_hello(&self) -> bool {
+        self.peers.values().any(|peer| !peer.is_introduced() && !peer.is_suspect())
+    }
+
+    /// Whether the messages of a peer count: it has stated that it is in no other ring.
+    pub(crate) fn is_admitted(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(Peer::is_admitted)
+    }
+
+    /// The peer is not admitted until the next call of [`admit`](Self::admit).
+    pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            let before = peer.hello.replace(hello);
+            peer.is_foreign |= before.is_none_or(|it| it.ring != hello.ring);
+            self.has_changed |= before != Some(hello);
+            peer.owes = peer.owes.filter(|_| peer.is_member.is_none());
+        }
+    }
+
+    /// Compares the rings of all peers with that of this node.
+    pub(crate) fn admit(&mut self, ours: &RingSettings) {
+        for peer in self.peers.values_mut() {
+            let is_foreign = peer.hello.is_some_and(|it| !ours.admits(&it.ring));
+            self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
+        }
     }
 }
 

@@ -74,7 +74,12 @@ impl Storage for MemoryStorage {
 /// An entry of a storage cannot be read. Nothing was restored.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "the record {name:x} is corrupt or from a later version of rs2p: use that version, or another store"
+    "the record {name:x} is corrupt or from {}, or another store",
+    if name == format::RING {
+        "a ring with another mode or number of replicas: use the settings of that ring"
+    } else {
+        "a later version of rs2p: use that version"
+    }
 )]
 pub struct RestoreError {
     /// The name of the entry.

@@ -86,6 +86,15 @@ pub(crate) fn agreement(message: &Value) -> Option<Value> {
     })
 }
 
+/// The hello of a member or a client in the ring of a node.
+pub(crate) fn hello(chord: &Chord, stores: bool) -> Value {
+    let ring = chord.ring_settings();
+    let id = ring.id.map_or(1, |id| u64::from_str_radix(&id.to_string(), 16).unwrap());
+    let ring =
+        list![id, ring.partition == rs2p_chord::Partition::Consistency, ring.replicas as u64];
+    list![6, list![ring, list![if stores { 2 } else { 0 }], false, NIL], false]
+}
+
 impl Bench {
     /// A member of the number 100, alone.
     pub(crate) fn new(config: ChordConfig) -> Self {
@@ -105,6 +114,7 @@ impl Bench {
         config: ChordConfig,
         records: Vec<(Bytes, Vec<u8>)>,
     ) -> Self {
+        let config = ChordConfig { creates: config.creates.or(Some(true)), ..config };
         let mut mesh_init = MeshInit::new("chord", address(100), 7);
         mesh_init.id = id;
         let mesh = MeshConfig::default();
@@ -195,6 +205,14 @@ impl Bench {
     pub(crate) fn stores(&mut self, peer: LinkId, stores: bool) {
         let meta = self.encoding(peer).value(if stores { "0" } else { "1" });
         self.whisper(peer, &[SubFlag::Handshake.into(), meta]);
+        if self.is_rs2p(peer) {
+            let hello = hello(self.chord(), stores);
+            self.send(peer, RING, hello);
+        }
+    }
+
+    fn is_rs2p(&self, peer: LinkId) -> bool {
+        self.machine().mesh().link(peer).is_some_and(rs2p_base::Link::is_rs2p)
     }
 
     /// All dials of the node fail.

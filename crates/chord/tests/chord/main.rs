@@ -23,6 +23,7 @@ mod paged;
 mod partitions;
 mod releases;
 mod repeats;
+mod rings;
 mod rounds;
 mod sequences;
 mod signed;

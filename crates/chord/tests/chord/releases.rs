@@ -28,25 +28,16 @@ fn after(release: &str) -> Vec<(TestBench<ChordNode>, Option<CloseReason>)> {
 }
 
 #[test]
-fn a_node_of_0dac5b3_is_refused_and_no_second_ring_is_created_beside_it() {
-    for (mut bench, reason) in after("0dac5b3") {
-        let reason = reason.unwrap().to_string();
-        let expected = "chord version 1 (rs2p 0dac5b3), and this node chord version 2";
-        assert!(reason.contains(expected), "{reason}");
-        bench.run_for(Duration::from_secs(60));
-        let status = bench.machine().status();
-        assert_eq!((status.membership, status.records), (Membership::Joining, 0));
+fn nodes_of_earlier_releases_are_refused_and_no_second_ring_is_created_beside_them() {
+    for (release, version) in [("0dac5b3", 1), ("97e3e5a", 2)] {
+        for (mut bench, reason) in after(release) {
+            let reason = reason.unwrap().to_string();
+            let expected =
+                format!("chord version {version} (rs2p {release}), and this node chord version 3");
+            assert!(reason.contains(&expected), "{reason}");
+            bench.run_for(Duration::from_secs(60));
+            let status = bench.machine().status();
+            assert_eq!((status.membership, status.records), (Membership::Joining, 0));
+        }
     }
-}
-
-#[test]
-fn a_node_of_97e3e5a_is_a_peer_whose_messages_are_understood() {
-    let mut members = 0;
-    for (bench, reason) in after("97e3e5a") {
-        assert_eq!(reason, None);
-        let status = bench.machine().status();
-        assert_eq!((bench.machine().mesh().peer_count(), status.counts.malformed), (1, 0));
-        members += status.storing_peers;
-    }
-    assert!(members >= 2, "those that accepted had a ring");
 }

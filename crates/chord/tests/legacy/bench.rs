@@ -73,6 +73,7 @@ impl Bench {
     pub(crate) fn rs2p_client(&mut self, number: u8) -> LinkId {
         let peer = self.join_as(id(number), Kind::Rs2p);
         self.whisper(peer, &[SubFlag::Handshake.into(), "1".into()]);
+        self.whisper(peer, &rs2p_hello());
         peer
     }
 
@@ -255,4 +256,11 @@ pub(crate) fn layouts() -> impl Iterator<Item = (String, usize)> {
 pub(crate) fn notify(key: &str, is_deleted: bool) -> Vec<Value> {
     let packets = [SubFlag::Notify.into(), Value::Binary(key.into())];
     packets.into_iter().chain(is_deleted.then(|| "del".into())).collect()
+}
+
+/// The hello of a client with the default settings.
+fn rs2p_hello() -> [Value; 2] {
+    let ring = vec![Value::Nil, false.into(), 3.into()];
+    let hello = vec![ring.into(), Value::from_iter([0]), false.into(), Value::Nil];
+    [0x2e.into(), vec![6.into(), hello.into(), false.into()].into()]
 }

@@ -109,7 +109,7 @@ fn every_message_on_the_page_is_one_that_a_node_sends_and_none_is_left_out() {
         shown.extend(kinds);
     }
     assert!(unmatched.is_empty(), "no kind of message matches, or several do: {unmatched:02x?}");
-    let all = [(0x2c, 10), (0x2d, 13), (0x2e, 6), (0x2f, 14)];
+    let all = [(0x2c, 10), (0x2d, 13), (0x2e, 7), (0x2f, 14)];
     let all = all.into_iter().flat_map(|(flag, kinds)| (0..kinds).map(move |kind| (flag, kind)));
     let unused = [(0x2c, 8), (0x2d, 11)];
     assert_eq!(

@@ -34,6 +34,9 @@ fn legacy_peer() -> Vec<Message> {
         ada.whisper(peer, &[SubFlag::Handshake.into(), "0".into()]);
         peer
     });
+    let ring = vec![1.into(), false.into(), Value::from(3)];
+    let hello = vec![ring.into(), Value::from_iter([2]), false.into(), Value::Nil];
+    ada.whisper(bob, &[0x2e.into(), vec![6.into(), hello.into(), Value::from(false)].into()]);
     let mut sent = ada.received(bob, SubFlag::Other(0x2c));
     ada.call(|node, now| node.with(now, |chord, cx| chord.set(cx, "colour", &1.into()))).unwrap();
     let route = ada.payloads(bob, SubFlag::Other(0x2c))[0][0][0].clone();

@@ -39,7 +39,14 @@ fn accepting(release: &str, command: &str) -> String {
 }
 
 fn both_versions(protocol: &str) -> String {
-    format!("{protocol} version 1 (rs2p 0dac5b3), and this node {protocol} version 2")
+    format!(
+        "{protocol} version 1 (rs2p 0dac5b3), and this node {protocol} version {}",
+        ours(protocol)
+    )
+}
+
+fn ours(protocol: &str) -> u8 {
+    if protocol == "chord" { 3 } else { 2 }
 }
 
 /// Checks that the event, `status`, `doctor` and the log of a node name both versions, and ends it.
@@ -50,7 +57,7 @@ fn assert_refuses(mut node: Node, protocol: &str) {
     assert_eq!(status["peers"], 0);
     let [refused] = &status["incompatible"].as_array().unwrap()[..] else { panic!("{status}") };
     let versions = json!([refused["protocol"], refused["ours"], refused["theirs"]]);
-    assert_eq!(versions, json!([protocol, 2, 1]));
+    assert_eq!(versions, json!([protocol, ours(protocol), 1]));
     let doctor = node.command(&["doctor"]).output().unwrap();
     assert_eq!(doctor.status.code(), Some(1));
     assert!(String::from_utf8(doctor.stdout).unwrap().contains(&text));
@@ -107,11 +114,17 @@ fn a_script_fails_if_its_only_seed_is_of_0dac5b3() {
 }
 
 #[test]
+fn a_chord_node_of_97e3e5a_is_refused_with_both_versions() {
+    let mut node = Node::start_as("chord", &["--connect", &accepting("97e3e5a", "chord")]);
+    let text = "chord version 2 (rs2p 97e3e5a), and this node chord version 3";
+    assert!(node.event("incompatible")["what"].as_str().unwrap().contains(text));
+}
+
+#[test]
 fn peers_that_work_are_shown_with_their_versions() {
     for (release, command, versions) in [
         ("0dac5b3", "mesh", json!({ "mesh": 1 })),
         ("97e3e5a", "sync", json!({ "mesh": 1, "sync": 2 })),
-        ("97e3e5a", "chord", json!({ "mesh": 1, "chord": 2 })),
     ] {
         let other = accepting(release, command);
         let mut node = Node::start_as(command, &["--connect", &other]);

@@ -59,7 +59,7 @@ fn names(flag: u64) -> impl Iterator<Item = &'static str> {
             "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record \
              Mirrored Superseded"
         }
-        RING => "Ping Pong GetView View Notify Changed",
+        RING => "Ping Pong GetView View Notify Changed Hello",
         REPLICA => {
             "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated ListChanges \
              Changes FetchRecords Records Lost"

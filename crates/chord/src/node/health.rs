@@ -1,0 +1,128 @@
+//! Whether a node can serve now, and if not, why.
+
+use std::time::Duration;
+
+use rs2p_base::{NodeId, Time};
+use rs2p_mesh::Context;
+
+use super::Node;
+use super::chord::Chord;
+use crate::ring::Reach;
+use crate::space::{Lease, Range};
+use crate::status::{Membership, NotServing};
+
+/// Notices that no round completes, although the replicas may answer pings.
+#[derive(Debug, Default)]
+pub(super) struct Renewals {
+    /// The lease at the last heartbeats, and since when it is the same.
+    last: Option<(Lease, Time)>,
+    is_overdue: bool,
+}
+
+impl Renewals {
+    /// Each heartbeat begins a round, which renews the lease.
+    pub(super) fn on_heartbeat(&mut self, now: Time, lease: Option<Lease>) {
+        let since = self.last.filter(|(last, _)| Some(*last) == lease).map_or(now, |(_, at)| at);
+        self.last = lease.map(|lease| (lease, since));
+        self.is_overdue = now.since(since) >= OVERDUE_AFTER;
+    }
+
+    fn is_stalled(&self, lease: Lease) -> bool {
+        self.is_overdue && self.last.is_some_and(|(last, _)| last == lease)
+    }
+}
+
+impl Chord {
+    /// Whether this node can serve now. A member needs a lease for its whole range, and a majority of the
+    /// replicas has to answer. A client needs a member as its peer; it cannot see the state of the ranges.
+    ///
+    /// A replica that has fallen silent is noticed with the next write or heartbeat. Call
+    /// [`ping_replicas`](Self::ping_replicas) first to find out sooner.
+    ///
+    /// # Errors
+    /// The reason why it cannot.
+    pub fn serves(&self) -> Result<(), NotServing> {
+        self.node.serves()
+    }
+
+    /// Asks the replicas of this node's range for a sign of life. Those that give none within 1.5 s are suspect.
+    pub fn ping_replicas(&mut self, cx: &mut Context<'_, Self>) {
+        self.enter(cx, |node, cx| {
+            node.replica.group().into_iter().for_each(|id| node.peers.ping(cx, id));
+        });
+    }
+
+    /// Whether a replica that owes an answer is not suspect yet.
+    #[must_use]
+    pub fn awaits_replicas(&self) -> bool {
+        self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))
+    }
+}
+
+impl Node {
+    /// The lease, unless a majority of its replicas has stopped confirming it.
+    pub(super) fn confirmed_lease(&self) -> Option<Lease> {
+        let lease = self.replica.lease().filter(|it| !self.renewals.is_stalled(*it))?;
+        self.has_majority(&self.replica.group()).then_some(lease)
+    }
+
+    /// The replicas of this node's range that do not answer.
+    pub(super) fn waits_for(&self) -> Vec<NodeId> {
+        let mut missing = self.replica.group();
+        missing.extend(self.blocking_groups().into_iter().flatten());
+        missing.retain(|id| !self.answers(*id));
+        missing.sort_unstable();
+        missing.dedup();
+        missing
+    }
+
+    pub(super) fn answers(&self, id: NodeId) -> bool {
+        self.id == Some(id) || self.peers.reach(id) == Reach::Live
+    }
+
+    pub(super) fn serves(&self) -> Result<(), NotServing> {
+        let Some(range) = self.member.range() else {
+            let membership = self.lifecycle.membership(&self.member, &self.replica);
+            let is_client = membership != Membership::Joining;
+            return match self.peers.members().next() {
+                Some(_) if is_client => Ok(()),
+                Some(_) => Err(NotServing::Syncing),
+                None if is_client && self.legacy.storing_peers() > 0 => Ok(()),
+                None => Err(self.lifecycle.obstacle(&self.peers)),
+            };
+        };
+        let lease = self.replica.lease();
+        if lease.is_some() && !self.has_majority(&self.replica.group())
+            || !self.blocking_groups().is_empty()
+        {
+            return Err(NotServing::NoMajority { waits_for: self.waits_for() });
+        }
+        match lease {
+            Some(lease) if self.renewals.is_stalled(lease) => Err(NotServing::Stalled),
+            Some(lease) if !range.exceeds(lease.range) => Ok(()),
+            // The rest belongs to a member that only another peer can reach.
+            Some(lease) if self.replica.detour(lease.range.to).is_some() => Ok(()),
+            _ => Err(NotServing::Syncing),
+        }
+    }
+
+    fn has_majority(&self, group: &[NodeId]) -> bool {
+        group.iter().filter(|id| self.answers(**id)).count() > group.len() / 2
+    }
+
+    /// The groups without a live majority from which this node has to claim a part of its range.
+    fn blocking_groups(&self) -> Vec<Vec<NodeId>> {
+        let missing = self.member.range().and_then(|range| match self.replica.lease() {
+            None => Some(range),
+            Some(lease) if !range.exceeds(lease.range) => None,
+            Some(lease) => Some(Range { from: lease.range.to, ..range }),
+        });
+        let mut groups = missing.map_or(Vec::new(), |range| self.replica.known_groups(range));
+        // A node that has not been dialled yet may well be running.
+        let is_dead = |id: &&NodeId| self.peers.reach(**id) == Reach::Dead;
+        groups.retain(|group| 2 * group.iter().filter(is_dead).count() >= group.len());
+        groups
+    }
+}
+
+const OVERDUE_AFTER: Duration = Duration::from_secs(3);

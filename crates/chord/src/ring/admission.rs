@@ -1,0 +1,145 @@
+//! Which ring this node belongs to, and which peers belong to the same one.
+//!
+//! Each node sends its peers a [`Hello`] when a link opens, and when its content changes. [`Peers`] keeps
+//! the last one of each peer, and treats peers of other rings as dead.
+
+use std::collections::VecDeque;
+
+use rand::Rng as _;
+use rs2p_base::NodeId;
+
+use super::message::{Ballot, Hello, RING, RingMessage, Role};
+use super::peers::Peers;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::space::{OtherRing, RingId, RingSettings};
+
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    /// The settings of the options. Only a client deviates from them.
+    configured: RingSettings,
+    own: Hello,
+    /// What the peers have received.
+    announced: Hello,
+    /// The settings of other rings that were logged last.
+    logged: VecDeque<RingSettings>,
+}
+
+impl Admission {
+    pub(crate) fn new(configured: RingSettings) -> Self {
+        let own = Hello { ring: configured, ..Hello::default() };
+        Self { configured, own, announced: own, logged: VecDeque::new() }
+    }
+
+    pub(crate) fn settings(&self) -> RingSettings {
+        self.own.ring
+    }
+
+    /// Continues in the ring of a store.
+    pub(crate) fn resume(&mut self, id: Option<RingId>) {
+        (self.own.ring.id, self.own.role) = (id, Role::Holder);
+        self.announced = self.own;
+    }
+
+    /// The peers that store data for another ring, or want to.
+    pub(crate) fn other_rings(&self, peers: &Peers) -> impl Iterator<Item = OtherRing> {
+        let ours = self.own.ring;
+        let others = peers.hellos().filter(|(_, it)| it.role != Role::Client);
+        others.filter(move |(_, it)| !ours.admits(&it.ring)).map(move |(peer, hello)| OtherRing {
+            peer,
+            address: peers.contact(peer).map(|it| it.address),
+            theirs: hello.ring,
+            ours,
+        })
+    }
+
+    /// This node starts a ring, or the one of its store again.
+    pub(crate) fn create(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        self.own.ring.id.get_or_insert_with(|| RingId(cx.rng.next_u64().max(1)));
+        self.own.role = Role::Holder;
+        self.review(cx, peers);
+    }
+
+    /// A holder stays one: its store belongs to the ring.
+    pub(crate) fn set_role(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, role: Role) {
+        if self.own.role == Role::Holder || self.own.role == role {
+            return;
+        }
+        self.own.role = role;
+        if !self.own.ring.is_like(&self.configured) {
+            self.own.ring = self.configured;
+        }
+        self.review(cx, peers);
+    }
+
+    /// Publishes this node's part in the [election](super::Election) of a creator.
+    pub(crate) fn set_vote(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        is_ready: bool,
+        vote: Option<Ballot>,
+    ) {
+        (self.own.is_ready, self.own.vote) = (is_ready, vote);
+        self.announce(cx, peers, false);
+    }
+
+    /// Sends this node's hello. `asks`: the peer shall answer with its own.
+    pub(crate) fn introduce(&self, cx: &mut Cx<'_>, to: NodeId, asks: bool) {
+        cx.send(to, RING, &RingMessage::Hello { hello: self.own, asks });
+    }
+
+    /// Follows the ring of the peers if this node has none, and sorts out those of other rings.
+    pub(crate) fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        let has_members = peers.members().next().is_some();
+        peers.rings().for_each(|theirs| self.follow(theirs, has_members));
+        peers.admit(&self.own.ring);
+        self.announce(cx, peers, false);
+        for other in self.other_rings(peers).collect::<Vec<_>>() {
+            if !self.logged.contains(&other.theirs) && self.logged.len() < MAX_LOGGED {
+                tracing::warn!("{other}");
+                self.logged.push_back(other.theirs);
+            }
+        }
+    }
+
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers) {
+        self.announce(cx, peers, true);
+        if self.logged.len() == MAX_LOGGED {
+            self.logged.pop_front();
+        }
+    }
+
+    fn follow(&mut self, theirs: RingSettings, has_members: bool) {
+        let ours = &mut self.own.ring;
+        let is_available = ours.partition == Partition::Availability;
+        let follows = if ours.is_like(&theirs) {
+            ours.id.is_none() || is_available && theirs.id < ours.id
+        } else if ours.partition == theirs.partition {
+            self.own.role == Role::Client && (ours.id.is_none() || is_available && !has_members)
+        } else {
+            // A client accepts stronger guarantees than it has asked for, but no weaker ones.
+            self.own.role == Role::Client && is_available
+        };
+        if follows {
+            *ours = theirs;
+        }
+    }
+
+    fn announce(&mut self, cx: &mut Cx<'_>, peers: &Peers, is_heartbeat: bool) {
+        if self.own.ring.id.is_some() {
+            (self.own.is_ready, self.own.vote) = (false, None);
+        }
+        let mut known = self.announced;
+        // Nothing depends on the id of an available ring, so no peer can cause a flood by lowering it.
+        if !is_heartbeat && known.ring.partition == Partition::Availability {
+            known.ring.id = known.ring.id.and(self.own.ring.id);
+        }
+        if known != self.own {
+            self.announced = self.own;
+            peers.ids().for_each(|id| self.introduce(cx, id, false));
+        }
+    }
+}
+
+const MAX_LOGGED: usize = 16;

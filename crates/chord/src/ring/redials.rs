@@ -1,0 +1,302 @@
+//! The addresses that a node of a consistent ring keeps dialling: its seeds, and its lost neighbours.
+//!
+//! A node that has lost its disk knows neither its ring nor its former id. These dials reach it while it
+//! still listens for a ring, so it does not create a second one.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rs2p_base::{CloseReason, Endpoint, NodeId, RequestId, Time, VecMap};
+use rs2p_mesh::ConnectError;
+
+use super::member::Member;
+use super::peers::Peers;
+use crate::context::{Cx, Timer};
+
+#[derive(Debug, Default)]
+pub(crate) struct Redials {
+    seeds: VecMap<Endpoint, Addresses>,
+    /// The addresses of current and lost neighbours, and since when each is lost.
+    neighbours: VecMap<Endpoint, Option<Time>>,
+    targets: VecMap<Endpoint, Target>,
+    dials: VecMap<RequestId, Endpoint>,
+}
+
+/// What a seed stands for.
+#[derive(Debug)]
+enum Addresses {
+    /// One node.
+    Single,
+    /// It is a name that the driver has not resolved yet.
+    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only sockets resolve names"))]
+    Pending,
+    /// It is a name with several addresses of one family, which can be different nodes.
+    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only sockets resolve names"))]
+    Several(Vec<Endpoint>),
+}
+
+#[derive(Debug, Default)]
+struct Target {
+    /// The node that was last found there.
+    node: Option<NodeId>,
+    /// Whether a dial has ended, or was not needed.
+    is_tried: bool,
+    is_dialled: bool,
+    due: Option<Time>,
+}
+
+/// How many different seeds have given an answer, and how many there can be.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tally {
+    pub(crate) answered: usize,
+    pub(crate) seeds: usize,
+}
+
+impl Tally {
+    /// A node without seeds needs no answer.
+    pub(crate) fn is_majority(self) -> bool {
+        self.seeds == 0 || self.answered > self.seeds / 2
+    }
+}
+
+impl Redials {
+    pub(crate) fn add_seeds(&mut self, seeds: impl IntoIterator<Item = Endpoint>) {
+        for seed in seeds {
+            self.seeds.insert(seed, Addresses::Single);
+        }
+    }
+
+    pub(crate) fn neighbours(&self) -> impl ExactSizeIterator<Item = &Endpoint> {
+        self.neighbours.keys()
+    }
+
+    /// Replaces the neighbours by those of an earlier run.
+    pub(crate) fn set_neighbours(&mut self, addresses: impl IntoIterator<Item = Endpoint>) {
+        self.neighbours = VecMap::new();
+        for address in addresses.into_iter().take(MAX_NEIGHBOURS) {
+            self.neighbours.insert(address, None);
+        }
+    }
+
+    /// Whether each seed has been dialled once.
+    pub(crate) fn has_tried_seeds(&self) -> bool {
+        !self.seeds.values().any(|it| matches!(it, Addresses::Pending))
+            && self.seed_addresses().all(|it| self.targets.get(it).is_some_and(|it| it.is_tried))
+    }
+
+    /// Counts nodes, not addresses. An address at which no node was found yet counts as another node.
+    pub(crate) fn tally(&self, has_answered: impl Fn(NodeId) -> bool) -> Tally {
+        let node = |address: &Endpoint| self.targets.get(address)?.node;
+        let unknown = self.seeds.iter().map(|(seed, addresses)| match addresses {
+            Addresses::Single => usize::from(node(seed).is_none()),
+            Addresses::Pending => 1,
+            Addresses::Several(all) => {
+                largest_family(all.iter())
+                    - largest_family(all.iter().filter(|it| node(it).is_some()))
+            }
+        });
+        let is_pending = |it: &&Endpoint| matches!(self.seeds.get(it), Some(Addresses::Pending));
+        let resolved = self.seed_addresses().filter(|it| !is_pending(it));
+        let mut nodes: Vec<NodeId> = resolved.filter_map(node).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        Tally {
+            answered: nodes.iter().filter(|id| has_answered(**id)).count(),
+            seeds: nodes.len() + unknown.sum::<usize>(),
+        }
+    }
+
+    /// Dials what is due. `is_urgent`: first dials do not wait for those of the mesh.
+    pub(crate) fn review(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        member: &Member,
+        is_urgent: bool,
+    ) {
+        self.update_neighbours(cx, peers, member);
+        // All members of a large ring may name the same seeds, so only the last ones before point 0 dial them.
+        let dials_seeds = member.ring().is_none_or(|ring| {
+            ring.successors().len() < cx.config.successors()
+                || ring.successors().last().is_some_and(|id| *id < cx.id)
+        });
+        let seeds = self.seed_addresses().filter(|_| dials_seeds);
+        let mut wanted: Vec<Endpoint> = seeds.chain(self.neighbours.keys()).cloned().collect();
+        wanted.sort_unstable();
+        wanted.dedup();
+        self.targets.retain(|address, _| wanted.binary_search(address).is_ok());
+        for address in wanted {
+            let mut target = self.targets.remove(&address).unwrap_or_default();
+            if let Some(request) = target.review(cx, peers, &address, is_urgent) {
+                self.dials.insert(request, address.clone());
+            }
+            self.targets.insert(address, target);
+        }
+    }
+
+    /// Returns whether it was a dial of this module.
+    pub(crate) fn on_dial_ended(
+        &mut self,
+        me: NodeId,
+        request: RequestId,
+        result: &Result<NodeId, ConnectError>,
+    ) -> bool {
+        let Some(address) = self.dials.remove(&request) else { return false };
+        if let Some(target) = self.targets.get_mut(&address) {
+            target.is_tried = true;
+            match result {
+                Ok(id) => target.node = Some(*id),
+                Err(ConnectError::Closed(CloseReason::Itself)) => target.node = Some(me),
+                Err(_) => {}
+            }
+        }
+        true
+    }
+
+    fn seed_addresses(&self) -> impl Iterator<Item = &Endpoint> {
+        self.seeds.iter().flat_map(|(seed, addresses)| match addresses {
+            Addresses::Several(all) => &all[..],
+            Addresses::Single | Addresses::Pending => std::slice::from_ref(seed),
+        })
+    }
+
+    fn update_neighbours(&mut self, cx: &Cx<'_>, peers: &Peers, member: &Member) {
+        let near = member.ring().into_iter().flat_map(|ring| {
+            ring.predecessor().into_iter().chain(ring.successors().iter().copied().take(SUCCESSORS))
+        });
+        let near: Vec<NodeId> = near.filter(|id| peers.is_live_member(*id)).collect();
+        for contact in near.iter().filter_map(|id| peers.contact(*id)) {
+            self.neighbours.insert(contact.address, None);
+        }
+        let targets = &self.targets;
+        self.neighbours.retain(|address, lost| {
+            match targets.get(address).and_then(|it| it.node).filter(|id| is_linked(cx, peers, *id))
+            {
+                Some(id) => {
+                    *lost = None;
+                    // Other members are nearer to it. A node that has not joined can lose its ring again.
+                    let is_distant =
+                        member.ring().is_some() && peers.is_live_member(id) && !near.contains(&id);
+                    id != cx.id && !is_distant && !peers.former_members().any(|it| it == id)
+                }
+                None => cx.now.since(*lost.get_or_insert(cx.now)) < LOST_FOR,
+            }
+        });
+        while self.neighbours.len() > MAX_NEIGHBOURS {
+            let oldest = self.neighbours.iter().min_by_key(|(_, lost)| lost.unwrap_or(cx.now));
+            let Some(address) = oldest.map(|(address, _)| address.clone()) else { break };
+            self.neighbours.remove(&address);
+        }
+    }
+}
+
+#[cfg(feature = "plain")]
+impl Redials {
+    /// Returns the seeds that are names. Until the driver has resolved one, no answer from there counts.
+    pub(crate) fn take_names(&mut self) -> Vec<Endpoint> {
+        let is_name = |it: &&Endpoint| matches!(it, Endpoint::Name(..)) && it.key().is_none();
+        let names: Vec<Endpoint> = self.seeds.keys().filter(is_name).cloned().collect();
+        for name in &names {
+            self.seeds.insert(name.clone(), Addresses::Pending);
+        }
+        names
+    }
+
+    pub(crate) fn on_resolved(&mut self, name: Endpoint, addresses: Vec<SocketAddr>) {
+        let all: Vec<Endpoint> =
+            addresses.into_iter().take(MAX_ADDRESSES).map(Into::into).collect();
+        let is_single = largest_family(all.iter()) <= 1;
+        self.seeds
+            .insert(name, if is_single { Addresses::Single } else { Addresses::Several(all) });
+    }
+}
+
+impl Target {
+    /// Returns the dial that it has started.
+    fn review(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        address: &Endpoint,
+        is_urgent: bool,
+    ) -> Option<RequestId> {
+        if !self.node.is_some_and(|id| is_linked(cx, peers, id)) {
+            let own = (cx.mesh.local().advertised() == Some(address)).then_some(cx.id);
+            self.node = own.or_else(|| peers.at(address)).or(self.node);
+        }
+        if self.node.is_some_and(|id| is_linked(cx, peers, id) || cx.mesh.is_revoked(id)) {
+            (self.is_tried, self.due) = (true, None);
+            return None;
+        }
+        let is_first = !self.is_tried && !self.is_dialled;
+        let pause = if is_first && is_urgent { Duration::ZERO } else { EVERY / 2 };
+        let mut request = None;
+        if *self.due.get_or_insert(cx.now + pause) <= cx.now {
+            self.is_dialled = true;
+            self.due = Some(cx.now + EVERY.mul_f64(cx.rng.random_range(0.75..1.25)));
+            // The first dial can share that of the mesh. One to a machine that is off hangs for too long.
+            request = Some(if is_first {
+                cx.mesh.connect(cx.now, address.clone())
+            } else {
+                cx.mesh.redial(cx.now, address.clone())
+            });
+        }
+        cx.wake(Timer::Redial, self.due?.since(cx.now));
+        request
+    }
+}
+
+/// Whether a node is this one, or a peer that answers, whatever its ring is.
+fn is_linked(cx: &Cx<'_>, peers: &Peers, id: NodeId) -> bool {
+    id == cx.id || cx.mesh.link_to(id).is_some() && !peers.is_suspect(id)
+}
+
+/// The number of IPv4 or of IPv6 addresses, whichever is higher. One node often has one of each.
+fn largest_family<'a>(addresses: impl Iterator<Item = &'a Endpoint>) -> usize {
+    let (v4, v6): (Vec<_>, Vec<_>) =
+        addresses.partition(|it| matches!(it, Endpoint::Socket(SocketAddr::V4(_))));
+    v4.len().max(v6.len())
+}
+
+/// Less than half of the time for which a new node listens.
+const EVERY: Duration = Duration::from_millis(1_500);
+const LOST_FOR: Duration = Duration::from_secs(86_400);
+/// Successors that count as neighbours.
+const SUCCESSORS: usize = 2;
+const MAX_NEIGHBOURS: usize = 8;
+#[cfg(feature = "plain")]
+const MAX_ADDRESSES: usize = 64;
+
+#[cfg(all(test, feature = "plain"))]
+mod tests {
+    use super::*;
+
+    /// The tally if a name has these addresses, and these nodes were found at them (0: none).
+    fn tally(other_seeds: &[(&str, u64)], addresses: &[(&str, u64)]) -> (usize, usize) {
+        let mut redials = Redials::default();
+        let name: Endpoint = "ring.example:1".parse().unwrap();
+        redials.add_seeds(other_seeds.iter().map(|(seed, _)| seed.parse().unwrap()));
+        redials.on_resolved(name, addresses.iter().map(|(it, _)| it.parse().unwrap()).collect());
+        for (address, number) in other_seeds.iter().chain(addresses) {
+            let node = (*number > 0).then_some(NodeId::from_words([*number; 6]));
+            redials.targets.insert(address.parse().unwrap(), Target { node, ..Target::default() });
+        }
+        let Tally { answered, seeds } = redials.tally(|_| true);
+        (answered, seeds)
+    }
+
+    #[test]
+    fn each_address_of_a_name_is_a_seed_but_not_in_both_families() {
+        let v4 = [("10.0.0.1:1", 1), ("10.0.0.2:1", 0), ("10.0.0.3:1", 0)];
+        let v6 = [("[fd00::1]:1", 1), ("[fd00::2]:1", 0), ("[fd00::3]:1", 0)];
+        assert_eq!(tally(&[], &v4), (1, 3));
+        assert_eq!(tally(&[], &[v4, v6].concat()), (1, 3));
+    }
+
+    #[test]
+    fn a_node_counts_once_under_all_its_names() {
+        let addresses = [("10.0.0.1:1", 1), ("10.0.0.2:1", 1)];
+        assert_eq!(tally(&[("one.example:1", 1), ("two.example:1", 0)], &addresses), (1, 2));
+    }
+}

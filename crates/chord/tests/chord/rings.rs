@@ -1,0 +1,220 @@
+//! The identity of a ring: its creation, who may join it, and whether it can serve.
+
+use std::collections::BTreeSet;
+
+use rs2p_chord::{
+    Chord, ChordConfig, ChordNode, Membership, MemoryStorage, NotServing, Partition, ReadError,
+    RingId, Storage as _, Unavailable,
+};
+use rs2p_mesh::MeshInit;
+use rs2p_simnet::{Crash, NodeIndex};
+
+use crate::network::{Net, SECOND};
+
+fn consistency() -> ChordConfig {
+    ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
+}
+
+fn init(address: rs2p_base::Endpoint, seed: u64, seeds: &[u32]) -> MeshInit {
+    MeshInit::new("chord", address, seed).seeds(seeds.iter().map(|it| NodeIndex(*it).address()))
+}
+
+fn start(net: &mut Net, config: &ChordConfig, seeds: &[u32]) -> NodeIndex {
+    net.sim.add(|it| ChordNode::new(init(it.address, it.seed, seeds), Chord::new(config.clone())))
+}
+
+/// Starts a crashed node with this disk, or with a new id and none.
+fn restart(net: &mut Net, node: NodeIndex, disk: Option<&MemoryStorage>, seeds: &[u32]) {
+    assert!(net.sim.restart(node, |it| {
+        let (mut init, mut chord) = (init(it.address, it.seed, seeds), Chord::new(consistency()));
+        init.id = rs2p_base::NodeId::from_words([it.seed ^ 0x5555; 6]);
+        if let Some(disk) = disk {
+            init.id = it.former.unwrap().id();
+            chord.restore(disk.records().unwrap()).unwrap();
+        }
+        ChordNode::new(init, chord)
+    }));
+}
+
+fn ids(net: &Net) -> BTreeSet<Option<RingId>> {
+    let up = net.sim.nodes().filter(|node| net.sim.is_up(*node));
+    up.map(|node| net.chord(node).ring_settings().id).collect()
+}
+
+#[track_caller]
+fn assert_one_ring(net: &mut Net) {
+    net.wait_for_ring();
+    net.run_for(10 * SECOND);
+    assert_eq!(ids(net).len(), 1, "seed {}", net.sim.seed());
+    for (_, node) in net.members() {
+        assert_eq!(net.chord(node).serves(), Ok(()), "seed {}, {node}", net.sim.seed());
+    }
+}
+
+#[test]
+fn nodes_that_start_together_create_exactly_one_ring() {
+    let lists: [&[&[u32]]; 5] = [
+        &[&[0, 1, 2][..]; 5],
+        &[&[1, 2], &[0, 2], &[0, 1]],
+        &[&[0][..]; 4],
+        &[&[], &[0], &[0]],
+        &[&[], &[0], &[1], &[2]],
+    ];
+    for (seed, creates) in (0..6).zip([None, None, Some(true)].into_iter().cycle()) {
+        for seeds in lists.iter().take(if creates.is_some() { 2 } else { 5 }) {
+            let mut net = Net::new(seed);
+            for seeds in *seeds {
+                start(&mut net, &ChordConfig { creates, ..consistency() }, seeds);
+                net.run_for(SECOND / 100 * (seed as u32 / 3) * u32::from(creates.is_none()));
+            }
+            assert_one_ring(&mut net);
+        }
+    }
+}
+
+#[test]
+fn a_minority_of_the_seeds_creates_no_ring() {
+    let (mut net, seeds) = (Net::new(1), [0, 1, 2, 3]);
+    let nodes = [(); 2].map(|()| start(&mut net, &consistency(), &seeds));
+    net.run_for(60 * SECOND);
+    let waiting = net.chord(nodes[0]).serves();
+    assert!(matches!(waiting, Err(NotServing::AwaitsSeeds { seeds: 4, .. })), "{waiting:?}");
+    assert_eq!(ids(&net), [None].into());
+    start(&mut net, &consistency(), &seeds);
+    assert_one_ring(&mut net);
+}
+
+#[test]
+fn a_member_without_seeds_and_disk_finds_its_ring_even_after_the_others_have_restarted() {
+    for (seed, crash) in [(1, Crash::Process), (2, Crash::Host)] {
+        // No member names it as a seed.
+        let mut net = Net::new(seed);
+        let first = start(&mut net, &consistency(), &[]);
+        let others = [(); 3].map(|()| start(&mut net, &consistency(), &[0]));
+        assert_one_ring(&mut net);
+        net.fill(5);
+        let before = ids(&net);
+        net.sim.crash(first, crash);
+        net.run_for(20 * SECOND);
+        for node in others {
+            let disk = net.snapshot(node);
+            net.sim.crash(node, Crash::Process);
+            restart(&mut net, node, Some(&disk), &[]);
+            net.run_for(40 * SECOND);
+        }
+        net.run_for(200 * SECOND);
+        restart(&mut net, first, None, &[]);
+        net.run_for(4 * SECOND);
+        assert_eq!(ids(&net), before, "seed {seed}");
+        net.expect_all(5);
+    }
+}
+
+#[test]
+fn a_member_with_other_settings_is_refused_and_both_sides_say_so() {
+    for other in [ChordConfig::default(), ChordConfig { replicas: 2, ..consistency() }] {
+        let mut net = Net::settled(2, 1, &consistency());
+        let (member, node) = (NodeIndex(0), net.join(&other));
+        net.run_for(20 * SECOND);
+        assert_eq!(net.members().len(), 2);
+        assert!(matches!(net.chord(node).serves(), Err(NotServing::OtherRing(_))));
+        let status = net.chord(member).status();
+        assert_eq!((status.serves, status.other_rings.len()), (Ok(()), 1));
+        let read = net.get(node, "key");
+        assert!(matches!(read, Err(ReadError::Unavailable { reason: Unavailable::OtherRing, .. })));
+    }
+}
+
+#[test]
+fn a_client_gets_the_guarantees_of_the_ring_but_never_less_than_it_asks_for() {
+    let client = |config| ChordConfig { joins: false, ..config };
+    let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..consistency() });
+    let node = net.join(&client(ChordConfig::default()));
+    net.set(node, "key", 1).unwrap();
+    assert_eq!(net.chord(node).ring_settings(), net.chord(NodeIndex(0)).ring_settings());
+    assert_eq!(net.chord(NodeIndex(0)).status().other_rings, []);
+    net.call(node, Chord::join).unwrap().unwrap();
+    net.run_for(10 * SECOND);
+    assert_eq!(net.members().len(), 2, "it joins only with the settings of the ring");
+
+    let mut net = Net::settled(2, 1, &ChordConfig::default());
+    let node = net.join(&client(consistency()));
+    assert!(net.set(node, "key", 1).is_err());
+}
+
+#[test]
+fn only_available_rings_merge() {
+    for (config, rings) in [(ChordConfig::default(), 1), (consistency(), 2)] {
+        let mut net = Net::new(1);
+        let nodes = [&[][..], &[], &[0], &[1]].map(|seeds| start(&mut net, &config, seeds));
+        net.run_for(20 * SECOND);
+        net.set(nodes[0], "key", 1).unwrap();
+        net.call(nodes[0], |_, cx| {
+            let now = cx.now();
+            cx.mesh().connect(now, nodes[1].address());
+        });
+        net.run_for(90 * SECOND);
+        assert_eq!(ids(&net).len(), rings);
+        assert_eq!(net.get(nodes[1], "key").unwrap().is_some(), rings == 1);
+        for node in &nodes[..2] {
+            let status = net.chord(*node).status();
+            assert_eq!((status.other_rings.is_empty(), status.serves), (rings == 1, Ok(())));
+        }
+    }
+}
+
+#[test]
+fn a_store_is_refused_with_other_settings() {
+    let mut net = Net::settled(1, 1, &consistency());
+    let disk = net.snapshot(NodeIndex(0)).records().unwrap();
+    for other in [ChordConfig::default(), ChordConfig { replicas: 5, ..consistency() }] {
+        let error = Chord::new(other).restore(disk.clone()).unwrap_err().to_string();
+        assert!(error.contains("another mode or number of replicas"), "{error}");
+    }
+}
+
+#[test]
+fn members_whose_stores_have_no_id_return_as_one_ring() {
+    let mut net = Net::settled(4, 1, &consistency());
+    net.fill(10);
+    let disks: Vec<_> = net.ring().into_iter().map(|node| (node, net.snapshot(node))).collect();
+    disks.iter().for_each(|(node, _)| net.sim.crash(*node, Crash::Process));
+    for (node, mut disk) in disks {
+        disk.write(vec![("ring".into(), None)]).unwrap();
+        restart(&mut net, node, Some(&disk), &[0][..usize::from(node.0 > 0)]);
+        net.run_for(8 * SECOND);
+    }
+    assert_one_ring(&mut net);
+    net.expect_all(10);
+}
+
+#[test]
+fn the_status_names_the_replicas_for_which_a_range_waits() {
+    for is_paused in [false, true] {
+        let mut net = Net::settled(3, 1, &consistency());
+        let members = net.members();
+        let (last, lost) = (members[0].1, &members[1..]);
+        for (_, node) in lost {
+            if is_paused {
+                net.sim.pause(*node);
+            } else {
+                net.sim.crash(*node, Crash::Process);
+            }
+        }
+        net.call(last, Chord::ping_replicas);
+        for seconds in [2, 60] {
+            net.run_for(seconds * SECOND);
+            let status = net.chord(last).status();
+            let waits_for: Vec<_> = lost.iter().map(|(id, _)| *id).collect();
+            assert_eq!((&status.waits_for, status.lease), (&waits_for, None));
+            assert_eq!((status.membership, status.replicas.len()), (Membership::Syncing, 1));
+            assert_eq!(status.serves, Err(NotServing::NoMajority { waits_for }));
+        }
+        if is_paused {
+            for (_, node) in lost {
+                net.sim.resume(*node);
+            }
+            assert_one_ring(&mut net);
+        }
+    }
+}
