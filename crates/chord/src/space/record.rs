@@ -110,6 +110,10 @@ impl Wire for Record {
         });
     }
 
+    fn weight(&self) -> usize {
+        self.size() + 64
+    }
+
     fn read(element: Element<'_>) -> Option<Self> {
         let mut fields = element.as_array()?;
         Some(Self {

@@ -332,11 +332,15 @@ fn writes_have_three_replicas_soon_after_all_links_were_reset() {
         }
         assert!(net.write_all(ring[0], 60, 0).iter().all(|it| it.replicas >= 2), "seed {seed}");
         net.run_for(3 * SECOND);
-        for (number, ack) in net.write_all(ring[1], 60, 100).into_iter().enumerate() {
+        let acknowledgements = net.write_all(ring[1], 60, 100);
+        // With consistency, the acknowledgement does not wait for the third replica.
+        let (awaited, delay) = [(3, Duration::ZERO), (2, SECOND / 4)][seed as usize % 2];
+        net.run_for(delay);
+        for (number, ack) in acknowledgements.into_iter().enumerate() {
             let holders = net.holders(Table::HOME, &format!("key {number}"));
             let current =
                 holders.iter().filter(|(_, record)| record.version == ack.version).count();
-            assert!(ack.replicas == 3 && current >= 3, "{ack:?}, {current} nodes, seed {seed}");
+            assert!(ack.replicas >= awaited && current >= 3, "{ack:?}, {current}, seed {seed}");
         }
     }
 }

@@ -156,9 +156,10 @@ fn the_first_node_at_a_seed_creates_the_ring_only_with_availability() {
 
 #[test]
 fn the_last_of_three_members_answers_only_with_availability() {
-    for (partition, outcome) in [("availability", "value"), ("consistency", "error")] {
+    for (partition, awaited, outcome) in [("availability", 3, "value"), ("consistency", 2, "error")]
+    {
         let mut nodes = Node::chord_ring_with(3, &["--partition", partition]);
-        assert_eq!(nodes[0].ask("set colour green")["replicas"], 3);
+        assert_eq!(nodes[0].ask("set colour green")["replicas"], awaited);
         nodes.drain(1..).for_each(Node::kill);
         let answer = nodes[0].ask("pop colour");
         assert!(answer[outcome].is_string(), "{partition}: {answer}");
