@@ -18,7 +18,8 @@ pub struct ChordConfig {
     /// What a range does without a majority of its replicas. A member needs the mode of its ring and its
     /// store. A client with availability also uses a consistent ring, with the guarantees of that.
     pub partition: Partition,
-    /// How long reads and writes may take. Default 10 s, as in py2p and js2p.
+    /// How long reads and writes may take. Default 10 s, as in py2p and js2p. Time in which large values
+    /// are crossing a slow link does not count, up to 30 times as much.
     pub timeout: Duration,
     /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
     /// A member needs the number of its ring and its store.

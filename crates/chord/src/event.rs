@@ -122,7 +122,8 @@ pub enum ChordEvent {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Acknowledgement<V = Option<Value>> {
-    /// The number of nodes that have the write, on disk if they have a store.
+    /// The number of nodes that have the write, on disk if they have a store. With consistency, this is
+    /// the majority that has completed the write; the other replicas follow.
     pub replicas: usize,
     /// The version of the key after the write. If the request had to be repeated, it can be a later one.
     pub version: Version,
