@@ -31,6 +31,9 @@ pub struct ChordBuilder {
     creates: Option<bool>,
     partition: Option<Partition>,
     timeout: Option<Duration>,
+    max_bytes: Option<usize>,
+    max_records: Option<usize>,
+    cache_bytes: Option<usize>,
     mirrors: Option<bool>,
     advisers: Option<Vec<Endpoint>>,
 }
@@ -46,6 +49,9 @@ impl ChordBuilder {
             creates: None,
             partition: None,
             timeout: None,
+            max_bytes: None,
+            max_records: None,
+            cache_bytes: None,
             mirrors: None,
             advisers: None,
         }
@@ -93,6 +99,28 @@ impl ChordBuilder {
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
+        self
+    }
+
+    /// The bytes of keys and values from which this member is full: see [`ChordConfig::max_bytes`]. Default: 40 % of
+    /// the room on its disk, or 512 MiB without a store.
+    #[must_use]
+    pub fn max_bytes(mut self, bytes: usize) -> Self {
+        self.max_bytes = Some(bytes);
+        self
+    }
+
+    /// The records from which this member is full: see [`ChordConfig::max_records`]. Default 2,000,000.
+    #[must_use]
+    pub fn max_records(mut self, records: usize) -> Self {
+        self.max_records = Some(records);
+        self
+    }
+
+    /// The memory for values that are in the store: see [`ChordOptions::cache_bytes`]. Default 32 MiB.
+    #[must_use]
+    pub fn cache_bytes(mut self, bytes: usize) -> Self {
+        self.cache_bytes = Some(bytes);
         self
     }
 
@@ -155,6 +183,10 @@ impl ChordBuilder {
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
+        self.chord.max_bytes = self.max_bytes.unwrap_or(self.chord.max_bytes);
+        self.chord.max_records = self.max_records.unwrap_or(self.chord.max_records);
+        self.options.follows_disk &= self.max_bytes.is_none();
+        self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
         Box::pin(async move {
             let mut mesh = self.mesh.subnet(self.subnet).shortcut();

@@ -58,6 +58,7 @@ impl ChordNode {
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
         }
+        builder = options.capacity.apply(builder);
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(mesh.adopt_store);
         }

@@ -63,6 +63,31 @@ impl ChordNode {
             Partition::Availability => "availability",
             Partition::Consistency => "consistency",
         };
+        let json_counts = json!({
+            "served": counts.served,
+            "routed": counts.routed,
+            "dropped": counts.dropped,
+            "lookups": counts.lookups,
+            "hops": counts.hops,
+            "most_hops": counts.most_hops,
+            "retried": counts.retried,
+            "leases": counts.leases,
+            "forced": counts.forced,
+            "transferred": counts.transferred,
+            "moved": counts.moved,
+            "refused": counts.refused,
+            "disk_reads": counts.disk_reads,
+            "failed_reads": counts.failed_reads,
+            "malformed": counts.malformed,
+            "suspected": counts.suspected,
+            "displaced": counts.displaced,
+            // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
+            // repair nothing.
+            "repaired": counts.transferred,
+            "silent": counts.suspected,
+            "redated": 0,
+            "read_repairs": 0,
+        });
         let json = json!({
             "partition": partition,
             "lease": status.lease.map(|lease| json!({
@@ -81,6 +106,8 @@ impl ChordNode {
             "records": status.records,
             "tombstones": status.tombstones,
             "bytes": status.bytes,
+            "max_bytes": status.max_bytes,
+            "cached_bytes": status.cached_bytes,
             "operations": status.operations,
             // Fields of earlier releases.
             "keys": announced,
@@ -88,29 +115,7 @@ impl ChordNode {
             "store": self.store.as_ref().map(|path| path.to_string_lossy()),
             "store_bytes": self.socket.store_size(),
             "store_problem": unsaved,
-            "counts": {
-                "served": counts.served,
-                "routed": counts.routed,
-                "dropped": counts.dropped,
-                "lookups": counts.lookups,
-                "hops": counts.hops,
-                "most_hops": counts.most_hops,
-                "retried": counts.retried,
-                "leases": counts.leases,
-                "forced": counts.forced,
-                "transferred": counts.transferred,
-                "moved": counts.moved,
-                "refused": counts.refused,
-                "malformed": counts.malformed,
-                "suspected": counts.suspected,
-                "displaced": counts.displaced,
-                // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
-                // repair nothing.
-                "repaired": counts.transferred,
-                "silent": counts.suspected,
-                "redated": 0,
-                "read_repairs": 0,
-            },
+            "counts": json_counts,
         });
         let storing = format!(
             "{} of the peers; {} do not answer",

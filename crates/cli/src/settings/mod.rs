@@ -5,6 +5,7 @@
 //! key in the file is the flag's name. A variable or a key that is set replaces the default that
 //! clap falls back to, so every value is checked by the same parser, wherever it comes from.
 
+mod capacity;
 mod file;
 mod options;
 mod outdated;

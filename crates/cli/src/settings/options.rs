@@ -12,6 +12,7 @@ use rs2p_chord::{ChordConfig, Partition};
 use rs2p_sync::SyncConfig;
 use tracing_subscriber::filter::LevelFilter;
 
+use super::capacity::ChordCapacity;
 use super::values::{
     Lease, byte_size, dial_address, listen_address, no_bootstrap, node_id, node_name, partition,
     timeout,
@@ -312,6 +313,9 @@ pub(crate) struct ChordOptions {
         help_heading = "DHT"
     )]
     pub(crate) timeout: Duration,
+
+    #[command(flatten)]
+    pub(crate) capacity: ChordCapacity,
 }
 
 /// Options of a node of the bootstrap network.
@@ -334,6 +338,7 @@ impl From<SeedOptions> for ChordOptions {
     fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
         let ChordConfig { timeout, partition, .. } = ChordConfig::default();
         Self {
+            capacity: ChordCapacity::default(),
             mesh,
             store,
             no_join: false,

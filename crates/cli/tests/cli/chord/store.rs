@@ -25,6 +25,25 @@ fn a_node_that_was_killed_comes_back_with_what_it_held() {
 }
 
 #[test]
+fn a_full_member_names_the_options_of_its_limits_and_reads_from_its_store() {
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("store").to_str().unwrap().to_owned();
+    let value = "x".repeat(600);
+    for limit in [["--max-bytes", "512"], ["--max-records", "1"]] {
+        let mut node =
+            Node::start_chord(&[&["--store", &file, "--cache", "0"], &limit[..]].concat());
+        assert_eq!(node.ask(&format!("set first {value}"))["reply"], "set");
+        let refused = node.ask(&format!("set second {value}"));
+        assert!(refused["error"].as_str().unwrap().contains(limit[0]), "{refused}");
+        assert_eq!(node.ask("get first")["value"], value);
+        let status = &node.ask("status")["chord"];
+        assert_eq!(status["max_bytes"] == 512, limit[0] == "--max-bytes");
+        assert_ne!(status["counts"]["disk_reads"], 0);
+        node.kill();
+    }
+}
+
+#[test]
 fn a_network_whose_nodes_all_end_comes_back() {
     let directory = TempDir::new().unwrap();
     let files =
