@@ -15,6 +15,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     write(&nodes).await?;
     count(&nodes).await?;
     list(&nodes).await?;
+    watch(&nodes).await?;
     explain(&nodes).await?;
     client(&nodes).await?;
     leave(&nodes).await?;
@@ -87,6 +88,17 @@ async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 // ANCHOR_END: list
+
+// ANCHOR: watch
+/// Follows the keys that begin with a prefix.
+async fn watch([ada, bob, _]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
+    let mut offices = ada.watch("office/")?;
+    bob.set("office/london", "555 0110").await?;
+    let change = offices.recv().await.ok_or("ada has stopped")?;
+    println!("ada notices a change of {}", String::from_utf8_lossy(&change.key));
+    Ok(())
+}
+// ANCHOR_END: watch
 
 // ANCHOR: explain
 /// Prints the route to each of the five positions of a key.

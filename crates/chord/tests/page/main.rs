@@ -115,6 +115,7 @@ fn every_message_on_the_page_is_one_that_a_node_sends_and_none_is_left_out() {
     assert_eq!(
         shown,
         all.filter(|kind| !unused.contains(kind))
+            .chain([(0x2c, 10), (0x2d, 13)])
             .chain([(0x2c, 14), (0x2c, 15), (0x2d, 16), (0x2d, 17), (0x2d, 18)])
             .chain([(0x2e, 10), (0x2e, 11), (0x2f, 23)])
             .chain([(0x2c, 28), (0x2c, 29), (0x2d, 28), (0x2d, 29), (0x2d, 34)])

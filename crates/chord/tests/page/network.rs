@@ -66,6 +66,7 @@ fn operations(net: &mut Net) {
     net.sim.run_for(5 * SECOND);
     net.begin(ada, |ada, cx| ada.ask_for_place(cx, "bob".parse().unwrap()));
     net.call(ada, |ada, cx| ada.get(cx, "colour")).unwrap();
+    net.call(ada, |ada, cx| ada.watch(cx, "col")).unwrap();
     net.call(ada, |ada, cx| ada.set(cx, "colour", &"green".into())).unwrap();
     for from in ["bob".parse().unwrap(), id(0x80)] {
         net.call(ada, |ada, cx| ada.list(cx, Some(from))).unwrap();
