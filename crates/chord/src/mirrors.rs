@@ -175,6 +175,7 @@ impl Mirrors {
         while let Some(notice) = replica.poll_notice() {
             self.on_notice(cx, notice);
         }
+        owned(replica).into_iter().for_each(|range| self.scan.include(range));
         self.offers.flush(cx, calls, replica.store());
         let has_work = self.scan.is_due() || self.sweep.is_due();
         if self.lost.has_news() || self.vacated.has_news() || has_work && owned(replica).is_some() {

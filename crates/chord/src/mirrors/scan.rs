@@ -8,8 +8,8 @@ use crate::storage::Store;
 
 #[derive(Debug, Default)]
 pub(super) struct Scan {
-    /// The range of the current pass, the last slot that it has checked, and what it looks for.
-    pass: Option<(Range, Option<Slot>, Wanted)>,
+    /// The last slot that the current pass has checked, and what it looks for.
+    pass: Option<(Option<Slot>, Wanted)>,
     next: Option<Wanted>,
     /// Passes in a row, and the ticks until the next may begin. Any node can announce losses.
     passes: u32,
@@ -19,6 +19,8 @@ pub(super) struct Scan {
 /// What a pass offers, in addition to the records for lost ranges.
 #[derive(Debug, Default)]
 struct Wanted {
+    /// The largest range of this node since the request. A later owner of a part may not know of it.
+    range: Option<Range>,
     /// All mirrors of the homes in these ranges.
     homes: Vec<Range>,
     /// The mirrors at these points.
@@ -51,6 +53,15 @@ impl Scan {
         }
     }
 
+    /// This node owns a range, which the next pass has to cover.
+    pub(super) fn include(&mut self, owned: Range) {
+        if let Some(next) = &mut self.next
+            && next.range.is_none_or(|range| owned.exceeds(range))
+        {
+            next.range = Some(owned);
+        }
+    }
+
     pub(super) fn reset_backoff(&mut self) {
         (self.passes, self.pause) = (0, 0);
     }
@@ -64,6 +75,7 @@ impl Scan {
         lost: &Cover,
         offers: &mut Offers,
     ) {
+        self.include(owned);
         self.pause = self.pause.saturating_sub(1);
         if self.pass.is_none()
             && self.pause == 0
@@ -71,9 +83,10 @@ impl Scan {
         {
             self.passes = self.passes.saturating_add(1);
             self.pause = self.passes.saturating_mul(4).min(MAX_PAUSE);
-            self.pass = Some((owned, None, wanted));
+            self.pass = Some((None, wanted));
         }
-        let Some((range, after, wanted)) = self.pass.take() else { return };
+        let Some((after, wanted)) = self.pass.take() else { return };
+        let range = wanted.range.unwrap_or(owned);
         let mut last = None;
         for (checked, (slot, record)) in (1..=MAX_CHECKED).zip(store.iter(range, after)) {
             last = (checked == MAX_CHECKED).then_some(slot);
@@ -90,7 +103,7 @@ impl Scan {
                 }
             }
         }
-        self.pass = last.map(|last| (range, Some(last), wanted));
+        self.pass = last.map(|last| (Some(last), wanted));
     }
 }
 

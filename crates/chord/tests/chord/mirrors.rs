@@ -36,6 +36,19 @@ fn filled(seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
     (net, ring)
 }
 
+/// All nodes stop, and the members return with their disks.
+fn restart_all(net: &mut Net, config: &ChordConfig) {
+    let disks: Vec<_> = net.ring().into_iter().map(|node| (node, net.snapshot(node))).collect();
+    for node in net.sim.nodes().collect::<Vec<_>>() {
+        net.sim.crash(node, Crash::Process);
+    }
+    for (node, disk) in &disks {
+        net.restart(*node, config, disk);
+        net.run_for(SECOND / 10);
+    }
+    net.run_for(60 * SECOND);
+}
+
 /// A client reports that the network has legacy peers for the next minute.
 fn announce_legacy_peers(net: &mut Net, config: &ChordConfig) {
     let client = net.join(&ChordConfig { joins: false, ..config.clone() });
@@ -63,20 +76,25 @@ fn with_consistency_a_value_has_its_replicas_and_no_mirrors() {
 }
 
 #[test]
-fn an_option_turns_mirrors_off_with_availability() {
-    let (mut net, mut options) = (Net::new(2), ChordOptions::default());
+fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
+    let mut options = ChordOptions::default();
     options.mirrors = false;
-    for _ in 0..5 {
-        net.sim.add(|init| {
-            let chord = Chord::with_options(ChordConfig::default(), options.clone());
-            ChordNode::new(MeshInit::new("chord", init.address, init.seed).seeds(init.first), chord)
-        });
+    for seed in 0..12 {
+        let mut net = Net::new(seed);
+        for _ in 0..4 {
+            net.sim.add(|init| {
+                let mesh = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+                ChordNode::new(mesh, Chord::with_options(ChordConfig::default(), options.clone()))
+            });
+        }
+        net.wait_for_ring();
+        net.run_for(15 * SECOND);
+        net.write_all(net.ring()[0], KEYS, 0);
+        net.run_for(SECOND);
+        expect_copies(&net, 3, 0);
+        restart_all(&mut net, &ChordConfig::default());
+        expect_copies(&net, 3, 1);
     }
-    net.wait_for_ring();
-    net.run_for(30 * SECOND);
-    net.write_all(net.ring()[0], KEYS, 0);
-    net.run_for(SECOND);
-    expect_copies(&net, 3, 0);
 }
 
 #[test]
@@ -138,12 +156,7 @@ fn members_drop_the_copies_in_their_stores_that_serve_nothing() {
         announce_legacy_peers(&mut net, &config);
         net.run_for(3 * SECOND);
         expect_copies(&net, 3, 3);
-        let disks: Vec<_> = ring.iter().map(|node| net.snapshot(*node)).collect();
-        for node in net.sim.nodes().collect::<Vec<_>>() {
-            net.sim.crash(node, Crash::Process);
-        }
-        ring.iter().zip(&disks).for_each(|(node, disk)| net.restart(*node, &config, disk));
-        net.run_for(60 * SECOND);
+        restart_all(&mut net, &config);
         expect_copies(&net, 3, mirrors);
         net.read_all(&[ring[0]], KEYS, 0);
     }
