@@ -119,6 +119,13 @@ impl Node {
         {
             hop = NextHop::Peer(peer);
         }
+        // The last member can still have to write mirrors for the legacy peers that take over.
+        if hop == NextHop::None
+            && matches!(request.op, Op::Offer { .. })
+            && self.replica.lease().is_some_and(|lease| lease.range.from == lease.range.to)
+        {
+            hop = NextHop::Local;
+        }
         match (hop, &request.op) {
             // A legacy peer may have the key.
             (_, Op::Check { .. }) if self.legacy.is_present() => {

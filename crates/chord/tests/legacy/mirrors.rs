@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Partition, Table};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, Table};
 use rs2p_testkit::START;
 use rs2p_wire::{SubFlag, Value};
 
@@ -74,4 +74,16 @@ fn mirrors_that_a_peer_has_written_stay_until_the_key_is_written_again() {
     bench.del("theirs").unwrap();
     bench.seconds(10);
     assert_eq!(["both", "theirs"].map(|key| tables(&bench, key)), [1, 1]);
+}
+
+#[test]
+fn the_last_member_writes_the_mirrors_before_it_leaves_its_keys_to_a_peer() {
+    let mut bench = consistent();
+    layouts().for_each(|(key, _)| bench.set(&key, 1));
+    let peer = bench.storing(Kind::Py2p);
+    let request = bench.call(Chord::unjoin);
+    assert!(matches!(bench.finish(request), ChordEvent::Left { lost: 0, .. }));
+    for (key, _) in layouts() {
+        assert_eq!(bench.copies(peer, &key), vec![1.into(); 5]);
+    }
 }
