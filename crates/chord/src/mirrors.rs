@@ -81,7 +81,9 @@ impl Mirrors {
         op: &Op,
     ) -> bool {
         let is_owned = |slot: &Slot| owned(replica).is_some_and(|it| it.contains(slot.point()));
-        if let Op::Get { slot, key: Some(key) } | Op::Write { slot, key: Some(key), .. } = op
+        if let Op::Get { slot, key: Some(key) }
+        | Op::Check { slot, key: Some(key) }
+        | Op::Write { slot, key: Some(key), .. } = op
             && slot.is_home()
             && self.lost.contains(slot.point())
             && is_owned(slot)
