@@ -75,6 +75,11 @@ fn operations(net: &mut Net) {
     net.call(ada, |ada, cx| ada.apply_delta(cx, "ada", vec![("born".into(), 1815.into())]))
         .unwrap();
     net.call(ada, |ada, cx| ada.set(cx, "rs2p:signed/bob/name", &1.into())).unwrap();
+    let briefly = rs2p_chord::WriteOptions::new().expire_after(60 * SECOND);
+    net.call(ada, |ada, cx| ada.set_with(cx, "session", &1.into(), briefly)).unwrap();
+    net.call(ada, |ada, cx| ada.get(cx, "session")).unwrap();
+    net.call(ada, |ada, cx| ada.count(cx, "co", None)).unwrap();
+    net.call(ada, |ada, cx| ada.lock(cx, "job", 30 * SECOND, None)).unwrap();
     // The fifth writer of a key needs its counter.
     for number in 1..=5 {
         let client = net.add(id(number), false);
