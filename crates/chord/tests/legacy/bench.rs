@@ -262,5 +262,5 @@ pub(crate) fn notify(key: &str, is_deleted: bool) -> Vec<Value> {
 fn rs2p_hello() -> [Value; 2] {
     let ring = vec![Value::Nil, false.into(), 3.into()];
     let hello = vec![ring.into(), Value::from_iter([0]), false.into(), Value::Nil];
-    [0x2e.into(), vec![6.into(), hello.into(), false.into()].into()]
+    [0x2e.into(), vec![Value::from(6), hello.into(), false.into()].into()]
 }
