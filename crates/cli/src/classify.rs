@@ -70,7 +70,7 @@ impl Classify for ChordError {
             )
             | Self::Read(ReadError::Key(_)) => ErrorKind::TooLarge,
             Self::Write(Write::Busy(_) | Write::Refused(Refusal::Full))
-            | Self::Read(ReadError::Busy(_)) => ErrorKind::Full,
+            | Self::Read(ReadError::Busy(_) | ReadError::TooManyWatches { .. }) => ErrorKind::Full,
             Self::NotSaved(_)
             | Self::Unsaved(_)
             | Self::Write(Write::Refused(Refusal::Unsaved)) => ErrorKind::NotSaved,

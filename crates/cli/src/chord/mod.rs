@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition,
+    Bootstrap, Chord, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition, Watch,
 };
 use rs2p_mesh::{AnyEvent, Handle};
 use rs2p_store::StoreError;
@@ -23,7 +23,9 @@ use tokio::time::timeout;
 use crate::dictionary;
 use crate::failure::Failure;
 use crate::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
-use crate::session::{self, Call, CommandError, CommandSpec, Completes, Layer, Output};
+use crate::session::{
+    self, Call, Changes, CommandError, CommandSpec, Completes, Interest, Layer, Output,
+};
 use crate::settings::ChordOptions;
 
 pub(crate) fn run(options: &ChordOptions) -> Result<(), Failure> {
@@ -35,6 +37,7 @@ pub(crate) fn run(options: &ChordOptions) -> Result<(), Failure> {
 struct ChordNode {
     socket: ChordSocket,
     mesh: MeshPart,
+    is_seed: bool,
     /// Whether it stores from the start.
     joins: bool,
     /// Whether it creates the ring if the bootstrap network lists no other node.
@@ -69,7 +72,14 @@ impl ChordNode {
         };
         let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
         let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet", weigh)?;
-        Ok(Self { socket, mesh, joins: !no_join, creates_if_first, store })
+        Ok(Self {
+            socket,
+            mesh,
+            is_seed: command == "seed",
+            joins: !no_join,
+            creates_if_first,
+            store,
+        })
     }
 
     async fn bootstrap(&self, call: Call<'_>) -> Result<Output, CommandError> {
@@ -168,6 +178,19 @@ impl Layer for ChordNode {
 
     fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.socket.store_problems()
+    }
+
+    async fn watch(&self, prefix: &[u8], lists: bool) -> Result<Changes, CommandError> {
+        let watch =
+            if lists { self.socket.watch(prefix) } else { self.socket.watch_changes(prefix).await };
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        Ok(Box::pin(futures_util::stream::unfold(watch.map_err(commands::refused)?, next)))
+    }
+
+    fn subscribe(&self) -> Interest {
+        // The keys of a bootstrap network are those of strangers.
+        let chord = self.chord().filter(|_| !self.is_seed)?;
+        Some(Box::new(chord.with(Chord::subscribe_keys).ok()?))
     }
 
     async fn next_event(&self) -> Option<Output> {

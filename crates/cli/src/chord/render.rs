@@ -15,6 +15,12 @@ pub(super) fn event(event: &ChordEvent) -> Option<Output> {
     match event {
         ChordEvent::Add { key } => Some(of_key("add", key, " is a new key")),
         ChordEvent::Delete { key } => Some(of_key("delete", key, " is gone")),
+        ChordEvent::Unsubscribed { reason } => {
+            let text = format!("new and deleted keys are not shown, because {reason}");
+            Some(
+                Output::event("unsubscribed").field("reason", &**reason).line([(Style::Bad, text)]),
+            )
+        }
         ChordEvent::Joined => {
             let text = "this node stores for the network now".to_owned();
             Some(Output::event("joined").line([(Style::Good, text)]))

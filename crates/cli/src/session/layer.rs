@@ -32,11 +32,14 @@ pub(crate) trait Layer: Send + Sync + 'static {
     fn note(&self) -> &'static str;
 
     /// The keys that begin with a prefix, and then their changes. The stream is read at the pace of
-    /// its reader. It contains the last value of every key, or `WatchEvent::Missed`.
-    async fn watch(&self, prefix: &[u8]) -> Result<Changes, CommandError> {
-        let _ = prefix;
+    /// its reader. It contains the last value of every key, or `WatchEvent::Missed`. Unless it `lists`,
+    /// it may omit the current values.
+    async fn watch(&self, prefix: &[u8], lists: bool) -> Result<Changes, CommandError> {
+        let _ = (prefix, lists);
         let name = self.name();
-        let text = format!("a {name} node does not report changes of keys: use `rs2p sync`");
+        let text = format!(
+            "a {name} node does not report changes of keys: use `rs2p sync` or `rs2p chord`"
+        );
         Err(CommandError::new(ErrorKind::Unsupported, text))
     }
 
@@ -91,6 +94,11 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// What keeps the node from its network at the moment, as far as this machine is at fault.
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>>;
 
+    /// Asks the network for the events that cost it something, as long as the result exists.
+    fn subscribe(&self) -> Interest {
+        None
+    }
+
     /// The next event; `None` when the node has stopped.
     async fn next_event(&self) -> Option<Output>;
 
@@ -103,6 +111,9 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// Stops the node in an orderly way. It fails when something is lost by that.
     async fn close(&self) -> Result<(), Failure>;
 }
+
+/// Keeps a subscription to events alive.
+pub(crate) type Interest = Option<Box<dyn Send + Sync>>;
 
 /// The events of a watch, until the node stops.
 pub(crate) type Changes = BoxStream<'static, WatchEvent>;

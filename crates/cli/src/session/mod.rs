@@ -47,7 +47,9 @@ pub(crate) use heartbeat::HEARTBEAT;
 pub(crate) use hold::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
 pub(crate) use host::{Host, STOP_FAILED};
 pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as read_input};
-pub(crate) use layer::{Ahead, Call, Changes, CommandError, CommandSpec, Completes, Layer, event};
+pub(crate) use layer::{
+    Ahead, Call, Changes, CommandError, CommandSpec, Completes, Interest, Layer, event,
+};
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
@@ -135,6 +137,7 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
         let mut home = Home::open(&request)?;
         let layer = start(home.store.clone()).await?;
         home.record(&request.start);
+        let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
         let host = Arc::new(Host::new(layer, home.name.clone()));
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| control::serve(presence, host.clone()));

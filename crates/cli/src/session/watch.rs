@@ -8,7 +8,7 @@ use tokio::sync::broadcast::error::RecvError;
 
 use super::error_kind::ErrorKind;
 use super::host::Host;
-use super::layer::{Changes, CommandError};
+use super::layer::{Changes, CommandError, Interest};
 use super::output::{Output, Style, name};
 use super::printer::Printer;
 use crate::dictionary::parse_key;
@@ -19,7 +19,7 @@ pub(crate) const CURRENT: &str = "--current";
 
 /// What a process has asked for.
 pub(super) enum Subscription {
-    Events(tokio::sync::broadcast::Receiver<Arc<Output>>),
+    Events(tokio::sync::broadcast::Receiver<Arc<Output>>, Interest),
     Keys { prefix: Vec<u8>, changes: Changes, lists: bool },
 }
 
@@ -27,7 +27,7 @@ impl Subscription {
     /// Begins to collect what the arguments of `watch` ask for.
     pub(super) async fn open(host: &Host, words: &[String]) -> Result<Self, CommandError> {
         let (prefix, lists) = match words {
-            [] => return Ok(Self::Events(host.events())),
+            [] => return Ok(Self::Events(host.events(), host.layer.subscribe())),
             [prefix] => (prefix, false),
             [prefix, option] if option == CURRENT => (prefix, true),
             _ => {
@@ -36,14 +36,14 @@ impl Subscription {
             }
         };
         let prefix = parse_key(prefix)?;
-        let changes = host.layer.watch(&prefix).await?;
+        let changes = host.layer.watch(&prefix, lists).await?;
         Ok(Self::Keys { prefix, changes, lists })
     }
 
     /// Prints it, at the pace of the reader, until the reader or the node ends.
     pub(super) async fn forward(self, host: Arc<Host>, printer: Printer) {
         match self {
-            Self::Events(mut events) => loop {
+            Self::Events(mut events, _interest) => loop {
                 let output = match events.recv().await {
                     Ok(output) => (*output).clone(),
                     Err(RecvError::Lagged(count)) => Output::missed(count),

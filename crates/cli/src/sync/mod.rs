@@ -166,7 +166,7 @@ impl Layer for SyncNode {
         self.socket.store_problems()
     }
 
-    async fn watch(&self, prefix: &[u8]) -> Result<Changes, CommandError> {
+    async fn watch(&self, prefix: &[u8], _: bool) -> Result<Changes, CommandError> {
         let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
         Ok(Box::pin(futures_util::stream::unfold(self.socket.watch(prefix)?, next)))
     }

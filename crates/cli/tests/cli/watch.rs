@@ -102,3 +102,31 @@ fn a_node_without_keys_refuses_a_watch() {
     assert!(watch.next()["error"].as_str().unwrap().contains("does not report changes"));
     assert_eq!(wait_for(&mut watch.0).code(), Some(2));
 }
+
+#[test]
+fn a_chord_node_reports_the_changes_of_the_whole_ring_also_across_its_restart() {
+    let mut member = Node::start_chord(&["--memory"]);
+    let directory = Rc::new(TempDir::new().unwrap());
+    let address = member.address.clone();
+    let start = || {
+        let args = ["chord", "--name", "watched", "--no-join", "--connect", &address];
+        Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")])
+    };
+    member.ask("update k-deleted 1 other 1");
+    let client = start();
+    let watch = Watch::start(&client, &["k-", "--current", "--reconnect"]);
+    assert_eq!(watch.listed(), json!([["k-deleted", "1"]]));
+    member.ask("set k-same 2");
+    assert_eq!(watch.next(), json!({ "event": "update", "key": "k-same", "value": "2" }));
+    client.kill();
+
+    member.ask("del k-deleted");
+    member.ask("set k-new 3");
+    let _client = start();
+    assert_eq!(watch.listed(), json!([["k-new", "3"], ["k-deleted", null]]));
+
+    member.say("set added 1");
+    member.wait("add", |line| *line == json!({ "event": "add", "key": "added" }));
+    member.say("del added");
+    member.wait("delete", |line| *line == json!({ "event": "delete", "key": "added" }));
+}
