@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use rs2p_base::{Capability, LinkId, Machine, NetworkId, NodeId, OutFrame, Time};
+use rs2p_base::{Capability, LinkId, Machine, NetworkId, NodeId, OutFrame, ProtocolVersion, Time};
 use rs2p_simnet::{Disconnect, TestBench};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
@@ -20,6 +20,7 @@ pub struct PeerBench<M: Machine> {
     protocol: NetworkId,
     /// What rs2p peers announce.
     capabilities: Vec<Capability>,
+    versions: Vec<u64>,
     /// Questions of the node, and what peers answer to them.
     answers: Vec<(Vec<Value>, Vec<Value>)>,
     peers: BTreeMap<LinkId, Known>,
@@ -41,7 +42,20 @@ where
     pub fn new(now: Time, protocol: NetworkId, layer: Capability, make: impl Fn() -> M) -> Self {
         let capabilities = vec![Capability::RS2P, layer];
         let (bench, answers) = (TestBench::new(now, make), Vec::new());
-        Self { bench, protocol, capabilities, answers, peers: BTreeMap::new(), broadcasts: 0 }
+        Self {
+            bench,
+            protocol,
+            capabilities,
+            versions: Vec::new(),
+            answers,
+            peers: BTreeMap::new(),
+            broadcasts: 0,
+        }
+    }
+
+    /// rs2p peers that connect from now on announce this version. Otherwise they pass for a release without versions.
+    pub fn announce(&mut self, version: ProtocolVersion) {
+        self.versions.push(version.code());
     }
 
     /// Peers that connect from now on answer this whisper of the node with that one.
@@ -70,6 +84,7 @@ where
         peer.handshake.id = id;
         if kind == PeerKind::Rs2p {
             peer.handshake.capabilities = self.capabilities.as_slice().into();
+            peer.handshake.methods = self.versions.as_slice().into();
         }
         let link = self.bench.open(address(number));
         if is_paused {

@@ -5,11 +5,11 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{LinkConfig, LinkId, NodeId, RequestId, Time};
+use rs2p_base::{LinkConfig, LinkId, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_chord::{
     Chord, ChordConfig, ChordCounts, ChordEvent, ChordNode, ReadError, Table, WriteError,
 };
-use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
+use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent, Protocol as _};
 use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};
 use rs2p_wire::{SubFlag, Value};
@@ -125,6 +125,7 @@ impl Bench {
             chord.restore(records.clone()).unwrap();
             ChordNode::new(mesh_init.clone(), chord)
         });
+        bench.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
         // Any message answers a ping. This one leaves the role of the peer as it is.
         bench.respond_to(vec![RING.into(), list![0]], vec![RING.into(), list![0]]);
         Self(bench)

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use rs2p_base::{LinkConfig, LinkId, NodeId, RequestId, Time};
+use rs2p_base::{LinkConfig, LinkId, NodeId, ProtocolVersion, RequestId, Time};
 use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Position, Table, WriteError, between};
-use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
+use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent, Protocol as _};
 use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};
 use rs2p_wire::{Limits, Message, SubFlag, Value, text_bytes};
@@ -40,6 +40,7 @@ impl Bench {
         let mut bench = PeerBench::new(now, init.network.clone(), Chord::CAPABILITY, move || {
             ChordNode::new(init.clone(), Chord::new(config.clone()))
         });
+        bench.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
         bench.seconds(0);
         Self { bench, tables: BTreeMap::new(), log: Vec::new() }
     }

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rs2p_base::{Input, Machine, NodeId, OutFrame, Output, Time};
+use rs2p_base::{Input, Machine, NodeId, OutFrame, Output, ProtocolVersion, Time};
 use rs2p_chord::{Chord, ChordConfig, ChordNode};
-use rs2p_mesh::{Context, MeshInit};
+use rs2p_mesh::{Context, MeshInit, Protocol as _};
 use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 use rs2p_testkit::{PeerBench, PeerKind, START, address};
 use rs2p_wire::{Message, SubFlag, Value};
@@ -29,6 +29,7 @@ fn legacy_peer() -> Vec<Message> {
     let mut ada = PeerBench::new(START, init.network.clone(), Chord::CAPABILITY, move || {
         ChordNode::new(init.clone(), Chord::new(config.clone()))
     });
+    ada.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
     let [bob, _] = [(0x40, PeerKind::Rs2p), (0x80, PeerKind::Py2p)].map(|(first, kind)| {
         let peer = ada.join_as(id(first), kind);
         ada.whisper(peer, &[SubFlag::Handshake.into(), "0".into()]);
