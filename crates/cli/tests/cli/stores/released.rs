@@ -110,6 +110,11 @@ fn every_store_of_97e3e5a_opens_with_its_id_and_all_data() {
 }
 
 #[test]
+fn a_chord_store_of_format_3_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("chord-3", 1);
+}
+
+#[test]
 fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
     #[tokio::main(flavor = "current_thread")]
     async fn share(sample: &Sample, leasing: bool, key: Option<String>) {
