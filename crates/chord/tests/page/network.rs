@@ -30,14 +30,13 @@ fn legacy_peer() -> Vec<Message> {
         ChordNode::new(init.clone(), Chord::new(config.clone()))
     });
     ada.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
-    let [bob, _] = [(0x40, PeerKind::Rs2p), (0x80, PeerKind::Py2p)].map(|(first, kind)| {
-        let peer = ada.join_as(id(first), kind);
-        ada.whisper(peer, &[SubFlag::Handshake.into(), "0".into()]);
-        peer
-    });
+    let bob = ada.join_as(id(0x40), PeerKind::Rs2p);
+    ada.whisper(bob, &[SubFlag::Handshake.into(), "0".into()]);
     let ring = vec![1.into(), false.into(), Value::from(3)];
     let hello = vec![ring.into(), Value::from_iter([2]), false.into(), Value::Nil];
     ada.whisper(bob, &[0x2e.into(), vec![6.into(), hello.into(), Value::from(false)].into()]);
+    let legacy = ada.join_as(id(0x80), PeerKind::Py2p);
+    ada.whisper(legacy, &[SubFlag::Handshake.into(), "0".into()]);
     let mut sent = ada.received(bob, SubFlag::Other(0x2c));
     ada.call(|node, now| node.with(now, |chord, cx| chord.set(cx, "colour", &1.into()))).unwrap();
     let route = ada.payloads(bob, SubFlag::Other(0x2c))[0][0][0].clone();
