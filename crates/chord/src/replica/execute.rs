@@ -65,6 +65,9 @@ pub(super) fn write(
             if is_applied {
                 record.expiry = change.expiry(cx, expiry);
             }
+            if record.is_tombstone() {
+                record.expiry = Some(Expiry::at(cx.mesh.network_time(cx.now)));
+            }
             if is_versioned {
                 // A write whose condition fails is remembered too, or a late attempt could succeed. But
                 // it must not raise the value above one that the other side of a partition has written.

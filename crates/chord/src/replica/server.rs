@@ -386,12 +386,12 @@ impl Server {
 
     pub(super) fn on_heartbeat(&mut self, cx: &Cx<'_>, store: &Store) {
         let Some(owner) = &mut self.owner else { return };
+        let expired = self.tombstones.on_heartbeat(cx, store, owner.lease.range);
         // A replica that has missed a deletion would bring the key back.
         if !owner.on_heartbeat() || owner.is_busy() {
             return;
         }
-        let age = cx.config.tombstone_age.div_duration_f64(cx.config.stabilise()) as u64;
-        for (slot, version) in self.tombstones.on_heartbeat(store, owner.lease.range, age) {
+        for (slot, version) in expired {
             owner.purge(slot, version);
         }
     }

@@ -1,9 +1,13 @@
 //! Finds the tombstones that an owner and its replicas can forget.
 //!
-//! Their age is counted in heartbeats, so a clock that jumps ahead does not expire them.
+//! Their age is counted in heartbeats, so a clock that jumps ahead does not expire them. Only for
+//! those from before the start does the time of their deletion count as well.
 
 use std::collections::VecDeque;
 
+use rs2p_base::Time;
+
+use crate::context::Cx;
 use crate::space::{Range, Slot, Version};
 use crate::storage::Store;
 
@@ -15,16 +19,26 @@ pub(super) struct Tombstones {
     /// Changes up to this one are old enough, and have been checked up to the cursor.
     expired: u64,
     cursor: u64,
+    /// The last change of the store at the first heartbeat.
+    restored: u64,
+    /// The network time, but it advances by at most one interval per heartbeat.
+    clock: Option<Time>,
 }
 
 impl Tombstones {
-    /// Returns some tombstones in the owned range that are older than `age` heartbeats.
+    /// Returns some tombstones in the owned range that are older than `tombstone_age`.
     pub(super) fn on_heartbeat(
         &mut self,
+        cx: &Cx<'_>,
         store: &Store,
         owned: Range,
-        age: u64,
     ) -> Vec<(Slot, Version)> {
+        let (now, interval) = (cx.mesh.network_time(cx.now), cx.config.stabilise());
+        let age = cx.config.tombstone_age.div_duration_f64(interval) as u64;
+        if self.clock.is_none() {
+            self.restored = store.head();
+        }
+        let clock = *self.clock.insert(self.clock.map_or(now, |it| now.min(it + interval)));
         self.heartbeats += 1;
         if store.tombstones() == 0 {
             return Vec::new();
@@ -37,13 +51,17 @@ impl Tombstones {
         }
         let old = store
             .changes_after(std::mem::take(&mut self.cursor))
-            .take_while(|(it, _)| *it <= self.expired);
+            .take_while(|(it, _)| *it <= self.expired.max(self.restored));
         let mut found = Vec::new();
         for (change, slot) in old.take(MAX_SCANNED) {
             self.cursor = change;
-            let record =
-                store.get(slot).filter(|it| it.is_tombstone() && owned.contains(slot.point()));
-            found.extend(record.map(|record| (slot, record.version())));
+            if let Some(held) = store.get(slot).filter(|it| it.is_tombstone())
+                && owned.contains(slot.point())
+                && (change <= self.expired
+                    || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age))
+            {
+                found.push((slot, held.version()));
+            }
         }
         found
     }

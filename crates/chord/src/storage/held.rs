@@ -38,6 +38,11 @@ impl<'a> Held<'a> {
         self.0.record.is_tombstone()
     }
 
+    /// When a tombstone was written, by the network time.
+    pub(crate) fn deleted(self) -> Option<rs2p_base::Time> {
+        self.0.record.expiry.filter(|_| self.is_tombstone())?.time()
+    }
+
     pub(crate) fn is_native(self) -> bool {
         self.0.record.is_native()
     }

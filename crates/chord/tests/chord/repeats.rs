@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_chord::{ChordConfig, Partition, Unavailable, WriteError};
-use rs2p_simnet::Crash;
+use rs2p_simnet::{Crash, Network};
 use rs2p_wire::Value;
 
 use crate::bench::{Bench, NIL, REPLICA, RING, binary, encoded, home, id, list, write};
@@ -72,6 +72,37 @@ fn a_receiver_reports_the_progress_of_large_messages() {
     bench.ask(peer, list![1, home("key"), NIL]);
     bench.seconds(2);
     assert_eq!(bench.take(peer, RING), [list![13], list![14]]);
+}
+
+#[test]
+fn large_values_cross_slow_links_once() {
+    for config in both_modes() {
+        let config = ChordConfig { timeout: 3 * SECOND, ..config };
+        let mut net = Net::within(1, Network { bandwidth: Some(100_000), ..Network::default() });
+        let members = [(); 3].map(|()| net.join(&config));
+        let client = net.join(&ChordConfig { joins: false, ..config.clone() });
+        net.run_for(30 * SECOND);
+        let mut noise = 1u32;
+        let value = Value::Binary(Vec::from_iter((0..50_000).map(|_| {
+            noise = noise.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+            (noise >> 24) as u8
+        })));
+        let (began, before) = (net.sim.elapsed(), net.sim.counts().bytes);
+        let writes = Vec::from_iter((0..32).map(|key| {
+            let set = net.call(client, |chord, cx| chord.set(cx, format!("key {key}"), &value));
+            set.unwrap().unwrap()
+        }));
+        for write in writes {
+            assert_eq!(net.written(client, write), Ok(None));
+        }
+        assert!(net.sim.elapsed() - began > 2 * config.timeout);
+        assert_eq!(net.get(client, "key 0"), Ok(Some(value)));
+        if config.partition == Partition::Consistency {
+            // Each write reaches three members, perhaps through a relay.
+            assert!(net.sim.counts().bytes - before < (32 * 4 + 2) * 52_000);
+        }
+        assert!(members.iter().all(|it| net.chord(*it).status().counts.suspected == 0));
+    }
 }
 
 #[test]

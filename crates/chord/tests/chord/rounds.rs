@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use rs2p_base::LinkId;
 use rs2p_chord::{ChordConfig, Partition};
+use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
 use crate::bench::{Bench, REPLICA, agreement, list};
+use crate::network::{Net, SECOND};
 
 /// The owner of almost the whole ring, and its replicas.
 fn owner(config: ChordConfig) -> (Bench, [LinkId; 2]) {
@@ -95,5 +97,21 @@ fn a_tombstone_stays_until_every_replica_has_it() {
             bench.run_for(stabilise);
         }
         assert_eq!(bench.chord().status().tombstones.min(1), tombstones);
+    }
+}
+
+#[test]
+fn the_age_of_a_tombstone_survives_restarts() {
+    let config = ChordConfig { tombstone_age: 100 * SECOND, ..ChordConfig::default() };
+    let mut net = Net::settled(1, 1, &config);
+    let node = net.ring()[0];
+    net.set(node, "key", 1).unwrap();
+    net.change(node, |chord, cx| chord.del(cx, "key")).unwrap();
+    for is_kept in [true, true, false] {
+        let disk = net.snapshot(node);
+        net.sim.crash(node, Crash::Process);
+        net.restart(node, &config, &disk);
+        net.run_for(45 * SECOND);
+        assert_eq!(net.chord(node).status().tombstones > 0, is_kept);
     }
 }
