@@ -70,11 +70,20 @@ pub struct ChordOptions {
     /// Addresses that the application connects to itself, but that count as seeds for the
     /// [creation](ChordConfig::creates) of a ring. Default none.
     pub extra_seeds: Vec<rs2p_base::Endpoint>,
+    /// Declares that the node's store is an old copy. The node then counts towards no majority until
+    /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
+    pub restored: bool,
 }
 
 impl Default for ChordOptions {
     fn default() -> Self {
-        Self { mirrors: true, follows_disk: true, cache_bytes: 32 << 20, extra_seeds: Vec::new() }
+        Self {
+            mirrors: true,
+            follows_disk: true,
+            cache_bytes: 32 << 20,
+            extra_seeds: Vec::new(),
+            restored: false,
+        }
     }
 }
 

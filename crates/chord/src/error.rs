@@ -175,3 +175,15 @@ pub enum Refusal {
     #[error("the write is only in memory, because most replicas cannot write to their disks")]
     Unsaved,
 }
+
+/// Why a node does not begin a [recovery](crate::Chord::recover). Nothing has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum RecoverError {
+    /// The node is a client, or has never been part of a ring.
+    #[error("this node is no member of a ring: recover on a member that has survived")]
+    NotMember,
+    /// The ring has [`Partition::Availability`](crate::Partition::Availability).
+    #[error("a ring with availability continues without its lost members by itself")]
+    NotNeeded,
+}

@@ -121,7 +121,8 @@ pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Spot, Stretch};
 pub use error::{
-    KeyTooLong, NotReachable, ReadError, Refusal, TooManyOperations, Unavailable, WriteError,
+    KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, TooManyOperations, Unavailable,
+    WriteError,
 };
 pub use event::{Acknowledgement, ChordEvent, Entry, Path};
 pub use lock_state::{LockError, LockState};
@@ -132,6 +133,7 @@ pub use net::{
 };
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;
+pub use replica::Recovered;
 pub use ring::{Ring, Step, View, between};
 pub use space::{
     Contact, Lease, OtherRing, OtherSettings, Position, Range, RingId, RingSettings, Signed, Table,

@@ -8,6 +8,7 @@ mod disk;
 mod lock;
 mod place;
 mod ready;
+mod recovery;
 mod seeds;
 mod socket;
 mod transfer;

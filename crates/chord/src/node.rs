@@ -13,6 +13,7 @@ mod lifecycle;
 mod locks;
 mod operations;
 mod records;
+mod recovery;
 mod view;
 mod watches;
 

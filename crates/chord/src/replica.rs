@@ -3,8 +3,8 @@
 //! | module | responsibility |
 //! | --- | --- |
 //! | `server`, `owner`, `backlog`, `execute`, `results` | operations under a lease, and their replication |
-//! | `planner`, `claim`, `quorum`, `orphans` | how a node obtains a lease |
-//! | `acceptor`, `promises` | how a node grants one, and stores writes of other owners |
+//! | `leasing`, `planner`, `claim`, `quorum`, `orphans`, `recovery` | how a node obtains a lease |
+//! | `acceptor`, `promises`, `incarnation`, `copies` | how a node grants one, and stores writes of other owners |
 //! | `transfer`, `handoff`, `tombstones` | records that move, or expire |
 //! | `parked` | requests and messages that wait for the disk |
 //!
@@ -13,8 +13,11 @@
 mod acceptor;
 mod backlog;
 mod claim;
+mod copies;
 mod execute;
 mod handoff;
+mod incarnation;
+mod leasing;
 mod message;
 mod orphans;
 mod owner;
@@ -22,6 +25,7 @@ mod parked;
 mod planner;
 mod promises;
 mod quorum;
+mod recovery;
 mod results;
 mod server;
 mod tombstones;
@@ -34,15 +38,17 @@ use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
 
 use self::acceptor::{Acceptor, Preparation};
-use self::claim::{Claim, Progress};
+use self::claim::Claim;
 use self::handoff::Handoff;
 pub(crate) use self::message::REPLICA;
-use self::message::{Outbox, ReplicaMessage, Report};
+use self::message::{Outbox, ReplicaMessage};
 use self::orphans::Orphans;
-use self::owner::{Owner, Waiting};
+use self::owner::Waiting;
 use self::parked::{Admission, Parked};
 use self::planner::Planner;
-use self::promises::{Group, Promises};
+use self::promises::Group;
+pub use self::recovery::Recovered;
+use self::recovery::Recovery;
 pub(crate) use self::server::Notice;
 pub(crate) use self::server::Owned;
 use self::server::Server;
@@ -50,11 +56,10 @@ pub(crate) use self::server::Written;
 use self::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::event::ChordEvent;
 use crate::ring::{Member, Peers, Reach};
 use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Contact, Lease, Range, Record, Slot, ceiling};
-use crate::storage::{self as store, GROUPS, RestoreError, StorageChanges, Store, find_state};
+use crate::space::{Lease, Range, Record, Slot};
+use crate::storage::{DISK, GROUPS, RestoreError, StorageChanges, Store, find_state};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -66,6 +71,7 @@ pub(crate) struct Replica {
     acceptor: Acceptor,
     planner: Planner,
     claim: Option<Box<Claim>>,
+    recovery: Recovery,
     transfers: Transfers,
     handoff: Handoff,
     outbox: Outbox,
@@ -87,9 +93,10 @@ impl Replica {
         self.server.owner().map(|owner| owner.lease)
     }
 
-    /// The replicas of this node's range, beginning with itself.
+    /// The replicas that have this node's range, beginning with itself.
     pub(crate) fn replicas(&self) -> Vec<NodeId> {
-        self.server.owner().iter().flat_map(|owner| owner.group.ids()).collect()
+        let Some(owner) = self.server.owner() else { return Vec::new() };
+        owner.group.ids().filter(|id| !owner.behind().any(|it| it == *id)).collect()
     }
 
     /// All nodes in the group of this node's lease.
@@ -123,10 +130,26 @@ impl Replica {
     pub(crate) fn create(&mut self, cx: &mut Cx<'_>) {
         let Some(contact) = cx.contact() else { return };
         let (range, epoch) = (Range { from: cx.id, to: cx.id }, self.store.highest_epoch() + 1);
-        let group = Group { epoch, replicas: vec![(contact, cx.incarnation)] };
+        let group = Group { epoch, replicas: vec![(contact, self.acceptor.disk.incarnation(cx))] };
         self.acceptor.grant(cx, range, epoch);
         self.acceptor.promises.propose(range, &group);
+        self.acceptor.copies.begin(range, epoch, Some(self.store.head()));
+        self.acceptor.copies.confirm(cx.id, epoch);
         self.begin_lease(cx, range, group, self.store.head());
+    }
+
+    /// Gives up the members that are unreachable.
+    pub(crate) fn recover(&mut self, cx: &mut Cx<'_>) {
+        self.recovery.begin(cx);
+        self.on_recovery();
+    }
+
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.recovery.is_active()
+    }
+
+    pub(crate) fn recovered(&self) -> Option<Recovered> {
+        self.recovery.result()
     }
 
     /// Gives up the lease, although no other node has claimed it.
@@ -229,7 +252,9 @@ impl Replica {
                 }
                 server.hand_over(up_to(end));
                 self.claim.iter_mut().for_each(|claim| claim.postpone(false));
-                out.push_back((from, ReplicaMessage::Handover { number, report }));
+                store.touch();
+                let reply = ReplicaMessage::Handover { number, report };
+                acceptor.reply_when_saved(cx, out, store, from, reply);
                 self.claim.take_if(|claim| from != cx.id && claim.range.overlaps(up_to(end)));
                 self.needs_review = true;
             }
@@ -253,13 +278,18 @@ impl Replica {
             }
             ReplicaMessage::Commit { end, epoch } => {
                 acceptor.on_commit(cx, store, up_to(end), epoch);
+                acceptor.copies.confirm(from, epoch);
                 transfers.on_commit(from);
                 self.handoff.begin();
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
                 batch.records.iter().for_each(|(_, record)| server.results.note(record));
-                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, batch) else {
+                // The store of the owner also has the rounds that it has not sent yet.
+                let own = server.next_round().filter(|_| from == cx.id);
+                let rounds = (number, own.unwrap_or(0).max(number.saturating_add(1)));
+                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, rounds, batch)
+                else {
                     return;
                 };
                 let reply = ReplicaMessage::Replicated { number, epoch, ack };
@@ -279,7 +309,11 @@ impl Replica {
             ReplicaMessage::Polled { number, epoch } => server.on_polled(from, number, epoch),
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
-            ReplicaMessage::ListChanges { number, range, since } => {
+            ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
+                // Legacy peers turn single copies into records that the replicas lack.
+                checkpoints.retain(|_| !server.has_legacy_peers);
+                let since =
+                    since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
                 // Single copies move to a new owner, but not to its replicas.
                 let has_spares = from == range.from || server.has_legacy_peers;
                 let changes = transfer::list_changes(store, number, range, since, has_spares);
@@ -292,6 +326,13 @@ impl Replica {
                 }
                 out.push_back((from, transfer::fetch_records(store, number, &slots)))
             }
+            ReplicaMessage::Recover { number, members, forced } => {
+                let is_operable = is_member && cx.config.partition == Partition::Consistency;
+                if is_operable && (from == cx.id || !peers.is_gone(from)) {
+                    self.recovery.on_turn(cx.now, number, Recovered { members, forced });
+                    self.on_recovery();
+                }
+            }
             ReplicaMessage::Changes { number, changes, until, is_last } => {
                 self.needs_review |=
                     transfers.on_changes(store, (from, number), changes, until, is_last);
@@ -300,6 +341,7 @@ impl Replica {
             ReplicaMessage::Records { number, records, count } => {
                 let Some(range) = transfers.requested_range((from, number)) else { return };
                 cx.counts.transferred += records.len() as u64;
+                acceptor.copies.on_mixed(range);
                 let mut records =
                     records.into_iter().filter(|(slot, _)| range.contains(slot.point()));
                 if records.all(|(slot, record)| server.absorb(cx, store, slot, record).is_ok()) {
@@ -336,17 +378,16 @@ impl Replica {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
-        for (replica, ticks) in self.server.on_tick(cx, peers, &mut self.outbox) {
-            peers.expect_reply(cx, replica);
-            if ticks >= LAGGING && peers.reach(replica) == Reach::Live {
-                self.planner.avoid(cx, replica);
-                self.needs_review = true;
-            }
-        }
+        let mut late = self.server.on_tick(cx, peers, &mut self.outbox);
+        late.iter().for_each(|(replica, _)| peers.expect_reply(cx, *replica));
+        let behind: Vec<_> = self.server.owner().iter().flat_map(|it| it.behind()).collect();
+        late.retain(|(id, _)| peers.reach(*id) == Reach::Live && !behind.contains(id));
+        self.needs_review |= self.planner.on_lagging(cx, late);
         self.needs_review |= self.claim.is_some() || self.planner.is_pausing();
         self.claim.iter_mut().for_each(|claim| claim.on_tick());
         self.planner.on_tick();
-        self.transfers.on_tick(&mut self.outbox, self.claim.is_some().then_some(cx.id));
+        let claimant = self.claim.is_some().then_some(cx.id);
+        self.transfers.on_tick(&mut self.outbox, claimant, |id| peers.is_transferring(cx.now, id));
     }
 
     pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
@@ -354,7 +395,10 @@ impl Replica {
             self.orphans(cx.id).report(cx, peers, calls);
         }
         self.store.on_heartbeat();
-        self.acceptor.on_heartbeat();
+        if self.claim.is_none() {
+            self.recovery.expire(cx.now);
+        }
+        self.acceptor.copies.on_heartbeat();
         self.server.on_heartbeat(cx, &self.store);
         self.handoff.begin();
         self.needs_review = true;
@@ -378,7 +422,9 @@ impl Replica {
             }
         }
         let assigned = member.range();
-        self.needs_review |= mem::replace(&mut self.assigned, assigned) != assigned;
+        if mem::replace(&mut self.assigned, assigned) != assigned {
+            (self.needs_review, self.acceptor.has_left) = (true, assigned.is_none());
+        }
         self.server.has_legacy_peers = has_legacy_peers;
         loop {
             self.server.flush(cx, &mut self.outbox, &self.store);
@@ -391,6 +437,7 @@ impl Replica {
                 None => break,
             }
         }
+        self.acceptor.save_disk(cx, &mut self.store);
         if self.handoff.can_offer() && peers.members().next().is_some() {
             self.handoff.offer(cx, calls, &self.store, &self.acceptor.promises, &self.kept());
         }
@@ -405,7 +452,11 @@ impl Replica {
 
     pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
         let groups = find_state(entries, GROUPS)?;
+        let label = find_state(entries, DISK)?;
         self.store.restore(entries)?;
+        if let Some(label) = label {
+            self.acceptor.promises.forgotten = self.acceptor.disk.restore(label);
+        }
         if let Some(groups) = groups {
             self.acceptor.promises.restore(groups);
             // They are saved already.
@@ -419,7 +470,16 @@ impl Replica {
         if self.acceptor.promises.take_changed() || all {
             self.store.set_state(GROUPS, &self.acceptor.promises.report(Range::WHOLE));
         }
+        if let Some(label) = self.acceptor.disk.take_changed(all) {
+            self.store.set_state(DISK, &label);
+        }
         self.store.take_changes(all)
+    }
+
+    /// The store has this mark of a backup.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_backup(&mut self, backup: u64) {
+        self.acceptor.disk.backup = backup;
     }
 
     pub(crate) fn use_disk(&mut self) {
@@ -432,98 +492,6 @@ impl Replica {
 
     pub(crate) fn on_saved(&mut self, cx: &mut Cx<'_>, count: Option<u64>) {
         self.acceptor.on_saved(cx, &mut self.outbox, count);
-    }
-
-    fn on_report(
-        &mut self,
-        cx: &mut Cx<'_>,
-        from: NodeId,
-        number: u64,
-        report: Report,
-        is_handover: bool,
-    ) {
-        if report.promises.len() > Promises::MAX_SEGMENTS
-            || !report.promises.iter().all(|(_, it)| it.is_valid() && it.epoch <= ceiling(cx.now))
-        {
-            cx.counts.malformed += 1;
-        } else if self
-            .claim
-            .take_if(|claim| !claim.on_report(from, number, report, is_handover))
-            .is_some()
-        {
-            self.planner.on_failed();
-        }
-        self.needs_review = true;
-    }
-
-    /// Starts a claim if one is needed, and advances it.
-    fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, predecessor: Option<&Contact>) {
-        let claim = self.claim.take();
-        let Some(range) = self.assigned else {
-            // The transfers of abandoned claims would delay the handover.
-            self.transfers.on_commit(cx.id);
-            self.transfers.forget_finished();
-            // A ring that this node has only just met does not know its lease, and will not claim it.
-            // But a group that includes other nodes needs its vote, even if it is only proposed.
-            let is_shared = |group: &Group| group.contains(cx.id) && group.replicas.len() > 1;
-            let is_needed = self.acceptor.promises.at(cx.id).groups().any(is_shared);
-            if !is_needed && peers.has_strangers() && cx.config.replicas() > 1 {
-                self.resign();
-                self.acceptor.release(cx.id);
-            }
-            return self.planner = Planner::default();
-        };
-        let claim = claim.filter(|claim| claim.has_claimed() || !claim.range.exceeds(range));
-        let owner = self.server.owner();
-        let Some(mut claim) = claim
-            .or_else(|| self.planner.start(cx, peers, range, predecessor, owner).map(Box::new))
-        else {
-            return;
-        };
-        match claim.advance(cx, &mut self.outbox, peers, &self.store, &mut self.transfers) {
-            Progress::Waiting => self.claim = Some(claim),
-            Progress::Probed => {
-                self.acceptor.learn(cx, &claim.reports());
-                if self.planner.decide(cx, peers, &mut claim, owner) {
-                    (self.claim, self.needs_review) = (Some(claim), true);
-                } else {
-                    peers.clear_strangers();
-                    self.planner.on_failed();
-                }
-            }
-            Progress::Failed(culprits) => {
-                culprits.into_iter().for_each(|id| self.planner.avoid(cx, id));
-                self.planner.on_failed();
-            }
-            Progress::Obtained => {
-                peers.clear_strangers();
-                self.on_obtained(cx, &claim);
-            }
-        }
-    }
-
-    fn on_obtained(&mut self, cx: &mut Cx<'_>, claim: &Claim) {
-        let reports = claim.reports();
-        let commit = ReplicaMessage::Commit { end: claim.range.to, epoch: claim.group.epoch };
-        self.outbox.extend(reports.0.iter().map(|(id, _)| (*id, commit.clone())));
-        let parts = reports.parts(claim.range);
-        let inherited = parts.iter().filter(|part| !reports.has_owners(part));
-        let lost = parts.iter().filter(|part| !reports.has_survivors(part));
-        self.server.notices.push_back(Notice::Leased {
-            inherited: inherited.map(|part| part.range).collect(),
-            lost: lost.map(|part| part.range).collect(),
-        });
-        self.begin_lease(cx, claim.range, claim.group.clone(), claim.head);
-    }
-
-    /// `head`: the replicas have this node's changes up to here.
-    fn begin_lease(&mut self, cx: &mut Cx<'_>, range: Range, group: Group, head: u64) {
-        let lease = Lease { range, epoch: group.epoch, until: Time::default() };
-        tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
-        self.server.begin(Owner::new(lease, group), &self.store, head);
-        self.needs_review = true;
-        cx.counts.leases += 1;
-        cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
     }
 
     /// Forgets an orphaned group in one range, hands off its records, and continues with the next range.
@@ -565,5 +533,3 @@ impl Replica {
 
 /// Timeouts count ticks, so a clock that jumps or a pause of this node does not end them early.
 const TICK: Duration = Duration::from_millis(250);
-/// Ticks after which a replica is replaced that lacks a write, although it answers pings.
-const LAGGING: u32 = 24;

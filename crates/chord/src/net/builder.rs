@@ -35,6 +35,7 @@ pub struct ChordBuilder {
     max_records: Option<usize>,
     cache_bytes: Option<usize>,
     mirrors: Option<bool>,
+    restored: Option<bool>,
     advisers: Option<Vec<Endpoint>>,
 }
 
@@ -53,6 +54,7 @@ impl ChordBuilder {
             max_records: None,
             cache_bytes: None,
             mirrors: None,
+            restored: None,
             advisers: None,
         }
     }
@@ -92,6 +94,13 @@ impl ChordBuilder {
     #[must_use]
     pub fn mirrors(mut self, mirrors: bool) -> Self {
         self.mirrors = Some(mirrors);
+        self
+    }
+
+    /// Declares that the node's store is an old copy: see [`ChordOptions::restored`]. Default `false`.
+    #[must_use]
+    pub fn restored(mut self, restored: bool) -> Self {
+        self.restored = Some(restored);
         self
     }
 
@@ -188,6 +197,7 @@ impl ChordBuilder {
         self.options.follows_disk &= self.max_bytes.is_none();
         self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);
+        self.options.restored = self.restored.unwrap_or(self.options.restored);
         Box::pin(async move {
             let mut mesh = self.mesh.subnet(self.subnet).shortcut();
             if self.chord.joins || self.advisers.is_some() {

@@ -24,6 +24,7 @@ impl Durable for Chord {
         self.keep_values_on_disk();
         self.check_settings(&stored.records)?;
         self.restore(stored.records)?;
+        self.set_backup(stored.backup);
         self.acknowledge_saved();
         Ok(())
     }

@@ -552,6 +552,9 @@ pub enum ChordError {
     /// The node cannot serve now, or finds only members of another ring.
     #[error(transparent)]
     NotServing(#[from] crate::status::NotServing),
+    /// The node cannot begin a recovery.
+    #[error(transparent)]
+    Recover(#[from] crate::error::RecoverError),
     /// The node does not try to join.
     #[error("this node is a client: let it listen, and call join")]
     NotJoining,

@@ -254,8 +254,10 @@ impl Lifecycle {
             return;
         }
         // A former member first tries to reach its ring, and to join it like any other node.
-        let has_no_ring =
-            !peers.is_empty() || !cx.mesh.expects_peers() || cx.config.creates == Some(true);
+        let has_no_ring = !peers.is_empty()
+            || !cx.mesh.expects_peers()
+            || cx.config.creates == Some(true)
+            || replica.is_recovering();
         // Options that differ from those of the peers are more likely a mistake than a new ring.
         let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 
+use super::copies::Copies;
+use super::incarnation::Disk;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
@@ -20,8 +22,10 @@ use crate::storage::Store;
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
     pub(super) promises: Promises,
-    /// The ranges that this node replicates, by owner, and the heartbeats since their last message.
-    replicated: VecMap<NodeId, (Range, u32)>,
+    pub(super) copies: Copies,
+    pub(super) disk: Disk,
+    /// Whether this node has left the ring, and not joined it again.
+    pub(super) has_left: bool,
     /// When this node has granted claims that are not yet committed, by claimant.
     granted: VecMap<NodeId, Time>,
     /// `Prepare` messages that wait for records, by claimant.
@@ -36,13 +40,13 @@ pub(super) struct Acceptor {
 pub(super) struct Preparation {
     pub(super) number: u64,
     pub(super) range: Range,
-    pub(super) head: u64,
+    pub(super) head: Option<u64>,
     pub(super) proposal: Option<Group>,
 }
 
 impl Acceptor {
     pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
-        self.replicated.values().map(|(range, _)| *range)
+        self.copies.ranges()
     }
 
     /// `is_member`: whether this node is in the ring.
@@ -61,10 +65,13 @@ impl Acceptor {
         peer.into_iter().for_each(|id| peers.expect_reply(cx, id));
         let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };
         Report {
-            incarnation: cx.incarnation,
+            incarnation: self.disk.incarnation(cx),
             head: store.head_of(range),
             occupant,
             promises: self.promises.report(range),
+            forgotten: self.promises.forgotten,
+            is_partial: self.copies.is_partial(range),
+            has_left: self.has_left,
         }
     }
 
@@ -119,48 +126,60 @@ impl Acceptor {
         transfers: &mut Transfers,
         claimant: NodeId,
     ) {
-        if !self
-            .preparing
-            .get(&claimant)
-            .is_some_and(|it| transfers.pull(cx, out, claimant, it.range, it.head))
-        {
+        if !self.preparing.get(&claimant).is_some_and(|it| {
+            transfers.pull(cx, out, &self.copies, claimant, it.range, it.head.unwrap_or(0))
+        }) {
             return;
         }
-        let Some(Preparation { number, range, proposal, .. }) = self.preparing.remove(&claimant)
+        let Some(Preparation { number, range, head, proposal }) = self.preparing.remove(&claimant)
         else {
             return;
         };
         let reply = ReplicaMessage::Prepared { number, is_done: true };
-        let Some(group) = proposal else { return out.push_back((claimant, reply)) };
+        let Some(group) = proposal else {
+            // A disk that fails must stall the claim while the range is still in service.
+            return self.reply_when_saved(cx, out, store, claimant, reply);
+        };
         if self.promises.propose(range, &group) {
             self.promises.trim(cx.id);
             if group.contains(cx.id) {
-                self.replicated.insert(claimant, (range, 0));
+                // The owner's later changes follow in rounds.
+                let head = head.map(|head| if claimant == cx.id { head } else { store.head() });
+                self.copies.begin(range, group.epoch, head);
             }
             store.touch();
             self.reply_when_saved(cx, out, store, claimant, reply);
         }
     }
 
-    pub(super) fn on_commit(&mut self, cx: &Cx<'_>, store: &mut Store, range: Range, epoch: u64) {
+    pub(super) fn on_commit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        range: Range,
+        epoch: u64,
+    ) {
         if !self.promises.commit(range, epoch) {
             return;
         }
         self.promises.trim(cx.id);
         store.touch();
+        // Until it is saved, a restart needs quorums of the earlier groups as well.
+        cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
         self.granted.remove(&range.from);
         let is_replica = self.promises.at(range.from).groups().any(|group| group.contains(cx.id));
-        self.replicated
-            .retain(|owner, _| !range.contains(*owner) || is_replica && *owner == range.from);
+        self.copies.retain(|owner| !range.contains(owner) || is_replica && owner == range.from);
     }
 
-    /// Stores a batch. `None` if this node cannot: the owner replaces it then.
+    /// Stores a round. `None` if this node cannot: the owner replaces it then. With it, the store has
+    /// no change of the range from round `end` or a later one.
     pub(super) fn on_replicate(
         &mut self,
         cx: &mut Cx<'_>,
         store: &mut Store,
         range: Range,
         epoch: u64,
+        (round, end): (u64, u64),
         batch: Batch,
     ) -> Option<Ack> {
         let Some(range) = self.promises.granted(range, epoch) else {
@@ -171,11 +190,10 @@ impl Acceptor {
             });
         };
         self.on_commit(cx, store, range, epoch);
-        self.replicated.insert(range.from, (range, 0));
         for (slot, record) in
             batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {
-            store.merge(cx, slot, record).ok()?;
+            store.merge(cx, slot, record).inspect_err(|_| self.copies.on_mixed(range)).ok()?;
         }
         for (slot, version) in batch.purged.iter().filter(|(slot, _)| range.contains(slot.point()))
         {
@@ -186,12 +204,13 @@ impl Acceptor {
                 store.remove(*slot);
             }
         }
+        self.copies.on_rounds(range, epoch, batch.after..=round, (end, store.head()));
         Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
     }
 
     /// This node no longer replicates the range of an owner.
     pub(super) fn release(&mut self, owner: NodeId) {
-        self.replicated.remove(&owner);
+        self.copies.retain(|other| other != owner);
     }
 
     pub(super) fn on_disconnected(&mut self, peer: NodeId) {
@@ -199,16 +218,17 @@ impl Acceptor {
         self.granted.remove(&peer);
     }
 
-    pub(super) fn on_heartbeat(&mut self) {
-        self.replicated.retain(|_, (_, age)| {
-            *age += 1;
-            *age <= MAX_MISSED_HEARTBEATS
-        });
+    /// Keeps what identifies the disk in step with the promises.
+    pub(super) fn save_disk(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        if !self.promises.is_empty() && self.disk.update(cx, self.promises.forgotten) {
+            store.touch();
+            cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
+        }
     }
 
     /// From now on, replies wait for the disk, which has the changes up to `saved`.
     pub(super) fn use_disk(&mut self, saved: u64) {
-        self.saved = Some(saved);
+        (self.saved, self.disk.is_durable) = (Some(saved), true);
     }
 
     pub(super) fn awaits_disk(&self) -> bool {
@@ -252,6 +272,5 @@ impl Acceptor {
     }
 }
 
-const MAX_MISSED_HEARTBEATS: u32 = 3;
 const MAX_UNSAVED: usize = 16_384;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);

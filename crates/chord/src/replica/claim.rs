@@ -5,27 +5,33 @@
 //! └ the range is in service ┘ └ it is not: only the last changes move ┘
 //! ```
 //!
-//! `Claim` and the second `Send`, which carries the proposal, are the two phases of Paxos.
+//! `Claim` and the second `Send`, which carries the proposal, are the two phases of Paxos. Each needs
+//! a quorum of the earlier groups, and a majority of the new one. Its other replicas are left *behind*,
+//! and a later claim fills them while the range is in service.
 
 use rand::Rng as _;
 use rs2p_base::{NodeId, VecMap};
 
+use super::copies::Copies;
+use super::incarnation::Incarnation;
 use super::message::{Outbox, ReplicaMessage, Report};
 use super::promises::Group;
-use super::quorum::Reports;
-use super::store::Store;
+use super::quorum::{Reports, Trust};
 use super::transfer::Transfers;
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, ceiling};
+use crate::storage::Store;
 
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) range: Range,
+    /// The range that the ring assigned to this node when the attempt began.
+    pub(super) assigned: Range,
     /// The future replicas. The epoch is 0 until it is claimed.
     pub(super) group: Group,
-    /// Whether it goes on without a quorum.
-    is_forced: bool,
+    pub(super) terms: Terms,
     step: Step,
     /// Identifies the messages of this step.
     number: u64,
@@ -38,6 +44,28 @@ pub(super) struct Claim {
     /// The replicas fetch this node's records up to this change.
     pub(super) head: u64,
     voters: VecMap<NodeId, Voter>,
+    /// Completed passes of `Fetch` and `Send` before the claim, and the ticks of this one.
+    passes: u32,
+    pass_age: u32,
+    /// Whether the replicas should follow this node's changes, while it waits for others.
+    needs_reminder: bool,
+    /// The age of this step when enough voters had completed it.
+    sufficed: Option<u32>,
+    /// Voters without which it has gone on.
+    pub(super) late: Vec<NodeId>,
+}
+
+/// What the planner has decided after the probe.
+#[derive(Debug, Default)]
+pub(super) struct Terms {
+    /// The replicas that were chosen because they are members.
+    pub(super) members: Vec<NodeId>,
+    /// Which replicas make a quorum; `None` if the claim is forced.
+    pub(super) trust: Option<Trust>,
+    /// Whether a part of the range has no owner meanwhile.
+    pub(super) is_urgent: bool,
+    /// Whether it is this node's whole part of a [recovery](super::recovery).
+    pub(super) ends_recovery: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +87,8 @@ struct Voter {
     /// In this step.
     is_asked: bool,
     is_done: bool,
+    /// The number of a `Prepare` for whose answer the claim has not waited.
+    behind: Option<u64>,
 }
 
 /// Where an attempt stands.
@@ -82,8 +112,9 @@ impl Claim {
         let (number, voters) = (cx.rng.next_u64() >> 16, VecMap::new());
         let mut claim = Self {
             range,
+            assigned: range,
             group,
-            is_forced: false,
+            terms: Terms::default(),
             step: Step::Probe,
             number,
             ticks: 0,
@@ -91,6 +122,11 @@ impl Claim {
             expiry: 0,
             head: 0,
             voters,
+            passes: 0,
+            pass_age: 0,
+            needs_reminder: false,
+            sufficed: None,
+            late: Vec::new(),
         };
         claim.add_voters(nodes);
         claim
@@ -110,20 +146,31 @@ impl Claim {
         )
     }
 
-    /// Goes on after the probe, with the replicas and these other voters.
+    pub(super) fn is_forced(&self) -> bool {
+        self.terms.trust.is_none()
+    }
+
+    /// The future replicas that do not receive the records.
+    pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
+        self.group.ids().filter(|id| self.voters.get(id).is_none_or(|it| it.behind.is_some()))
+    }
+
+    /// A voter as it has reported.
+    pub(super) fn replica(&self, id: NodeId) -> Option<(Contact, Incarnation)> {
+        let voter = self.voters.get(&id)?;
+        Some((voter.contact.clone(), voter.report.as_ref()?.incarnation))
+    }
+
+    /// Goes on after the probe. The voters include a majority of the replicas.
     pub(super) fn proceed(
         &mut self,
         range: Range,
-        replicas: &[NodeId],
+        replicas: Vec<(Contact, Incarnation)>,
         voters: &[NodeId],
-        is_forced: bool,
+        terms: Terms,
     ) {
-        self.voters.retain(|id, _| replicas.contains(id) || voters.contains(id));
-        let replicas = replicas.iter().filter_map(|id| self.voters.get(id));
-        self.group.replicas = replicas
-            .filter_map(|it| Some((it.contact.clone(), it.report.as_ref()?.incarnation)))
-            .collect();
-        (self.range, self.is_forced) = (range, is_forced);
+        self.voters.retain(|id, _| voters.contains(id));
+        (self.range, self.group.replicas, self.terms) = (range, replicas, terms);
         self.begin(Step::Fetch);
     }
 
@@ -146,11 +193,11 @@ impl Claim {
     }
 
     pub(super) fn on_prepared(&mut self, from: NodeId, number: u64, is_done: bool) {
-        if let Some(voter) = self
-            .voters
-            .get_mut(&from)
-            .filter(|it| number == self.number && self.step == Step::Send && !it.is_done)
-        {
+        let is_sending = self.step == Step::Send;
+        let Some(voter) = self.voters.get_mut(&from) else { return };
+        if !is_sending {
+            voter.behind.take_if(|it| is_done && *it == number);
+        } else if number == self.number && !voter.is_done {
             (voter.is_done, self.ticks) = (is_done, 0);
         }
     }
@@ -166,6 +213,8 @@ impl Claim {
     pub(super) fn on_tick(&mut self) {
         self.ticks += 1;
         self.age += 1;
+        self.pass_age += u32::from(self.step != Step::Probe);
+        self.needs_reminder |= self.age.is_multiple_of(REMIND_EVERY);
         self.expiry = self.expiry.saturating_sub(1);
         if self.ticks >= 2 {
             self.voters.values_mut().for_each(|voter| voter.is_asked = false);
@@ -178,12 +227,15 @@ impl Claim {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &mut Peers,
-        store: &Store,
+        (store, copies): (&Store, &Copies),
         transfers: &mut Transfers,
     ) -> Progress {
+        if std::mem::take(&mut self.needs_reminder) && !self.has_claimed() {
+            self.remind(out, store);
+        }
         loop {
             let mut awaited = match self.step {
-                Step::Fetch => self.fetch(cx, out, transfers),
+                Step::Fetch => self.fetch(cx, out, copies, transfers),
                 _ => self.ask(cx, out, peers),
             };
             if self.step == Step::Probe {
@@ -194,7 +246,7 @@ impl Claim {
                 }
             } else if self.ticks >= STEP_TIMEOUT || self.age >= self.max_age() {
                 return Progress::Failed(awaited);
-            } else if !awaited.is_empty() {
+            } else if !awaited.is_empty() && !self.skip(cx, peers, &awaited) {
                 awaited.iter().for_each(|id| peers.expect_reply(cx, *id));
                 awaited.retain(|id| *id != cx.id && peers.reach(*id) != Reach::Live);
                 return if awaited.is_empty() {
@@ -205,13 +257,45 @@ impl Claim {
             }
             // A node that is leaving can stop at any moment, and a proposed group would need its vote.
             let is_proposed = self.step == Step::Send && self.has_claimed();
-            if !is_proposed && self.group.ids().any(|id| id != cx.id && peers.is_gone(id)) {
+            if !is_proposed
+                && self.terms.members.iter().any(|id| *id != cx.id && peers.is_gone(*id))
+            {
                 return Progress::Failed(Vec::new());
             }
             if let Some(progress) = self.end_step(cx, store) {
                 return progress;
             }
         }
+    }
+
+    /// Goes on without these voters, if the others suffice and the range waits. Returns whether it does.
+    fn skip(&mut self, cx: &Cx<'_>, peers: &Peers, awaited: &[NodeId]) -> bool {
+        let is_ready = |id: &NodeId| !awaited.contains(id) && !self.behind().any(|it| it == *id);
+        if !is_ready(&cx.id) || self.group.ids().filter(is_ready).count() < self.group.majority() {
+            return false;
+        }
+        if !self.has_claimed() {
+            let skips = self.step == Step::Send && self.terms.is_urgent;
+            for voter in
+                self.voters.values_mut().filter(|it| skips && awaited.contains(&it.contact.id))
+            {
+                voter.behind = Some(self.number);
+            }
+            return skips;
+        }
+        let mut others = self.reports();
+        others.0.retain(|(id, _)| !awaited.contains(id));
+        if self.is_forced() || others.obtainable(self.range, Trust::Runs) != Some(self.range) {
+            return false;
+        }
+        let waited = self.age - *self.sufficed.get_or_insert(self.age);
+        if waited < LATE && awaited.iter().any(|id| peers.reach(*id) == Reach::Live) {
+            return false;
+        }
+        self.voters.retain(|id, _| !awaited.contains(id));
+        self.terms.members.retain(|id| !awaited.contains(id));
+        self.late.extend(awaited);
+        true
     }
 
     /// `None` if there is a next step.
@@ -238,10 +322,19 @@ impl Claim {
                 self.ticks = 0;
                 return Some(Progress::Waiting);
             }
+            // What has changed during a long pass would move while the range is out of service.
+            Step::Send
+                if self.pass_age >= LONG_PASS
+                    && self.passes < MAX_PASSES
+                    && !self.terms.is_urgent =>
+            {
+                (self.passes, self.pass_age) = (self.passes + 1, 0);
+                self.begin(Step::Fetch);
+            }
             Step::Send => {
                 // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
                 let guess =
-                    if self.is_forced { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
+                    if self.is_forced() { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
                 self.group.epoch = reports
                     .highest_epoch()
                     .max(store.highest_epoch())
@@ -251,12 +344,16 @@ impl Claim {
                 self.begin(Step::Claim);
             }
             Step::Claim => {
-                if !self.is_forced && reports.obtainable(self.range) != Some(self.range) {
+                let lacks_quorum =
+                    |trust| reports.obtainable(self.range, trust) != Some(self.range);
+                if self.terms.trust.is_some_and(lacks_quorum) {
                     return Some(Progress::Failed(Vec::new()));
                 }
-                let is_handed_over =
-                    reports.parts(self.range).iter().all(|part| reports.has_owners(part));
-                self.expiry = if is_handed_over && !self.is_forced { 0 } else { LEASE_TICKS };
+                let is_handed_over = !self.is_forced()
+                    && reports.parts(self.range).iter().all(|part| reports.has_owners(part));
+                // With consistency, an owner answers nothing without a round, whatever its lease says.
+                let may_read = cx.config.partition == Partition::Availability && !is_handed_over;
+                self.expiry = if may_read { LEASE_TICKS } else { 0 };
                 self.begin(Step::Fetch);
             }
         }
@@ -269,8 +366,8 @@ impl Claim {
         let mut awaited = Vec::new();
         for voter in self.voters.values_mut().filter(|voter| !voter.is_done) {
             let id = voter.contact.id;
-            let head = if self.group.contains(id) { self.head } else { 0 };
-            if self.step == Step::Send && head == 0 && epoch == 0 {
+            let head = (self.group.contains(id) && voter.behind.is_none()).then_some(self.head);
+            if self.step == Step::Send && head.unwrap_or(0) == 0 && epoch == 0 {
                 continue;
             }
             awaited.push(id);
@@ -294,8 +391,24 @@ impl Claim {
         awaited
     }
 
+    /// A replica forgets an idle transfer, and would list the whole range again.
+    fn remind(&self, out: &mut Outbox, store: &Store) {
+        let (end, head) = (self.range.to, Some(store.head_of(self.range)));
+        let is_prepared =
+            |it: &Voter| if self.step == Step::Send { it.is_done } else { self.passes > 0 };
+        for id in self.group.ids().filter(|id| self.voters.get(id).is_some_and(is_prepared)) {
+            out.push_back((id, ReplicaMessage::Prepare { number: 0, end, head, proposal: None }));
+        }
+    }
+
     /// Fetches records. Returns the voters from which they are on their way.
-    fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, transfers: &mut Transfers) -> Vec<NodeId> {
+    fn fetch(
+        &mut self,
+        cx: &Cx<'_>,
+        out: &mut Outbox,
+        copies: &Copies,
+        transfers: &mut Transfers,
+    ) -> Vec<NodeId> {
         if transfers.take_progress(cx.id) {
             self.ticks = 0;
         }
@@ -305,7 +418,7 @@ impl Claim {
             .reports()
             .0
             .into_iter()
-            .filter(|(id, it)| !transfers.pull(cx, out, *id, self.range, it.head));
+            .filter(|(id, it)| !transfers.pull(cx, out, copies, *id, self.range, it.head));
         unfinished.map(|(id, _)| id).take(at_once).collect()
     }
 
@@ -314,7 +427,7 @@ impl Claim {
     }
 
     fn begin(&mut self, step: Step) {
-        (self.step, self.ticks, self.age) = (step, 0, 0);
+        (self.step, self.ticks, self.age, self.sufficed) = (step, 0, 0, None);
         self.number += 1;
         self.voters.values_mut().for_each(|voter| (voter.is_asked, voter.is_done) = (false, false));
     }
@@ -326,7 +439,7 @@ impl Claim {
             if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
                 self.voters.insert(
                     contact.id,
-                    Voter { contact, report: None, is_asked: false, is_done: false },
+                    Voter { contact, report: None, is_asked: false, is_done: false, behind: None },
                 );
             }
         }
@@ -335,8 +448,12 @@ impl Claim {
 }
 
 const MAX_VOTERS: usize = 64;
+const MAX_PASSES: u32 = 2;
 /// In ticks.
 const PROBE_TIMEOUT: u32 = 8;
+const LATE: u32 = 4;
+const LONG_PASS: u32 = 8;
+const REMIND_EVERY: u32 = 16;
 const POSTPONEMENT: u32 = 6;
 const STEP_TIMEOUT: u32 = 24;
 const LONGEST_CLAIMED_STEP: u32 = 120;

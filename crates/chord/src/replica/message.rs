@@ -2,6 +2,8 @@
 
 use rs2p_base::NodeId;
 
+use super::copies::Checkpoint;
+use super::incarnation::Incarnation;
 use super::promises::{Group, Promise};
 use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
 
@@ -37,10 +39,11 @@ pub(crate) enum ReplicaMessage {
         report: Report,
     },
     /// Asks the receiver to fetch the sender's records up to change `head`, and to save a proposal.
+    /// Without a head, the receiver does not count as having the records.
     Prepare {
         number: u64,
         end: NodeId,
-        head: u64,
+        head: Option<u64>,
         proposal: Option<Group>,
     },
     /// Answers a `Prepare`. Without `is_done`, records are still arriving.
@@ -74,11 +77,13 @@ pub(crate) enum ReplicaMessage {
         number: u64,
         epoch: u64,
     },
-    /// Asks which records in a range have changed after the receiver's change `since`.
+    /// Asks which records in a range have changed after the receiver's change `since`, other than
+    /// those that the sender's checkpoints cover.
     ListChanges {
         number: u64,
         range: Range,
         since: u64,
+        checkpoints: Vec<Checkpoint>,
     },
     /// The changes up to `until`. With `is_last`, there are no later ones.
     Changes {
@@ -97,17 +102,29 @@ pub(crate) enum ReplicaMessage {
         records: Vec<(Slot, Record)>,
         count: u64,
     },
+    /// An operator has given up the unreachable members. So many members have continued without them.
+    Recover {
+        number: u64,
+        members: u64,
+        forced: u64,
+    },
 }
 
 /// What a node knows about a range.
 #[derive(Clone, Debug)]
 pub(crate) struct Report {
-    pub(super) incarnation: u64,
+    pub(super) incarnation: Incarnation,
     /// The number of the last change in its store; 0 if it has no records in the range.
     pub(super) head: u64,
     /// The first live member within the range. The claim has to end there.
     pub(super) occupant: Option<Contact>,
     pub(super) promises: Vec<(Range, Promise)>,
+    /// The highest epoch of which it has forgotten a promise, in any range.
+    pub(super) forgotten: u64,
+    /// Whether it replicates a part of the range without having all records.
+    pub(super) is_partial: bool,
+    /// Whether it has left the ring on purpose.
+    pub(super) has_left: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -146,14 +163,15 @@ wire_enum!(ReplicaMessage {
     6 => Commit { end, epoch },
     7 => Replicate { number, end, epoch, batch },
     8 => Replicated { number, epoch, ack },
-    9 => ListChanges { number, range, since },
+    9 => ListChanges { number, range, since, checkpoints },
     10 => Changes { number, changes, until, is_last },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
+    14 => Recover { number, members, forced },
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
 });
-wire_struct!(Report { incarnation, head, occupant, promises });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

@@ -32,6 +32,8 @@ pub(super) struct Owner {
     incomplete: u64,
     unsent: u64,
     backlog: Backlog,
+    /// Replicas that began this epoch without all records, or have restarted since.
+    unfilled: Vec<NodeId>,
     /// Ticks for which rounds have been in flight without progress.
     stalled: u32,
     /// Whether they wait for a large message to reach a replica.
@@ -81,6 +83,7 @@ impl Owner {
             stalled: 0,
             is_moving: false,
             pending: BTreeSet::new(),
+            unfilled: Vec::new(),
             incomplete: 0,
             unsent: 0,
             dirty,
@@ -98,9 +101,15 @@ impl Owner {
         self.rounds.len() >= MAX_INCOMPLETE
     }
 
-    /// The replicas that have missed rounds for good. Only a new claim brings them up to date.
+    /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.
     pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
-        self.backlog.behind()
+        self.backlog.behind().chain(self.unfilled.iter().copied())
+    }
+
+    pub(super) fn leave_behind(&mut self, replica: NodeId) {
+        if !self.unfilled.contains(&replica) {
+            self.unfilled.push(replica);
+        }
     }
 
     pub(super) fn has_sent_rounds(&self) -> bool {
@@ -217,7 +226,7 @@ impl Owner {
         let Some(index) = self.group.ids().position(|id| id == from) else { return true };
         match ack {
             Ack::Superseded => return false,
-            Ack::Unknown => self.is_outdated = true,
+            Ack::Unknown => self.leave_behind(from),
             Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
                 self.full = self.full & !(1 << index) | u8::from(is_full) << index;
@@ -230,8 +239,6 @@ impl Owner {
                     || position.is_none()
                     || cx.config.partition == Partition::Availability;
                 self.backlog.on_ack(index, number, has_stored);
-                let is_behind = self.behind().any(|id| id == from);
-                self.is_outdated |= is_behind;
                 self.complete_rounds(cx, answers);
             }
             Ack::Stored { .. } => {}
@@ -275,7 +282,7 @@ impl Owner {
         if !self.is_busy() {
             self.renew();
         }
-        self.backlog.on_heartbeat()
+        self.backlog.on_heartbeat() && self.unfilled.is_empty()
     }
 
     pub(super) fn reject_waiting(&mut self, answers: &mut Answers) {

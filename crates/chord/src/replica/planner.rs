@@ -1,13 +1,14 @@
 //! Decides when this node claims a range, with which replicas, and whether it may do so without a
 //! quorum. Apart from that last decision, a wrong one costs time but no data.
 
+use std::mem;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 
-use super::claim::Claim;
+use super::claim::{Claim, Terms};
 use super::owner::Owner;
-use super::quorum::Reports;
+use super::quorum::{Part, Reports, Trust};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
@@ -15,15 +16,15 @@ use crate::space::{Contact, Range, distance};
 
 #[derive(Debug, Default)]
 pub(super) struct Planner {
-    /// Nodes that answer pings but have stalled a claim or a write, and since when.
+    /// Nodes that answer pings but have stalled a claim or a write, and until when they are avoided.
     avoided: VecMap<NodeId, Time>,
+    /// For how many ticks replicas have been late although they answer pings.
+    lagging: Vec<(NodeId, u32)>,
     /// For how many ticks a part of the range has lacked a quorum.
     blocked: Option<u32>,
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
-    /// Since when this node has waited for a second replica.
-    alone: Option<Time>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last probe has found.
@@ -45,8 +46,30 @@ impl Planner {
 
     pub(super) fn avoid(&mut self, cx: &Cx<'_>, node: NodeId) {
         if node != cx.id {
-            self.avoided.insert(node, cx.now);
+            self.avoided.insert(node, cx.now + AVOIDED_FOR);
         }
+    }
+
+    /// A claim has gone on without these nodes. The next one would wait for them as well.
+    pub(super) fn on_late(&mut self, cx: &Cx<'_>, nodes: &[NodeId]) {
+        for node in nodes {
+            self.avoided.insert(*node, cx.now + LATE_FOR);
+        }
+    }
+
+    /// `late`: the live replicas that lack a complete round, and for how many ticks they have.
+    /// Returns whether one of them should be replaced.
+    pub(super) fn on_lagging(&mut self, cx: &Cx<'_>, mut late: Vec<(NodeId, u32)>) -> bool {
+        for (id, ticks) in &mut late {
+            // The time for which it was unreachable does not count.
+            let before = self.lagging.iter().find(|(other, _)| other == id);
+            *ticks = before.map_or(0, |(_, before)| before + 1).min(*ticks);
+        }
+        let stalled: Vec<_> = late.iter().filter(|(_, ticks)| *ticks >= LAGGING).collect();
+        stalled.iter().for_each(|(id, _)| self.avoid(cx, *id));
+        let has_stalled = !stalled.is_empty();
+        self.lagging = late;
+        has_stalled
     }
 
     pub(super) fn on_tick(&mut self) {
@@ -67,17 +90,27 @@ impl Planner {
         range: Range,
         predecessor: Option<&Contact>,
         owner: Option<&Owner>,
+        is_recovering: bool,
     ) -> Option<Claim> {
-        self.avoided.retain(|_, since| cx.now.since(*since) < AVOIDED_FOR);
+        self.avoided.retain(|_, until| cx.now < *until);
         let current =
             || owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
         // A replica whose link was reset stays while it is dialled again.
         let dialled: Vec<_> =
             current().filter(|it| peers.want(cx, it) == Reach::Pending).map(|it| it.id).collect();
         let nearest = peers.members_before(cx.id).take(cx.config.replicas() + self.avoided.len());
-        let replicas = self.choose(cx, nearest.chain(dialled));
-        if owner.is_some_and(|owner| self.is_sufficient(owner, range, &replicas)) {
-            *self = Self { avoided: std::mem::take(&mut self.avoided), ..Self::default() };
+        let mut replicas = self.choose(cx, nearest.chain(dialled));
+        let is_live = |id| peers.reach(id) == Reach::Live;
+        if cx.config.partition == Partition::Consistency {
+            // Only its report shows whether a replica that is no member has left, or has restarted.
+            let stays = |id: &NodeId| !is_live(*id) || !peers.is_gone(*id);
+            fill(cx, &mut replicas, current().map(|it| it.id).filter(stays));
+        }
+        if !is_recovering
+            && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
+        {
+            let (avoided, lagging) = (mem::take(&mut self.avoided), mem::take(&mut self.lagging));
+            *self = Self { avoided, lagging, ..Self::default() };
             return None;
         }
         if self.is_pausing() {
@@ -110,6 +143,7 @@ impl Planner {
         peers: &mut Peers,
         claim: &mut Claim,
         owner: Option<&Owner>,
+        is_recovering: bool,
     ) -> bool {
         let all = claim.reports();
         let mut wanted = claim.range;
@@ -124,44 +158,95 @@ impl Planner {
             parts.iter().filter_map(|part| Some((part.range, part.groups.first()?.ids().next()?)));
         self.owners = owners.filter(|(_, id)| *id != cx.id && all.contains(*id)).collect();
 
-        // An old disk can be from the time when this node was alone.
-        let may_be_outdated = owner.is_none() && all.0.len() == 1 && cx.mesh.expects_peers();
-        let obtainable = all.obtainable(wanted).filter(|_| !may_be_outdated);
-        self.blocked = (obtainable != Some(wanted)).then_some(self.blocked.unwrap_or(0));
-        let is_forced = cx.config.partition == Partition::Availability
-            && self
-                .blocked
-                .is_some_and(|ticks| ticks >= force_after(peers, &all, wanted, owner.is_some()));
-        let Some(range) = (if is_forced { Some(wanted) } else { obtainable }) else { return false };
+        let may_force = is_recovering || cx.config.partition == Partition::Availability;
+        let Some((range, trust)) = self.reach(cx, peers, &all, wanted, owner.is_some(), may_force)
+        else {
+            return false;
+        };
 
         let reported = all.0.iter().map(|(id, _)| *id);
-        let replicas = self.choose(cx, reported.filter(|id| *id != cx.id && !peers.is_gone(*id)));
-        if owner.is_some_and(|owner| self.is_sufficient(owner, range, &replicas)) {
-            return false;
-        }
-        // A restarted replica is no member until it has joined again. Without it, one disk would have the range.
-        if cx.config.partition == Partition::Consistency
-            && replicas.len() < cx.config.replicas().min(2)
-            && parts.iter().any(|part| all.has_restarted(part, cx.id))
-            && cx.now.since(*self.alone.get_or_insert(cx.now)) < REJOIN_TIMEOUT
+        let members = self.choose(cx, reported.filter(|id| *id != cx.id && !peers.is_gone(*id)));
+        let parts = all.parts(range);
+        let replicas = if may_force { members.clone() } else { keep(cx, &all, &parts, &members) };
+        let has_reported = |id| all.contains(id);
+        let ends_recovery = is_recovering && range == wanted;
+        if !ends_recovery
+            && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, has_reported))
         {
             return false;
         }
+
         let mut voters = Reports(all.0.clone());
         voters.0.retain(|(id, report)| {
             let is_replica =
                 parts.iter().flat_map(|part| &part.groups).any(|group| group.contains(*id));
-            (is_replica || report.head > 0 || replicas.contains(id))
-                && !self.avoided.contains_key(id)
+            members.contains(id)
+                || (is_replica || report.head > 0 || replicas.contains(id))
+                    && !self.avoided.contains_key(id)
         });
-        let voters = if voters.obtainable(range) == Some(range) { voters } else { all };
+        let suffice = voters.obtainable(range, Trust::Runs) == Some(range)
+            && has_majority(&voters, &replicas);
+        let voters = if suffice { &voters } else { &all };
         let voters: Vec<NodeId> = voters.0.iter().map(|(id, _)| *id).collect();
-        if is_forced {
+        if trust.is_none() {
             tracing::warn!("taking over a range without a majority of its replicas");
             cx.counts.forced += 1;
         }
-        claim.proceed(range, &replicas, &voters, is_forced);
+        let is_served = |part| {
+            all.has_owners(part) && (owner.is_some() || self.owner_of(part.range.from).is_some())
+        };
+        let is_urgent = !parts.iter().all(is_served);
+        let absent = |id| {
+            let groups = parts.iter().flat_map(|part| &part.groups).filter(|it| it.contains(id));
+            groups.max_by_key(|it| it.epoch)?.replicas.iter().find(|it| it.0.id == id).cloned()
+        };
+        let replicas = replicas.iter().filter_map(|id| claim.replica(*id).or_else(|| absent(*id)));
+        let replicas = replicas.collect();
+        claim.proceed(range, replicas, &voters, Terms { members, trust, is_urgent, ends_recovery });
         true
+    }
+
+    /// How much of a range this node may claim, and with which quorums.
+    fn reach(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        all: &Reports<'_>,
+        wanted: Range,
+        has_lease: bool,
+        may_force: bool,
+    ) -> Option<(Range, Option<Trust>)> {
+        // An old disk can be from the time when this node was alone.
+        let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
+        let obtainable = |trust| {
+            all.obtainable(wanted, trust).filter(|_| !may_be_outdated).map(|it| (it, Some(trust)))
+        };
+        let is_whole = |it: &(Range, _)| it.0 == wanted;
+        let certain = obtainable(Trust::Runs);
+        self.blocked = certain.filter(is_whole).is_none().then_some(self.blocked.unwrap_or(0));
+        let Some(ticks) = self.blocked else { return certain };
+        let parts = all.parts(wanted);
+        let mut replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
+        // The less this node knows, the longer it waits.
+        let is_slow = replicas.any(|id| !all.contains(id) && peers.reach(id) != Reach::Dead);
+        let force_after = if is_slow {
+            SLOW_REPLICA
+        } else if !has_lease && parts.iter().any(|part| part.groups.is_empty()) {
+            // The predecessors may still be joining themselves.
+            40
+        } else if all.0.len() == 1 {
+            // This node may be the one that is cut off.
+            16
+        } else {
+            4
+        };
+        if may_force && ticks >= force_after {
+            obtainable(Trust::Disks).filter(is_whole).or(Some((wanted, None)))
+        } else if ticks >= if is_slow { SLOW_REPLICA } else { DEAD_REPLICA } {
+            obtainable(Trust::Disks)
+        } else {
+            certain
+        }
     }
 
     /// This node, and the nearest candidates before it: they inherit the range if it fails.
@@ -174,33 +259,60 @@ impl Planner {
         replicas
     }
 
-    fn is_sufficient(&self, owner: &Owner, range: Range, replicas: &[NodeId]) -> bool {
+    /// `answers`: whether a replica that is behind can be filled.
+    fn is_sufficient(
+        &self,
+        owner: &Owner,
+        range: Range,
+        replicas: &[NodeId],
+        answers: impl Fn(NodeId) -> bool,
+    ) -> bool {
         !owner.is_outdated
             && !range.exceeds(owner.lease.range)
-            && owner.group.ids().eq(replicas.iter().copied())
+            && owner.group.replicas.len() == replicas.len()
+            && replicas.iter().all(|id| owner.group.contains(*id))
+            && !owner.behind().any(|id| answers(id) && !self.avoided.contains_key(&id))
     }
 }
 
-/// For how many ticks a node waits for a quorum. The less it knows, the longer.
-fn force_after(peers: &Peers, reports: &Reports<'_>, range: Range, has_lease: bool) -> u32 {
-    let parts = reports.parts(range);
-    let mut replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|group| group.ids());
-    if replicas.any(|id| !reports.contains(id) && peers.reach(id) != Reach::Dead) {
-        // A replica is slow, but not dead.
-        120
-    } else if !has_lease && parts.iter().any(|part| part.groups.is_empty()) {
-        // The predecessors may still be joining themselves.
-        40
-    } else if reports.0.len() == 1 {
-        // This node may be the one that is cut off.
-        16
-    } else {
-        4
+/// With consistency, a replica stays in its group until it leaves, or a member replaces it.
+fn keep(cx: &Cx<'_>, all: &Reports<'_>, parts: &[Part<'_>], members: &[NodeId]) -> Vec<NodeId> {
+    let mut former: Vec<_> =
+        parts.iter().flat_map(|part| &part.groups).flat_map(|group| group.ids()).collect();
+    former.sort_by_cached_key(|id| (!all.contains(*id), distance(*id, cx.id)));
+    let mut replicas = members.to_vec();
+    let stays = |id: &NodeId| all.get(*id).is_none_or(|report| !report.has_left);
+    fill(cx, &mut replicas, former.iter().copied().filter(stays));
+    // A leaving replica cannot go while the others need it for a majority.
+    if !has_majority(all, &replicas) {
+        replicas = members.to_vec();
+        fill(cx, &mut replicas, former.into_iter());
+    }
+    // The groups of several parts can have more absent replicas than any one of them.
+    while !has_majority(all, &replicas) && replicas.pop().is_some() {}
+    replicas
+}
+
+fn fill(cx: &Cx<'_>, replicas: &mut Vec<NodeId>, others: impl Iterator<Item = NodeId>) {
+    for id in others {
+        if replicas.len() < cx.config.replicas() && !replicas.contains(&id) {
+            replicas.push(id);
+        }
     }
 }
 
-const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
+fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
+    replicas.iter().filter(|id| reports.contains(**id)).count() > replicas.len() / 2
+}
+
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
+const LATE_FOR: Duration = Duration::from_secs(5);
+/// Ticks without a quorum after which disks are trusted, if the missing replicas are unreachable.
+const DEAD_REPLICA: u32 = 8;
+/// The same if one is not known to be.
+const SLOW_REPLICA: u32 = 120;
+/// Ticks after which a replica is replaced that lacks a write, although it answers pings.
+const LAGGING: u32 = 24;
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
 /// Peers that are asked when the nearest ones yield no quorum.

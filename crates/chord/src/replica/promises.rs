@@ -5,6 +5,7 @@
 
 use rs2p_base::NodeId;
 
+use super::incarnation::Incarnation;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, ZERO, distance, wire_struct};
 
@@ -12,8 +13,8 @@ use crate::space::{Contact, Range, ZERO, distance, wire_struct};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(super) epoch: u64,
-    /// Each with its incarnation, the owner first.
-    pub(super) replicas: Vec<(Contact, u64)>,
+    /// The owner first.
+    pub(super) replicas: Vec<(Contact, Incarnation)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,8 @@ pub(crate) struct Promise {
 pub(super) struct Promises {
     segments: Vec<(NodeId, Segment)>,
     has_changed: bool,
+    /// The highest epoch of which this node has forgotten a promise or a group.
+    pub(super) forgotten: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -177,6 +180,7 @@ impl Promises {
 
     /// Forgets a committed group, so that this node no longer counts in its quorum.
     pub(super) fn forget(&mut self, range: Range, epoch: u64) {
+        self.forgotten = self.forgotten.max(epoch);
         self.update(range, |it| drop(it.promise.committed.take_if(|group| group.epoch == epoch)));
     }
 
@@ -192,7 +196,8 @@ impl Promises {
                     .is_some_and(|it| it.epoch == promise.epoch && !it.contains(me));
                 (is_of_others, distance(me, range.from).min(distance(range.to, me)))
             };
-            let Some((range, _)) = known.max_by_key(dispensability) else { return };
+            let Some((range, segment)) = known.max_by_key(dispensability) else { return };
+            self.forgotten = self.forgotten.max(segment.promise.epoch);
             self.update(range, |segment| *segment = Segment::default());
         }
     }
@@ -234,7 +239,7 @@ impl Promises {
 
 impl Default for Promises {
     fn default() -> Self {
-        Self { segments: vec![(ZERO, Segment::default())], has_changed: false }
+        Self { segments: vec![(ZERO, Segment::default())], has_changed: false, forgotten: 0 }
     }
 }
 
@@ -278,5 +283,6 @@ mod tests {
             assert!(promises.segments.len() <= Promises::MAX_SEGMENTS);
         }
         assert_eq!([0, 100, 900].map(|it| promises.at(point(it)).epoch), [1, 1, 0]);
+        assert_eq!(promises.forgotten, 1);
     }
 }

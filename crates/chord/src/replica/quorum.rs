@@ -4,17 +4,28 @@
 //! after that (Gilbert, Lynch and Shvartsman, "RAMBO", 2010). Each group that has accepted writes
 //! was proposed to a quorum of the groups before it, so none is overlooked.
 //!
-//! A quorum is a majority of replicas that have not restarted. A node cannot know whether its disk
-//! is an old copy, so restarted replicas only count if *all* replicas of the group report.
+//! A quorum is a majority of replicas that still have the disks with which they joined the group, or
+//! else all of its replicas.
 
 use rs2p_base::NodeId;
 
+use super::incarnation::Incarnation;
 use super::message::Report;
 use super::promises::{Group, Promise};
 use crate::space::{Contact, Range, distance};
 
 /// The reports that have arrived, by sender.
 pub(super) struct Reports<'a>(pub(super) Vec<(NodeId, &'a Report)>);
+
+/// Which replicas count towards a majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trust {
+    /// Those that have not restarted since they joined the group.
+    Runs,
+    /// Also those that have restarted with the same disk. That can be an old copy which was not
+    /// declared, so a claimant prefers to hear the other replicas.
+    Disks,
+}
 
 /// A part of a range in which all points have the same groups.
 #[derive(Debug)]
@@ -51,53 +62,56 @@ impl<'a> Reports<'a> {
     }
 
     /// The beginning of a range for which there are quorums.
-    pub(super) fn obtainable(&self, range: Range) -> Option<Range> {
-        let blocked = self.parts(range).into_iter().find(|part| !self.has_quorums(part));
+    pub(super) fn obtainable(&self, range: Range, trust: Trust) -> Option<Range> {
+        let blocked = self.parts(range).into_iter().find(|part| !self.has_quorums(part, trust));
         blocked.map_or(Some(range), |part| range.before(part.range.from))
     }
 
     /// Whether every owner that may have a lease for a part has reported.
     pub(super) fn has_owners(&self, part: &Part<'_>) -> bool {
-        part.all(|group| group.replicas.first().is_some_and(|owner| self.is_intact(owner)))
+        part.all(|group| {
+            group.replicas.first().is_some_and(|it| self.of(it, Trust::Runs).is_some())
+        })
     }
 
     /// Whether a replica has reported that should have the records of a part.
     pub(super) fn has_survivors(&self, part: &Part<'_>) -> bool {
-        part.all(|group| group.replicas.iter().any(|it| self.is_intact(it)))
-    }
-
-    /// Whether another node than `me` has reported that was a replica of a part before it restarted.
-    pub(super) fn has_restarted(&self, part: &Part<'_>, me: NodeId) -> bool {
-        let mut replicas = part.groups.iter().flat_map(|group| &group.replicas);
-        replicas.any(|it| it.0.id != me && self.contains(it.0.id) && !self.is_intact(it))
+        part.all(|group| {
+            group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs)).any(|it| !it.is_partial)
+        })
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {
-        self.0.iter().any(|(sender, _)| *sender == id)
+        self.get(id).is_some()
     }
 
-    fn has_quorums(&self, part: &Part<'_>) -> bool {
+    pub(super) fn get(&self, id: NodeId) -> Option<&'a Report> {
+        self.0.iter().find(|(sender, _)| *sender == id).map(|(_, report)| *report)
+    }
+
+    fn has_quorums(&self, part: &Part<'_>, trust: Trust) -> bool {
         let promises = self.promises_at(part.range.from);
         part.all(|group| {
-            // All replicas have saved a group before it is committed. One that lacks it has forgotten
-            // it, and perhaps the groups after it as well.
             let is_committed = promises.clone().any(|(_, it)| it.committed.as_ref() == Some(group));
             let has_group = |promise: &Promise| promise.groups().any(|it| it.epoch >= group.epoch);
             let remembers =
                 |id| !is_committed || promises.clone().any(|(of, it)| of == id && has_group(it));
-            let intact =
-                group.replicas.iter().filter(|it| self.is_intact(it) && remembers(it.0.id));
-            // A replica that still has a promise, but not the group, has learnt that it is orphaned.
-            let has_dropped = |replica: &(Contact, u64)| {
-                let id = replica.0.id;
-                self.is_intact(replica)
-                    && !remembers(id)
-                    && promises.clone().any(|(of, _)| of == id)
-            };
-            intact.count() >= group.majority()
+            // A replica that lacks the group was absent when it was proposed. But if it has forgotten
+            // the group, it may have forgotten the later ones as well.
+            let (mut count, mut is_orphaned) = (0, false);
+            for replica in &group.replicas {
+                let (id, Some(report)) = (replica.0.id, self.of(replica, trust)) else { continue };
+                if remembers(id) || report.forgotten < group.epoch {
+                    count += 1;
+                } else {
+                    // It keeps its promise when it learns that the group is orphaned.
+                    is_orphaned |= promises.clone().any(|(of, _)| of == id);
+                }
+            }
+            count >= group.majority()
                 || group.ids().all(|id| self.contains(id))
                     && group.ids().any(remembers)
-                    && !group.replicas.iter().any(has_dropped)
+                    && !is_orphaned
         })
     }
 
@@ -107,8 +121,12 @@ impl<'a> Reports<'a> {
         })
     }
 
-    fn is_intact(&self, (contact, incarnation): &(Contact, u64)) -> bool {
-        self.0.iter().any(|(id, report)| *id == contact.id && report.incarnation == *incarnation)
+    /// The report of a replica, if it counts.
+    fn of(&self, (contact, joined): &(Contact, Incarnation), trust: Trust) -> Option<&'a Report> {
+        self.get(contact.id).filter(|report| match trust {
+            Trust::Runs => report.incarnation == *joined,
+            Trust::Disks => report.incarnation.disk() == joined.disk(),
+        })
     }
 
     fn groups_at(&self, point: NodeId) -> Vec<&'a Group> {
@@ -139,63 +157,95 @@ mod tests {
     }
 
     fn group(epoch: u64, nodes: [u64; 3]) -> Group {
-        let replica = |node| (Contact { id: id(node), address: "[::1]:1".parse().unwrap() }, 0);
-        Group { epoch, replicas: nodes.map(replica).into() }
+        let contact = |node| Contact { id: id(node), address: "[::1]:1".parse().unwrap() };
+        Group { epoch, replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into() }
     }
 
-    /// What can be obtained of 10..30, if these nodes report on 10..20. Each is intact (0), has
-    /// restarted (1), has forgotten the range (2), or only its group (3).
-    fn obtainable(proposed: &[Group], nodes: &[(u64, u64)]) -> Option<NodeId> {
+    /// What has happened to a node since it joined the group of the nodes 1, 2 and 3.
+    #[derive(Clone, Copy)]
+    enum Fate {
+        Intact,
+        Restarted,
+        NewDisk,
+        /// It has never received the group.
+        Absent,
+        Forgot,
+        /// It has forgotten the group, but not its promise.
+        Orphaned,
+    }
+    use Fate::{Absent, Forgot, Intact, NewDisk, Orphaned, Restarted};
+
+    /// Whether 10..20 is obtainable if only runs are trusted, and if disks are.
+    fn obtainable(proposed: &[Group], nodes: &[(u64, Fate)]) -> [bool; 2] {
+        let range = Range { from: id(10), to: id(20) };
         let promise =
             Promise { epoch: 9, committed: Some(group(5, [1, 2, 3])), proposed: proposed.into() };
-        let promises = vec![(Range { from: id(10), to: id(20) }, promise)];
-        let report = |incarnation| Report {
-            incarnation,
+        let report = |fate| Report {
+            incarnation: Incarnation::new(
+                matches!(fate, NewDisk).into(),
+                matches!(fate, Restarted).into(),
+            ),
             head: 0,
             occupant: None,
-            promises: promises.clone(),
+            promises: match fate {
+                Absent | Forgot => Vec::new(),
+                Orphaned => vec![(range, Promise { epoch: 9, ..Promise::default() })],
+                _ => vec![(range, promise.clone())],
+            },
+            forgotten: if matches!(fate, Forgot | Orphaned) { 5 } else { 4 },
+            is_partial: false,
+            has_left: false,
         };
-        let dropped = vec![(promises[0].0, Promise { epoch: 9, ..Promise::default() })];
-        let reports = [
-            report(0),
-            report(1),
-            Report { promises: Vec::new(), ..report(0) },
-            Report { promises: dropped, ..report(0) },
-        ];
-        let reports = Reports(
-            nodes.iter().map(|(node, life)| (id(*node), &reports[*life as usize])).collect(),
-        );
-        reports.obtainable(Range { from: id(10), to: id(30) }).map(|range| range.to)
+        let reports: Vec<_> = nodes.iter().map(|(node, fate)| (id(*node), report(*fate))).collect();
+        let reports = Reports(reports.iter().map(|(id, report)| (*id, report)).collect());
+        [Trust::Runs, Trust::Disks].map(|trust| {
+            let obtainable = reports.obtainable(Range { to: id(30), ..range }, trust);
+            assert!(obtainable.is_none_or(|it| it == range), "no report knows the rest");
+            obtainable.is_some()
+        })
     }
 
     #[test]
     fn a_majority_yields_the_part_that_it_knows() {
-        assert_eq!(obtainable(&[], &[(1, 0), (3, 0)]), Some(id(20)));
-        assert_eq!(obtainable(&[], &[(1, 0), (4, 0), (5, 0)]), None);
+        assert_eq!(obtainable(&[], &[(1, Intact), (3, Intact)]), [true; 2]);
+        assert_eq!(obtainable(&[], &[(1, Intact), (4, Intact), (5, Intact)]), [false; 2]);
     }
 
     #[test]
-    fn replicas_that_have_forgotten_the_group_do_not_count() {
-        assert_eq!(obtainable(&[], &[(1, 0), (2, 2)]), None);
-        assert_eq!(obtainable(&[], &[(1, 2), (2, 2), (3, 2), (4, 0)]), None);
+    fn a_replica_without_the_group_counts_unless_it_may_have_forgotten_it() {
+        assert_eq!(obtainable(&[], &[(1, Intact), (2, Absent)]), [true; 2]);
+        assert_eq!(obtainable(&[], &[(1, Intact), (2, Forgot)]), [false; 2]);
+        let forgetful = [(1, Forgot), (2, Forgot), (3, Forgot), (4, Intact)];
+        assert_eq!(obtainable(&[], &forgetful), [false; 2]);
     }
 
     #[test]
     fn an_old_disk_does_not_revive_an_orphaned_group() {
-        assert_eq!(obtainable(&[], &[(1, 3), (2, 3), (3, 1)]), None);
+        for fate in [Restarted, NewDisk] {
+            assert_eq!(obtainable(&[], &[(1, Orphaned), (2, Orphaned), (3, fate)]), [false; 2]);
+        }
     }
 
     #[test]
-    fn restarted_replicas_count_only_if_all_report() {
-        assert_eq!(obtainable(&[], &[(1, 0), (2, 1)]), None);
-        assert_eq!(obtainable(&[], &[(1, 1), (2, 1), (3, 1)]), Some(id(20)));
+    fn restarted_replicas_count_if_disks_are_trusted_or_all_report() {
+        assert_eq!(obtainable(&[], &[(1, Intact), (2, Restarted)]), [false, true]);
+        assert_eq!(obtainable(&[], &[(1, Restarted), (2, Restarted)]), [false, true]);
+        assert_eq!(obtainable(&[], &[(1, Restarted), (2, Restarted), (3, Restarted)]), [true; 2]);
+    }
+
+    #[test]
+    fn replicas_with_other_disks_count_only_if_all_report() {
+        assert_eq!(obtainable(&[], &[(1, Intact), (2, NewDisk)]), [false; 2]);
+        assert_eq!(obtainable(&[], &[(1, NewDisk), (2, NewDisk), (3, NewDisk)]), [true; 2]);
     }
 
     #[test]
     fn a_later_proposal_needs_its_own_quorum_and_an_earlier_one_does_not() {
-        assert_eq!(obtainable(&[group(6, [3, 4, 5])], &[(1, 0), (3, 0)]), None);
-        assert_eq!(obtainable(&[group(6, [3, 4, 5])], &[(4, 0), (3, 0)]), None);
-        assert_eq!(obtainable(&[group(6, [3, 4, 5])], &[(1, 0), (3, 0), (4, 0)]), Some(id(20)));
-        assert_eq!(obtainable(&[group(4, [3, 4, 5])], &[(1, 0), (3, 0)]), Some(id(20)));
+        let with = |epoch, nodes: &[u64]| {
+            let nodes: Vec<_> = nodes.iter().map(|node| (*node, Intact)).collect();
+            obtainable(&[group(epoch, [3, 4, 5])], &nodes)
+        };
+        assert_eq!([with(6, &[1, 3]), with(6, &[4, 3])], [[false; 2]; 2]);
+        assert_eq!([with(6, &[1, 3, 4]), with(4, &[1, 3])], [[true; 2]; 2]);
     }
 }

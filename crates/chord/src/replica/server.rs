@@ -78,6 +78,18 @@ impl Server {
         self.owner = Some(owner);
     }
 
+    /// All changes of the store within the lease are in rounds before this one.
+    pub(super) fn next_round(&self) -> Option<u64> {
+        self.owner().map(|owner| if self.owed.is_empty() { owner.end() } else { u64::MAX })
+    }
+
+    /// These replicas lack the records with which the lease has begun.
+    pub(super) fn leave_behind(&mut self, replicas: impl Iterator<Item = NodeId>) {
+        if let Some(owner) = &mut self.owner {
+            replicas.for_each(|id| owner.leave_behind(id));
+        }
+    }
+
     /// Ends the lease from the beginning of a range on.
     pub(super) fn hand_over(&mut self, range: Range) {
         let Some(owner) = &mut self.owner else { return };
@@ -361,7 +373,9 @@ impl Server {
         };
         let before = owner.lease.range;
         if owner.on_ack(cx, &mut self.answers, from, number, ack) {
-            return owner.is_outdated || owner.lease.range != before;
+            return owner.is_outdated
+                || owner.lease.range != before
+                || owner.behind().any(|id| id == from);
         }
         self.hand_over(Range::WHOLE);
         true

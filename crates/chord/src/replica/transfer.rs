@@ -2,12 +2,14 @@
 //!
 //! The receiver asks for one page of the sender's changes, and then for the records that it lacks.
 //! The sender keeps no state. A transfer continues where it has stopped, so most records move while
-//! the range is in service, and only the last changes while it is not.
+//! the range is in service, and only the last changes while it is not. It skips what the receiver's
+//! [checkpoints](Checkpoint) cover.
 
 use std::collections::BTreeMap;
 
 use rs2p_base::NodeId;
 
+use super::copies::{Checkpoint, Copies};
 use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
 use crate::space::{Range, Rank, Slot};
@@ -28,6 +30,7 @@ struct Transfer {
     /// Whether the sender had no later ones then.
     is_last: bool,
     missing: Vec<Slot>,
+    checkpoints: Vec<Checkpoint>,
     /// The number of the unanswered request, and its age in ticks.
     request: Option<(u64, u32)>,
     /// Ticks since it was last needed.
@@ -50,6 +53,7 @@ impl Transfers {
         &mut self,
         cx: &Cx<'_>,
         out: &mut Outbox,
+        copies: &Copies,
         from: NodeId,
         range: Range,
         head: u64,
@@ -62,6 +66,7 @@ impl Transfers {
             cursor: 0,
             is_last: false,
             missing: Vec::new(),
+            checkpoints: Vec::new(),
             request: None,
             idle: 0,
             has_progressed: false,
@@ -76,7 +81,8 @@ impl Transfers {
         if !is_done && transfer.request.is_none() {
             self.count += 1;
             let number = (cx.incarnation >> 16) + self.count;
-            transfer.request = Some((number, 0));
+            (transfer.request, transfer.checkpoints) =
+                (Some((number, 0)), copies.checkpoints(range));
             out.push_back((from, transfer.request(number)));
         }
         is_done
@@ -140,9 +146,17 @@ impl Transfers {
     }
 
     /// Repeats requests, and forgets idle transfers other than those of a `claimant`.
-    pub(super) fn on_tick(&mut self, out: &mut Outbox, claimant: Option<NodeId>) {
+    pub(super) fn on_tick(
+        &mut self,
+        out: &mut Outbox,
+        claimant: Option<NodeId>,
+        is_moving: impl Fn(NodeId) -> bool,
+    ) {
         self.transfers.retain(|(from, _), transfer| {
-            if let Some((number, ticks)) = transfer.request {
+            if transfer.request.is_some() && is_moving(*from) {
+                // The reply is on its way, or behind another large message.
+                transfer.has_progressed = true;
+            } else if let Some((number, ticks)) = transfer.request {
                 transfer.request = Some((number, ticks + 1));
                 // A page can take long, and each repetition is answered in full.
                 // But the range may be out of service until the last few records arrive.
@@ -167,7 +181,8 @@ impl Transfers {
 impl Transfer {
     fn request(&self, number: u64) -> ReplicaMessage {
         if self.missing.is_empty() {
-            ReplicaMessage::ListChanges { number, range: self.range, since: self.cursor }
+            let (range, checkpoints) = (self.range, self.checkpoints.clone());
+            ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints }
         } else {
             ReplicaMessage::FetchRecords { number, slots: self.missing.clone() }
         }

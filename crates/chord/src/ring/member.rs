@@ -127,6 +127,7 @@ impl Member {
             }
             RingMessage::Pong { is_member } => peers.on_role(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
+            RingMessage::Silent { id } => peers.on_silent(cx, id),
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),
             RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),

@@ -24,6 +24,10 @@ pub(crate) enum RingMessage {
     Large,
     /// Large messages of the receiver are arriving.
     Receiving,
+    /// A neighbour of the receiver does not answer the sender's pings.
+    Silent {
+        id: NodeId,
+    },
     Hello {
         hello: Hello,
         /// Whether the receiver shall answer with its own.
@@ -87,6 +91,7 @@ wire_enum!(RingMessage {
     11 => Place { range, other },
     13 => Large {},
     14 => Receiving {},
+    15 => Silent { id },
 });
 wire_enum!(Role {
     0 => Client {},

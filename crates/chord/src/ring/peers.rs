@@ -348,6 +348,22 @@ impl Peers {
         }
     }
 
+    /// Another node waits for a peer. A takeover needs the suspicion of all neighbours, so they count
+    /// together, and not one after the other.
+    pub(super) fn on_silent(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        let is_quiet = cx.now.since(last_heard(cx, id)) >= TICK * PING_AFTER;
+        let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet) else { return };
+        if peer.owes < Some(WARN_AFTER) {
+            peer.owes = Some(WARN_AFTER);
+            cx.send(id, RING, &RingMessage::Ping);
+            cx.wake(Timer::Peers, TICK);
+        } else if peer.owes == Some(SUSPECT_AFTER - 1) {
+            // The requests of the other node follow, and must not be forwarded to the silent one.
+            let is_suspect = self.check(cx, id);
+            self.has_changed |= is_suspect;
+        }
+    }
+
     pub(super) fn on_large(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.flow.on_announced(cx.now);
@@ -408,6 +424,12 @@ impl Peers {
         if ticks == SUSPECT_AFTER {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
+        }
+        if [WARN_AFTER, SUSPECT_AFTER].contains(&ticks) && peer.is_member == Some(true) {
+            let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());
+            let mut neighbours: Vec<_> = before.collect();
+            neighbours.extend(self.member_after(id).filter(|it| !neighbours.contains(it)));
+            neighbours.into_iter().for_each(|to| cx.send(to, RING, &RingMessage::Silent { id }));
         }
         ticks == SUSPECT_AFTER
     }
@@ -488,6 +510,7 @@ fn last_heard(cx: &Cx<'_>, id: NodeId) -> Time {
 const TICK: Duration = Duration::from_millis(250);
 /// In ticks.
 const PING_AFTER: u32 = 2;
+const WARN_AFTER: u32 = 3;
 const SUSPECT_AFTER: u32 = 6;
 const SLOW_DIAL: u32 = 8;
 /// The dial of a link that closes sooner has failed.

@@ -20,10 +20,12 @@ use crate::space::{Record, Slot, UNLIMITED, Wire};
 
 /// The name of the entry with the replica groups.
 pub(crate) const GROUPS: &[u8] = b"groups";
+/// The name of the entry that identifies the disk.
+pub(crate) const DISK: &[u8] = b"disk";
 /// The name of the entry with the settings of the ring, and the addresses of the neighbours.
 pub(crate) const RING: &[u8] = b"ring";
 /// The names for [`Store::set_state`](super::Store::set_state).
-const STATES: &[&[u8]] = &[RING, GROUPS];
+const STATES: &[&[u8]] = &[RING, GROUPS, DISK];
 /// The first byte of the names of large values.
 pub(crate) const VALUES: u8 = 0x10;
 const ROWS: u8 = 0x11;

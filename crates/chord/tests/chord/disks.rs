@@ -42,7 +42,7 @@ fn a_corrupt_entry_is_reported_and_nothing_is_restored() {
     let (mut net, members) = ring(1, 1, &ChordConfig::default());
     net.set(members[0], "key", 1).unwrap();
     let entries = net.snapshot(members[0]).records().unwrap();
-    assert_eq!(entries.len(), 6, "five slots, and the groups");
+    assert_eq!(entries.len(), 8, "five slots, the ring, the groups, and the disk");
     for index in 0..entries.len() {
         let (mut damaged, mut chord) = (entries.clone(), Chord::new(ChordConfig::default()));
         *damaged[index].1.last_mut().unwrap() ^= 1;

@@ -278,15 +278,28 @@ impl Step {
                 let promise = list![self.range(), list![epoch, group.clone(), list![group]]];
                 let promises = if self.is_set(1) { list![promise] } else { list![] };
                 let occupant = if self.extra > 224 { contact(self.key) } else { NIL };
-                list![kind, number, list![1, head, occupant, promises]]
+                let (is_partial, has_left) = (self.is_set(2), self.is_set(3));
+                list![
+                    kind,
+                    number,
+                    list![1, head, occupant, promises, self.key, is_partial, has_left]
+                ]
             }
             2 => list![2, number, end, epoch],
+            4 if self.is_set(2) => list![4, number, end, NIL, group],
             4 => list![4, number, end, head, group],
+            5 if self.is_set(2) => list![14, number, u64::MAX, self.extra],
             5 => list![5, number, self.is_set(0)],
             6 => list![6, end, epoch],
             7 => list![7, number, end, epoch, list![records, list![list![self.slot(), version]]]],
             8 => list![8, number, epoch, list![self.key % 3, end, self.is_set(0), self.is_set(1)]],
-            9 => list![9, number, self.range(), self.extra % 8],
+            9 => list![
+                9,
+                number,
+                self.range(),
+                self.extra % 8,
+                list![list![self.range(), epoch, self.key]]
+            ],
             10 => {
                 list![10, number, list![list![self.slot(), list![NIL, version, 0]]], self.key, true]
             }

@@ -139,7 +139,8 @@ fn replies_that_wait_for_the_disk_are_limited() {
     bench.stores(owner, true);
     bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
     let batch = list![list![list![home("key"), record("key", 9, 1, NIL)]], list![]];
-    for number in 0..16_384 + 5 {
+    // The handover waits as well.
+    for number in 1..16_384 + 5 {
         bench.send(owner, REPLICA, list![7, number, binary(id(100)), 9, batch.clone()]);
     }
     assert_eq!(bench.counts().dropped, 5);

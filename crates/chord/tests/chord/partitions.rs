@@ -74,7 +74,7 @@ fn with_consistency_only_the_side_with_most_replicas_serves_a_key() {
 }
 
 #[test]
-fn with_consistency_a_restarted_replica_does_not_complete_a_majority() {
+fn with_consistency_a_replica_whose_disk_may_be_old_does_not_complete_a_majority() {
     let mut net = Net::settled(3, 1, &consistency());
     let ring = net.ring_from("key");
     net.set(ring[0], "key", "old").unwrap();
@@ -114,16 +114,14 @@ fn a_key_that_was_deleted_while_its_owner_was_cut_off_stays_out_of_listings() {
 }
 
 #[test]
-fn with_consistency_an_owner_waits_for_a_restarted_replica_before_it_continues_alone() {
+fn with_consistency_a_replica_that_restarts_as_a_client_stays_in_its_groups() {
     let mut net = Net::settled(2, 1, &consistency());
     let ring = net.ring_from("key");
     let disk = net.snapshot(ring[1]);
     net.sim.crash(ring[1], Crash::Process);
     net.restart(ring[1], &ChordConfig { joins: false, ..consistency() }, &disk);
-    for (seconds, is_alone) in [(20, false), (30, true)] {
-        net.run_for(seconds * SECOND);
-        assert_eq!(net.chord(ring[0]).status().replicas.len() == 1, is_alone);
-    }
+    net.run_for(60 * SECOND);
+    assert!(net.write_all(ring[0], 20, 0).iter().all(|it| it.replicas == 2));
 }
 
 #[test]

@@ -120,6 +120,7 @@ fn every_message_on_the_page_is_one_that_a_node_sends_and_none_is_left_out() {
             .chain([(0x2e, 10), (0x2e, 11), (0x2f, 23)])
             .chain([(0x2c, 28), (0x2c, 29), (0x2d, 28), (0x2d, 29), (0x2d, 34)])
             .chain([(0x2e, 13), (0x2e, 14), (0x2f, 20), (0x2f, 21)])
+            .chain([(0x2e, 15), (0x2f, 14)])
             .collect()
     );
 }

@@ -12,7 +12,7 @@ use rs2p_wire::{Message, SubFlag, Value};
 
 pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
-    for (seed, story) in (1..).zip([join, operations, lost_range, late_requests]) {
+    for (seed, story) in (1..).zip([join, operations, lost_range, late_requests, recovery]) {
         let sim = Sim::new(seed, Network::default());
         story(&mut Net { sim, sent: sent.clone(), config: ChordConfig::default() });
     }
@@ -120,6 +120,16 @@ fn lost_range(net: &mut Net) {
     net.sim.run_for(45 * SECOND);
     net.sim.resume(second);
     net.sim.run_for(30 * SECOND);
+}
+
+/// An operator gives up a member that has frozen.
+fn recovery(net: &mut Net) {
+    net.config.partition = rs2p_chord::Partition::Consistency;
+    let [first, _, last] = [0x40, 0x80, 0xc0].map(|first| net.add(id(first), true));
+    net.sim.run_for(20 * SECOND);
+    net.sim.pause(last);
+    net.call(first, Chord::recover).unwrap();
+    net.sim.run_for(5 * SECOND);
 }
 
 struct Net {

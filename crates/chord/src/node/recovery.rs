@@ -1,0 +1,48 @@
+//! The operator's command for a ring that has lost members for good.
+
+use rs2p_mesh::Context;
+
+use super::Chord;
+use crate::config::Partition;
+use crate::error::RecoverError;
+use crate::replica::Recovered;
+use crate::status::Membership;
+
+impl Chord {
+    /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
+    /// continues without them. Call it on one member, while all remaining members run.
+    /// [`recovered`](Self::recovered) has the result when each of them serves its range again.
+    ///
+    /// **This can lose acknowledged writes:** those that only lost members have stored. The lost
+    /// members must never run again with their stores, or they can form a second ring.
+    ///
+    /// # Errors
+    /// The node is a client, or its ring needs no operator.
+    pub fn recover(&mut self, cx: &mut Context<'_, Self>) -> Result<(), RecoverError> {
+        if matches!(self.membership(), Membership::Leeching | Membership::Leaving) {
+            return Err(RecoverError::NotMember);
+        }
+        self.enter(cx, |node, cx| {
+            if cx.config.partition == Partition::Availability {
+                return Err(RecoverError::NotNeeded);
+            }
+            if node.member.ring().is_none() && !node.replica.has_history() {
+                return Err(RecoverError::NotMember);
+            }
+            node.replica.recover(cx);
+            Ok(())
+        })
+    }
+
+    /// The result of the last call of [`recover`](Self::recover), once it is complete.
+    #[must_use]
+    pub fn recovered(&self) -> Option<Recovered> {
+        self.node.replica.recovered()
+    }
+
+    /// The node's file has this mark. If it has changed, the file has been restored from a backup.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_backup(&mut self, backup: u64) {
+        self.node.replica.set_backup(backup);
+    }
+}

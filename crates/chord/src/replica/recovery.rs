@@ -1,0 +1,74 @@
+//! An operator's decision to continue without the members that are unreachable.
+//!
+//! The decision travels once around the ring. Each member claims its range with reachable members
+//! only, without a quorum if there is none, and then passes the decision to its successor.
+
+use std::time::Duration;
+
+use rand::Rng as _;
+use rs2p_base::{NodeId, Time};
+
+use super::message::{Outbox, ReplicaMessage};
+use crate::context::Cx;
+
+/// The result of [`Chord::recover`](crate::Chord::recover).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Recovered {
+    /// The members that remain.
+    pub members: u64,
+    /// Those of them that took a range without a majority of its replicas, so that it can lack writes.
+    pub forced: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Recovery {
+    /// The last recovery that has reached this node.
+    number: Option<u64>,
+    /// While it is this node's turn: the result so far, and when the decision expires.
+    turn: Option<(Recovered, Time)>,
+    /// The last recovery that this node has begun, and its result.
+    own: Option<(u64, Option<Recovered>)>,
+}
+
+impl Recovery {
+    pub(super) fn is_active(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    pub(super) fn result(&self) -> Option<Recovered> {
+        self.own?.1
+    }
+
+    pub(super) fn begin(&mut self, cx: &mut Cx<'_>) {
+        let number = cx.rng.next_u64();
+        self.on_turn(cx.now, number, Recovered::default());
+        self.own = Some((number, None));
+    }
+
+    /// The decision has arrived from the previous member.
+    pub(super) fn on_turn(&mut self, now: Time, number: u64, so_far: Recovered) {
+        if let Some((_, result)) = self.own.as_mut().filter(|(own, _)| *own == number) {
+            result.get_or_insert(so_far);
+        } else if self.number.replace(number) != Some(number) {
+            tracing::warn!("recovery: continuing without the members that are unreachable");
+            self.turn = Some((so_far, now + TIMEOUT));
+        }
+    }
+
+    /// This node has its whole range, which ends at the next member.
+    pub(super) fn on_obtained(&mut self, out: &mut Outbox, next: NodeId, is_forced: bool) {
+        if let Some((number, (so_far, _))) = self.number.zip(self.turn.take()) {
+            let members = so_far.members.saturating_add(1);
+            let forced = so_far.forced.saturating_add(is_forced.into());
+            out.push_back((next, ReplicaMessage::Recover { number, members, forced }));
+        }
+    }
+
+    /// The decision must not apply to a later failure.
+    pub(super) fn expire(&mut self, now: Time) {
+        self.turn.take_if(|(_, deadline)| now >= *deadline);
+    }
+}
+
+const TIMEOUT: Duration = Duration::from_secs(60);

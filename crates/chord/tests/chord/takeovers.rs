@@ -1,0 +1,83 @@
+//! The replicas of a failed owner serve its range at once, and copy it afterwards.
+
+use std::time::Duration;
+
+use rs2p_chord::{ChordConfig, Table};
+use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
+use rs2p_wire::Value;
+
+use crate::majorities::{consistency, ring};
+use crate::network::{Net, SECOND};
+
+fn local() -> Network {
+    Network { latency: Latency::uniform(SECOND / 1_000, SECOND / 200), ..Network::default() }
+}
+
+/// A ring whose links need about four seconds to list the range of "key 0", and more to copy it.
+fn slow_ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+    let network = Network { bandwidth: Some(20_000), ..local() };
+    let (mut net, ring) = ring(nodes, seed, network, config);
+    let range = net.chord(ring[0]).lease().unwrap().range;
+    let keys = (0..1_000_000).map(|it| it.to_string());
+    let keys = keys.filter(|key| range.contains(Table::HOME.position(key.as_bytes()).point()));
+    for keys in keys.take(1_200).collect::<Vec<_>>().chunks(40) {
+        let set = |key| net.call(ring[0], |chord, cx| chord.set(cx, key, &Value::from(1)));
+        for request in keys.iter().map(set).collect::<Vec<_>>() {
+            net.written(ring[0], request.unwrap().unwrap()).unwrap();
+        }
+    }
+    net.run_for(10 * SECOND);
+    (net, ring)
+}
+
+fn time_to_write(net: &mut Net, node: NodeIndex) -> Duration {
+    let begin = net.sim.elapsed();
+    net.set(node, "key 0", 7).unwrap();
+    net.sim.elapsed() - begin
+}
+
+#[test]
+fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
+    for (seed, nodes) in (0..).zip([3, 5]) {
+        let (mut net, ring) = slow_ring(nodes, seed, &consistency());
+        net.sim.crash(ring[0], Crash::Process);
+        let time = time_to_write(&mut net, ring[2]);
+        assert!(time < 2 * SECOND, "seed {seed}: {time:?}");
+        let copies = |net: &Net| net.chord(ring[1]).status().replicas.len();
+        assert!(nodes == 3 || copies(&net) == 2, "the new replica lacks the records");
+        net.run_for(60 * SECOND);
+        assert!(nodes == 3 || copies(&net) == 3, "seed {seed}");
+        assert_eq!(net.holders(Table::HOME, "key 0").len(), 3.min(nodes - 1));
+    }
+}
+
+#[test]
+fn any_member_has_a_reply_within_two_seconds_of_a_freeze() {
+    for (seed, (nodes, client)) in (0..).zip([(3, 1), (3, 2), (5, 1), (5, 3), (5, 4), (8, 5)]) {
+        let (mut net, ring) = ring(nodes, seed, local(), &consistency());
+        net.run_for(SECOND);
+        net.sim.pause(ring[0]);
+        let time = time_to_write(&mut net, ring[client]);
+        assert!(time < 2 * SECOND, "seed {seed}: {time:?}");
+        net.sim.resume(ring[0]);
+        assert_eq!(net.get(ring[0], "key 0"), Ok(Some(7.into())));
+    }
+}
+
+#[test]
+fn a_takeover_finds_the_writes_that_only_one_survivor_has() {
+    for (seed, (nodes, cut_off)) in (0..).zip([(3, 1), (3, 2), (5, 1), (5, 2)].repeat(2)) {
+        let (mut net, ring) = ring(nodes, seed, Network::default(), &consistency());
+        let cut = net.sim.partition_between(&[ring[0]], &[ring[cut_off]]);
+        let request = net.call(ring[0], |chord, cx| chord.set(cx, "key 0", &7.into()));
+        net.written(ring[0], request.unwrap().unwrap()).unwrap();
+        net.sim.crash(ring[0], Crash::Host);
+        net.sim.heal(cut);
+        assert_eq!(net.get(ring[1], "key 0"), Ok(Some(7.into())), "seed {seed}");
+        // The claim has left the write on a majority.
+        net.run_for(SECOND);
+        let holders = net.holders(Table::HOME, "key 0");
+        let has_write = |node| holders.iter().any(|it| it.0 == node && it.1.version.counter == 2);
+        assert!(has_write(ring[1]) && has_write(ring[2]), "seed {seed}");
+    }
+}
