@@ -156,7 +156,8 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    ConvertError, KeyValueStore, Typed, TypedItems, from_packet, to_packet, to_positional_packet,
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{

@@ -82,3 +82,18 @@ async fn a_guard_excludes_until_it_is_dropped_released_or_its_node_stops() {
     third.lost().await;
     assert!(member.try_lock("job", HOUR).await.unwrap().is_none());
 }
+
+#[cfg(feature = "serde")]
+#[tokio::test]
+async fn a_typed_watch_sees_a_value_expire_that_nobody_reads() {
+    let [member, client] = pair().await;
+    let ports = client.typed::<u16>("ports/");
+    ports.set("web", &80).await.unwrap();
+    let mut changes = ports.watch().unwrap();
+    assert_eq!(changes.recv().await.unwrap().unwrap().value, Some(80));
+    let briefly = WriteOptions::new().expire_after(Duration::from_millis(50));
+    member.typed::<u16>("ports/").set_with("web", &8080, briefly).await.unwrap();
+    let deleted = async { while changes.recv().await.unwrap().unwrap().value.is_some() {} };
+    tokio::time::timeout(Duration::from_secs(60), deleted).await.unwrap();
+    assert_eq!(ports.get("web").await.unwrap(), None);
+}

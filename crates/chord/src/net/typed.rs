@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_core::Stream as _;
-use rs2p_mesh::{KeyValueStore, Typed, from_packet, to_packet};
+use rs2p_mesh::{KeyValueStore, LiveStore, Typed, from_packet, to_packet};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -13,6 +13,8 @@ use serde::de::DeserializeOwned;
 use crate::event::Acknowledgement;
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::net::walk::Items;
+use crate::net::watch::Watch;
+use crate::options::WriteOptions;
 
 impl ChordSocket {
     /// A view of the keys that begin with a prefix, in which values have the type `T`. Needs the
@@ -104,5 +106,30 @@ impl KeyValueStore for ChordSocket {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<(Bytes, Value), ChordError>>> {
         Pin::new(items).poll_next(cx)
+    }
+}
+
+impl LiveStore for ChordSocket {
+    type Options = WriteOptions;
+    type Changes = Watch;
+
+    async fn write_value_with(
+        &self,
+        key: &[u8],
+        value: Value,
+        options: WriteOptions,
+    ) -> Result<(), ChordError> {
+        self.set_with(key, value, options).await.map(drop)
+    }
+
+    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, ChordError> {
+        self.watch(prefix)
+    }
+
+    fn poll_change(
+        changes: &mut Watch,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<(Bytes, Option<Value>)>> {
+        Pin::new(changes).poll_next(cx).map(|change| change.map(|it| (it.key, it.value)))
     }
 }

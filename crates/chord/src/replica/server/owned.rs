@@ -82,6 +82,8 @@ impl Owned<'_> {
         record.version =
             Version { epoch: last.epoch.max(self.base.epoch), counter: last.counter + 1 };
         (record.value, record.expiry) = value.unzip();
+        // A tombstone has the time of its deletion.
+        record.expiry.get_or_insert_with(|| Expiry::at(cx.mesh.network_time(cx.now)));
         record.key.clone_from(&self.key);
         // Distinct from the writers that this node is for its user and for legacy peers.
         let id = WriteId { writer: cx.incarnation ^ 2, ..WriteId::default() };
