@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
-use rs2p_chord::{ChordError, ReadError, Refusal};
+use rs2p_chord::{ChordError, LockError, ReadError, Refusal};
 use rs2p_mesh::{MeshError, SendError};
 use rs2p_sync::SyncError;
 
@@ -61,6 +61,11 @@ impl Classify for ChordError {
     fn kind(&self) -> ErrorKind {
         use rs2p_chord::WriteError as Write;
         match self {
+            Self::Lock(LockError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Lock(LockError::Key(_)) => ErrorKind::TooLarge,
+            Self::Lock(LockError::TooManyWaiters | LockError::Refused(Refusal::Full)) => {
+                ErrorKind::Full
+            }
             Self::Write(Write::Absent) => ErrorKind::NotFound,
             Self::Write(Write::Conflict) => ErrorKind::Conflict,
             Self::Write(Write::NotAcknowledged { .. })

@@ -46,16 +46,10 @@ pub(crate) trait Dictionary: Sync {
     async fn keys(&self) -> Done<Vec<Bytes>>;
 
     /// The keys that begin with a prefix, in order.
-    async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>> {
-        let mut keys = self.keys().await?;
-        keys.retain(|key| key.starts_with(prefix));
-        Ok(keys)
-    }
+    async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>>;
 
     /// The number of keys.
-    async fn count(&self) -> Done<usize> {
-        Ok(self.keys().await?.len())
-    }
+    async fn count(&self) -> Done<usize>;
 
     /// All keys and values, in the order of the keys.
     async fn items(&self) -> Done<Vec<Item>>;
@@ -90,9 +84,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     ),
 ];
 
-/// `set` without more arguments than it has everywhere.
-pub(crate) const SET: CommandSpec = on_key("set", "set KEY VALUE", "set a key", (2, Some(2)));
-
 /// A command without arguments.
 pub(crate) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
     CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing).needs_network()
@@ -108,7 +99,7 @@ pub(crate) const fn on_key(
     CommandSpec::new(name, usage, help, arity, Completes::Keys).needs_network()
 }
 
-/// Runs a command of [`COMMANDS`], or [`SET`]; nothing if it is another one.
+/// Runs a command of [`COMMANDS`], or `set` without options; nothing if it is another one.
 pub(crate) async fn run(dictionary: &dyn Dictionary, call: Call<'_>) -> Option<Answer> {
     Some(match call.name {
         "popitem" => popitem(dictionary).await,

@@ -4,20 +4,39 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rs2p_chord::{ChordError, Membership, Unavailable, WriteError};
+use rs2p_chord::{ChordError, Membership, Unavailable, WriteError, WriteOptions};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
 use super::place::{NO_RING, standing};
 use crate::classify::Classify as _;
-use crate::dictionary::{Answer, Dictionary, Item, Replicas, on, on_key, parse_key, read, written};
+use crate::dictionary::{
+    Answer, Dictionary, Item, Replicas, count_of_keys, duration, on, on_key, parse_key, read,
+    written,
+};
 use crate::session::{CommandError, CommandSpec, Completes, ErrorKind, Output, Style};
+use crate::settings::expiry;
 use crate::words;
+
+pub(super) const SET: CommandSpec =
+    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3)));
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))),
+    on_key(
+        "setdefault",
+        "setdefault KEY VALUE",
+        "set a key unless it has a value, and print its value",
+        (2, Some(2)),
+    ),
+    on_key(
+        "clear",
+        "clear PREFIX|--all",
+        "delete the keys that begin with PREFIX, or all keys",
+        (1, Some(1)),
+    ),
     on_key(
         "set_signed",
         "set_signed NAME SEQ VALUE",
@@ -43,6 +62,46 @@ const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
 }
 
 impl ChordNode {
+    /// `set` with an option.
+    pub(super) async fn set_expiring(&self, words: &[String]) -> Answer {
+        let (key, value) = (parse_key(&words[0])?, words::value(&words[1])?);
+        let usage = |text| CommandError::new(ErrorKind::Usage, text);
+        let Some(ttl) = words[2].strip_prefix("--expire=") else {
+            return Err(usage(format!(
+                "`{}` is not an option of `set` in a chord network, whose keys have no leases; a \
+                 VALUE of several words has to be quoted. usage: {}",
+                words[2], SET.usage
+            )));
+        };
+        let ttl = expiry(ttl).map_err(|reason| usage(format!("--expire: {reason}")))?;
+        let options = WriteOptions::new().expire_after(ttl);
+        let ack = self.socket.set_with(&key, value, options).await.map_err(refused)?;
+        Ok(written(on("set", &key), &format!("set for {}", duration(ttl)), Some(ack.replicas)))
+    }
+
+    pub(super) async fn setdefault(&self, words: &[String]) -> Answer {
+        let (key, default) = (parse_key(&words[0])?, words::value(&words[1])?);
+        let value = self.socket.setdefault(&key, default).await.map_err(refused)?;
+        Ok(read(on("setdefault", &key), Some(&value)))
+    }
+
+    pub(super) async fn clear(&self, words: &[String]) -> Answer {
+        let is_all = words[0] == "--all";
+        let prefix = if is_all { Vec::new() } else { parse_key(&words[0])? };
+        // An unset variable of a script must not delete everything.
+        if prefix.is_empty() && !is_all {
+            let text = "the prefix is empty: `clear --all` deletes all keys";
+            return Err(CommandError::new(ErrorKind::Usage, text));
+        }
+        let count = self.socket.clear_prefix(prefix).await.map_err(|error| {
+            let mut error = refused(error);
+            error.text += " (some of the keys may be deleted)";
+            error
+        })?;
+        let text = format!("{} deleted", count_of_keys(count));
+        Ok(Output::reply("clear").field("deleted", count).line([done(&text)]))
+    }
+
     pub(super) async fn compare_and_set(&self, words: &[String]) -> Answer {
         let key = parse_key(&words[0])?;
         let value = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
@@ -135,7 +194,11 @@ impl Dictionary for ChordNode {
     }
 
     async fn keys(&self) -> Result<Vec<Bytes>, CommandError> {
-        let mut keys = self.socket.keys();
+        self.keys_with(b"").await
+    }
+
+    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, CommandError> {
+        let mut keys = self.socket.keys_with(prefix);
         let mut all = Vec::new();
         while let Some(key) = keys.next().await {
             all.push(key.map_err(refused)?);
@@ -143,6 +206,10 @@ impl Dictionary for ChordNode {
         all.sort_unstable();
         all.dedup();
         Ok(all)
+    }
+
+    async fn count(&self) -> Result<usize, CommandError> {
+        self.socket.len().await.map_err(refused)
     }
 
     async fn items(&self) -> Result<Vec<Item>, CommandError> {

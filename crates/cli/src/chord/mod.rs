@@ -102,7 +102,7 @@ impl ChordNode {
 
 /// All commands of such a node.
 pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    let set = std::iter::once(&dictionary::SET);
+    let set = std::iter::once(&commands::SET);
     let own = set.chain(dictionary::COMMANDS).chain(commands::COMMANDS);
     own.chain(crate::transfer::COMMANDS).chain(mesh::COMMANDS).collect()
 }
@@ -156,6 +156,9 @@ impl Layer for ChordNode {
     async fn run(&self, call: Call<'_>) -> Result<Output, CommandError> {
         let words = call.words;
         match call.name {
+            "set" if words.len() > 2 => self.set_expiring(words).await,
+            "setdefault" => self.setdefault(words).await,
+            "clear" => self.clear(words).await,
             "cas" => self.compare_and_set(words).await,
             "set_signed" => self.set_signed(words).await,
             "get_signed" => self.get_signed(words).await,
@@ -170,6 +173,19 @@ impl Layer for ChordNode {
                 None => self.mesh.run(call).await,
             },
         }
+    }
+
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<rs2p_mesh::LockGuard>, CommandError> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(commands::refused)
     }
 
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {

@@ -6,18 +6,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use async_trait::async_trait;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use rs2p_base::Time;
+use rs2p_chord::WriteOptions;
 
 use super::ChordNode;
 use super::commands::refused;
 use crate::session::CommandError;
-use crate::transfer::{DROP_EXPIRY, Flags, Outcome, Page, Record, Transfer};
+use crate::transfer::{Flags, Outcome, Page, Record, Transfer};
 
 #[async_trait]
 impl Transfer for ChordNode {
     async fn page(&self, after: Option<&[u8]>) -> Result<Page, CommandError> {
         let page = self.socket.page(after).await.map_err(refused)?;
-        let records =
-            page.items.into_iter().map(|(key, value)| Record { key, value, expiry: None });
+        let records = page.items.into_iter().map(|(key, value)| {
+            // An export has whole seconds, and a value never ends early.
+            let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));
+            Record { key, value, expiry: seconds.map(Time::from_secs) }
+        });
         Ok(Page { records: records.collect(), next: page.next, total: None })
     }
 
@@ -51,18 +55,13 @@ impl ChordNode {
         flags: Flags,
         now: Time,
     ) -> Result<Outcome, CommandError> {
-        match expiry {
-            Some(expiry) if *expiry <= now => Ok(Outcome::Expired),
-            Some(_) if !flags.drop_expiry => Err(format!(
-                "the record has an expiry, which a chord network cannot keep: {DROP_EXPIRY} stores \
-                 it permanently"
-            )
-            .into()),
-            _ => match self.socket.import(key, value).await.map_err(refused)? {
-                Some(_) => Ok(Outcome::Written),
-                None => Ok(Outcome::Unchanged),
-            },
-        }
+        let options = match *expiry {
+            Some(expiry) if expiry <= now => return Ok(Outcome::Expired),
+            Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
+            _ => WriteOptions::new(),
+        };
+        let written = self.socket.import_with(key, value, options).await.map_err(refused)?;
+        Ok(if written.is_some() { Outcome::Written } else { Outcome::Unchanged })
     }
 }
 

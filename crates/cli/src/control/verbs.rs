@@ -185,7 +185,7 @@ runs, or it ended, 7 another node has the lease of a key.")]
         /// Override the leases of other nodes, also before this node has reached them
         #[arg(long)]
         force: bool,
-        /// Store values permanently that would expire; a chord network has no expiry
+        /// Store values permanently that would expire
         #[arg(long)]
         drop_expiry: bool,
         #[command(flatten)]

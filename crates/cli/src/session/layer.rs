@@ -84,7 +84,10 @@ pub(crate) trait Layer: Send + Sync + 'static {
         wait: Option<Duration>,
     ) -> Result<Option<LockGuard>, CommandError> {
         let _ = (key, lease, wait);
-        let text = format!("a node of `rs2p {}` has no locks: they need `rs2p sync`", self.name());
+        let text = format!(
+            "a node of `rs2p {}` has no locks: they need `rs2p chord` or `rs2p sync`",
+            self.name()
+        );
         Err(CommandError::new(ErrorKind::Unsupported, text))
     }
 

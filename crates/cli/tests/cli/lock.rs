@@ -129,6 +129,18 @@ fn holders_on_all_nodes_get_rising_tokens() {
 }
 
 #[test]
+fn a_chord_ring_grants_a_lock_to_one_command_at_a_time() {
+    let nodes = Node::chord_ring(2);
+    let mut holder = Holder::start(&nodes[0], &[], "echo $RS2P_LOCK_TOKEN; read line");
+    let first: u64 = holder.line().parse().unwrap();
+    assert_eq!([&nodes[0], &nodes[1]].map(try_lock), [Some(7); 2]);
+    let waiter = Holder::start(&nodes[1], &[], "echo $RS2P_LOCK_TOKEN");
+    holder.press_enter();
+    assert!(waiter.line().parse::<u64>().unwrap() > first);
+    assert_eq!(holder.status(), Some(0));
+}
+
+#[test]
 fn a_bounded_wait_for_a_held_lock_ends_with_status_7() {
     let (one, two) = Node::sync_pair();
     let mut holder = Holder::start(&one, &[], "echo held; read line");

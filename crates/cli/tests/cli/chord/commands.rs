@@ -40,6 +40,33 @@ fn del_pop_and_popitem_delete_keys() {
 }
 
 #[test]
+fn setdefault_keeps_a_value_and_clear_needs_a_prefix_or_all() {
+    let mut node = Node::start_chord(&[]);
+    assert_eq!(node.ask("setdefault a/1 first")["value"], "first");
+    assert_eq!(node.ask("setdefault a/1 second")["value"], "first");
+    node.ask("update a/2 x b y");
+    assert_eq!(node.ask("ls a/")["keys"], json!(["a/1", "a/2"]));
+    for line in ["clear", "clear ''"] {
+        assert_eq!(node.ask(line)["kind"], "usage");
+    }
+    assert_eq!(node.ask("clear a/"), json!({ "reply": "clear", "deleted": 2 }));
+    assert_eq!(node.ask("clear --all")["deleted"], 1);
+}
+
+#[test]
+fn a_value_with_an_expiry_disappears() {
+    let mut node = Node::start_chord(&[]);
+    assert_eq!(node.ask("set a b --expire=0s")["kind"], "usage");
+    node.ask("set lasting x --expire=1day");
+    assert_eq!(node.ask("set brief x --expire=1s")["replicas"], 1);
+    let began = std::time::Instant::now();
+    while node.ask("keys")["keys"] != json!(["lasting"]) {
+        assert!(began.elapsed() < crate::node::DEADLINE);
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
+}
+
+#[test]
 fn all_keys_and_values_are_returned_in_the_order_of_the_keys() {
     let mut node = Node::start_chord(&[]);
     assert_eq!(node.ask("keys"), json!({ "reply": "keys", "keys": [] }));

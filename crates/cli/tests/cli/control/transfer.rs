@@ -141,9 +141,9 @@ fn expiry_is_kept_and_never_dropped_silently() {
     assert_eq!(import(&sync, &[], &text), [1, 0, 1]);
     assert_eq!(import(&sync, &[], &text), [0, 1, 1]);
     assert_eq!(records(&succeeds(&sync, &["export"], "")), [&kept]);
-    let mut chord = network.start("chord", &[]);
-    fails(&chord, &["import", "-"], &text, 1, &["line 2", "--drop-expiry", "imported 0 keys"]);
-    assert_eq!(chord.ask("len")["len"], 0);
+    let chord = network.start("chord", &[]);
+    assert_eq!(import(&chord, &[], &text), [1, 0, 1]);
+    assert_eq!(records(&succeeds(&chord, &["export"], "")), [&kept]);
     for mut node in [sync, chord] {
         assert_eq!(import(&node, &["--drop-expiry"], &text), [1, 0, 1]);
         assert_eq!(records(&succeeds(&node, &["export"], "")), [r#"{"key":"session","value":1}"#]);
