@@ -56,6 +56,6 @@ impl Flow {
 }
 
 const MOVING_FOR: Duration = Duration::from_secs(1);
-/// A link reports a part of a message once per second.
-const LONGEST_GAP: Duration = Duration::from_secs(2);
+/// A link reports a part of a message at most once per second, and an encrypted one only 64 KiB at once.
+const LONGEST_GAP: Duration = Duration::from_secs(6);
 const LONGEST_MESSAGE: Duration = Duration::from_secs(120);
