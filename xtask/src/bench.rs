@@ -1,7 +1,8 @@
 //! `cargo xtask bench`: the benchmarks, on one core.
 
 use std::error::Error;
-use std::fs;
+use std::path::Path;
+use std::{env, fs};
 
 use crate::step::Step;
 use crate::workspace::Workspace;
@@ -12,12 +13,16 @@ use crate::workspace::Workspace;
     cargo xtask bench\n  \
     cargo xtask bench wire\n  \
     cargo xtask bench --peers\n  \
-    cargo xtask bench wire -- decode --quick    # words for criterion: a filter, a flag")]
+    cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
+    cargo xtask bench --peers data -- 1 10       # three members with 1 GB, then with 10 GB\n  \
+    cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd or data.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub and with chitchat, in place of the others.
-    #[arg(long, conflicts_with = "name")]
+    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat and etcd, in place of the others.
+    ///
+    /// RS2P_BIN names the program to compare with etcd, in place of a release build.
+    #[arg(long)]
     peers: bool,
     /// Words handed on to the benchmark.
     #[arg(last = true, value_name = "WORDS")]
@@ -27,10 +32,7 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let root = &workspace.root;
     if args.peers {
-        let peers = "--release --manifest-path benches/peers/Cargo.toml --target-dir target/peers";
-        // Not pinned: gossipsub wakes a timer thread for each message, which would interrupt its nodes.
-        let step = Step::new("bench peers", &format!("cargo run {peers} --"));
-        return Ok(args.words.iter().fold(step, Step::arg).run(root)?);
+        return peers(args, root);
     }
     let targets = workspace.benches().into_iter().flat_map(|package| &package.targets);
     let all: Vec<_> = targets.filter(|t| t.kind == "bench").map(|t| t.name.as_str()).collect();
@@ -51,6 +53,37 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
         let line = format!("{pin} cargo bench -p rs2p-benches --bench {name} --");
         let step = Step::new(format!("bench {name}"), &line);
         args.words.iter().fold(step, |step, word| step.arg(word)).run(root)?;
+    }
+    Ok(())
+}
+
+/// Not pinned: gossipsub wakes a timer thread for each message, and etcd has many threads.
+fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
+    let words: Vec<&str> = args.name.iter().chain(&args.words).map(String::as_str).collect();
+    let (libraries, processes) = match words.first().copied() {
+        None => (true, true),
+        Some("broadcasts" | "convergence") => (true, false),
+        Some("etcd" | "data") => (false, true),
+        Some(other) => {
+            let all = "broadcasts, convergence, etcd, data";
+            return Err(format!("no comparison `{other}`; there are: {all}").into());
+        }
+    };
+    let step = |name: &str| {
+        let package =
+            format!("--manifest-path benches/{name}/Cargo.toml --target-dir target/peers");
+        let step = Step::new(format!("bench {name}"), &format!("cargo run --release {package} --"));
+        words.iter().copied().fold(step, Step::arg)
+    };
+    if libraries {
+        step("peers").run(root)?;
+    }
+    if processes && env::var_os("RS2P_BIN").is_some() {
+        step("etcd").run(root)?;
+    } else if processes {
+        Step::new("build", "cargo build --release -p rs2p-cli --target-dir target").run(root)?;
+        let program = root.join("target/release/rs2p");
+        step("etcd").env("RS2P_BIN", program.to_string_lossy()).run(root)?;
     }
     Ok(())
 }

@@ -1,0 +1,144 @@
+//! Compares three `rs2p chord` processes with three etcd processes: `cargo xtask bench --peers -- etcd`.
+//! With `data GB...`, measures the former as their stores grow.
+//!
+//! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
+
+mod etcd;
+mod load;
+mod rs2p;
+mod servers;
+
+use std::error::Error;
+use std::process::ExitCode;
+
+use crate::etcd::Etcd;
+use crate::load::{Cost, Load, Store, Verb};
+use crate::rs2p::Rs2p;
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(run(&words))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(words: &[String]) -> Result<()> {
+    if !cfg!(target_os = "linux") {
+        return Err(
+            "this benchmark needs Linux: it reads the CPU time of processes in /proc".into()
+        );
+    }
+    match words {
+        [] => compare().await,
+        [name] if name == "etcd" => compare().await,
+        [name, sizes @ ..] if name == "data" && !sizes.is_empty() => grow(&bytes(sizes)?).await,
+        _ => Err("use `etcd`, or `data` with sizes in GB, such as `data 1 10`".into()),
+    }
+}
+
+async fn compare() -> Result<()> {
+    let (etcd, rs2p) = (Etcd::start().await?, Rs2p::start().await?);
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for round in 0..ROUNDS {
+        eprintln!("round {} of {ROUNDS}", round + 1);
+        ours.push(run_small(&rs2p, round).await?);
+        theirs.push(run_small(&etcd, round).await?);
+    }
+    println!("\nThree members of rs2p and of {}, with values of {SMALL} B:\n", etcd.version());
+    println!("| what | CPU time | etcd | / etcd | per second | etcd | / etcd |");
+    println!("| --- | ---: | ---: | ---: | ---: | ---: | ---: |");
+    for (index, load) in small_loads(0).iter().enumerate() {
+        let [ours, theirs] = [&ours, &theirs].map(|all| Cost::median(all, index));
+        println!(
+            "| {load} | {:.0} µs | {:.0} µs | {:.2} | {:.0} | {:.0} | {:.2} |",
+            ours.cpu_micros,
+            theirs.cpu_micros,
+            ours.cpu_micros / theirs.cpu_micros,
+            ours.rate,
+            theirs.rate,
+            ours.rate / theirs.rate,
+        );
+    }
+    Ok(())
+}
+
+/// Fills a ring to each size in turn, and measures it there.
+async fn grow(sizes: &[u64]) -> Result<()> {
+    let rs2p = Rs2p::start().await?;
+    println!("\nThree members of rs2p, filled with values of {LARGE} B:\n");
+    println!("| data | what | CPU time | per second | peak memory | disk |");
+    println!("| ---: | --- | ---: | ---: | ---: | ---: |");
+    let mut stored = 0;
+    for (step, size) in (0..).zip(sizes) {
+        let keys = size / LARGE as u64;
+        let large = |verb, keys, count| Load { verb, clients: 6, keys, count, bytes: LARGE };
+        let fill = large(Verb::Set, stored..keys, keys - stored);
+        let read = large(Verb::Get, 0..keys, keys.min(3_000));
+        let mut rows = Vec::new();
+        for load in [fill, read] {
+            rows.push((load.to_string(), load.run(&rs2p).await?));
+        }
+        let mut small = Vec::new();
+        for round in 0..ROUNDS {
+            small.push(run_small(&rs2p, step * ROUNDS + round).await?);
+        }
+        let loads = small_loads(0).into_iter().enumerate();
+        rows.extend(loads.map(|(index, load)| (load.to_string(), Cost::median(&small, index))));
+        let (memory, disk) = (rs2p.servers().peak_memory()? >> 20, rs2p.servers().disk()?);
+        let [data, disk] = [*size, disk].map(|bytes| bytes as f64 / 1e9);
+        for (what, Cost { cpu_micros, rate }) in rows {
+            println!(
+                "| {data} GB | {what} | {cpu_micros:.0} µs | {rate:.0} | {memory} MiB | {disk:.2} GB |"
+            );
+        }
+        stored = keys;
+    }
+    println!("\nCPU time is the sum of all members. Memory and disk are those of the fullest one.");
+    Ok(())
+}
+
+async fn run_small(store: &impl Store, round: u64) -> Result<Vec<Cost>> {
+    let mut costs = Vec::new();
+    for load in small_loads(round) {
+        costs.push(load.run(store).await?);
+    }
+    Ok(costs)
+}
+
+/// Each round writes new keys, and reads those of its concurrent writes.
+fn small_loads(round: u64) -> [Load; 3] {
+    let load = |verb, clients, first: u64, count| {
+        let first = round * 100_000 + first;
+        Load { verb, clients, keys: first..first + count, count, bytes: SMALL }
+    };
+    [
+        load(Verb::Set, 1, 0, 1_500),
+        load(Verb::Set, 48, 1_500, 15_000),
+        load(Verb::Get, 48, 1_500, 15_000),
+    ]
+}
+
+fn bytes(gigabytes: &[String]) -> Result<Vec<u64>> {
+    let size = |word: &String| {
+        let size = word.parse::<f64>().ok().filter(|size| (0.01..=1e4).contains(size));
+        size.map(|size| (size * 100.0).round() as u64 * 10_000_000)
+            .ok_or_else(|| format!("`{word}` is not a number of GB from 0.01 to 10000"))
+    };
+    let mut sizes = gigabytes.iter().map(size).collect::<std::result::Result<Vec<_>, _>>()?;
+    sizes.sort_unstable();
+    sizes.dedup();
+    Ok(sizes)
+}
+
+/// The tables have the medians of so many runs.
+const ROUNDS: u64 = 3;
+/// Bytes of a value.
+const SMALL: usize = 100;
+const LARGE: usize = 100_000;

@@ -1,0 +1,132 @@
+//! The processes of a cluster, their directories, and the resources that they use.
+
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{env, io};
+
+use tempfile::TempDir;
+use tokio::time::{sleep, timeout};
+
+use crate::Result;
+
+pub(crate) const MEMBERS: usize = 3;
+
+/// Dropping it ends the processes, and removes their data.
+pub(crate) struct Servers {
+    children: Vec<Child>,
+    directory: TempDir,
+}
+
+impl Servers {
+    pub(crate) fn new() -> Result<Self> {
+        let directory = tempfile::Builder::new().prefix("rs2p-bench-").tempdir()?;
+        Ok(Self { children: Vec::new(), directory })
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// The directory for the data of a member.
+    pub(crate) fn home(&self, member: usize) -> PathBuf {
+        self.directory().join(member.to_string())
+    }
+
+    pub(crate) fn spawn(&mut self, command: &mut Command) -> Result<()> {
+        let log = File::create(self.log(self.children.len()))?;
+        self.children.push(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?);
+        Ok(())
+    }
+
+    /// Repeats an attempt until it succeeds, for at most a minute.
+    pub(crate) async fn wait_for<T>(&self, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+        let start = Instant::now();
+        loop {
+            let error = match timeout(STARTING, attempt()).await.unwrap_or_else(|it| Err(it.into()))
+            {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
+            if start.elapsed() > STARTING {
+                let last_line = |member| {
+                    let log = fs::read_to_string(self.log(member)).unwrap_or_default();
+                    format!("\n  member {member}: {}", log.lines().last().unwrap_or("no log"))
+                };
+                let logs: String = (0..MEMBERS).map(last_line).collect();
+                return Err(format!("the cluster has not started: {error}{logs}").into());
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// User and system time of all members.
+    pub(crate) fn cpu_time(&self) -> Result<Duration> {
+        let mut ticks = 0;
+        for child in &self.children {
+            let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
+            let (_, after_name) = stat.rsplit_once(')').ok_or("/proc has an unknown format")?;
+            for field in after_name.split_whitespace().skip(11).take(2) {
+                ticks += field.parse::<u32>()?;
+            }
+        }
+        Ok(TICK * ticks)
+    }
+
+    /// The most bytes that any member has had in memory.
+    pub(crate) fn peak_memory(&self) -> Result<u64> {
+        self.children.iter().try_fold(0, |most, child| {
+            let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
+            let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+            let peak = peak.ok_or("a member has ended")?.trim_end_matches("kB").trim();
+            Ok(most.max(peak.parse::<u64>()? * 1024))
+        })
+    }
+
+    /// Bytes in the largest directory of a member.
+    pub(crate) fn disk(&self) -> Result<u64> {
+        (0..MEMBERS).try_fold(0, |most, member| Ok(most.max(size(&self.home(member))?)))
+    }
+
+    fn log(&self, member: usize) -> PathBuf {
+        self.directory().join(format!("{member}.log"))
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            _ = child.kill();
+            _ = child.wait();
+        }
+    }
+}
+
+/// A command that inherits no variable with this prefix: both programs take options from them.
+pub(crate) fn command(program: &Path, prefix: &str) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(prefix)) {
+        command.env_remove(name);
+    }
+    command
+}
+
+/// Different addresses on loopback that are free at the moment.
+pub(crate) fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
+    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
+    listeners.collect::<io::Result<Vec<_>>>()?.iter().map(TcpListener::local_addr).collect()
+}
+
+fn size(path: &Path) -> io::Result<u64> {
+    let metadata = fs::symlink_metadata(path)?;
+    if !metadata.is_dir() {
+        return Ok(metadata.len());
+    }
+    fs::read_dir(path)?.map(|entry| size(&entry?.path())).sum()
+}
+
+const STARTING: Duration = Duration::from_secs(60);
+/// The unit of times in `/proc`.
+const TICK: Duration = Duration::from_millis(10);
