@@ -132,8 +132,7 @@ impl Withhold {
     fn answer(context: &mut Context<'_, Node>, message: &Message) -> Option<Message> {
         let (lease, name) = (context.machine.chord()?.lease()?, messages::name(message)?);
         let mut payload = Parts::of(message)?.payload;
-        let first = fields(&mut payload, REQUEST, name)?.first()?;
-        let slot = if name == "Mirror" { &first[0][0] } else { first };
+        let slot = fields(&mut payload, REQUEST, name)?.first()?;
         if !lease.range.contains(NodeId::from_bytes(*slot.as_slice()?.get(1..)?.first_chunk()?)) {
             return None;
         }
@@ -148,11 +147,6 @@ impl Withhold {
                 vec![true.into(), Value::from_iter([u64::MAX; 2]), 3.into(), Value::Nil],
             ),
             ("Offer", _) => ("Accepted", vec![false.into()]),
-            // With the whole ring as its range, it also attracts the records of other owners.
-            ("Mirror", _) => {
-                let results = vec![Value::Nil; first.as_array()?.len()];
-                ("Mirrored", vec![vec![binary(lease.range.from); 2].into(), results.into()])
-            }
             _ => return None,
         };
         reply(context, &payload, variant(REPLY, name, answer)?)

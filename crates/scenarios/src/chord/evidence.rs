@@ -57,6 +57,11 @@ pub(super) fn records(
     owner.into_iter().fold(evidence, Evidence::node)
 }
 
+/// A watch that lacks the last value of a key.
+pub(super) fn watch(now: Duration, node: NodeIndex, seen: &str) -> Evidence {
+    Evidence::new(now.saturating_sub(RECENT)..now + MOMENT).node(node).fact(seen.to_owned())
+}
+
 /// A member, its successor, and the one that it should have.
 pub(super) fn misplaced(
     now: Duration,

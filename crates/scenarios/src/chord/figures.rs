@@ -12,10 +12,15 @@ figures! {
     "old_ok", Result, "share", "Correct reads of legacy peers";
     "acked", Operations, "writes", "Acknowledged writes";
     "unacked", Result, "writes", "Writes not acknowledged in time";
+    "locks", Result, "locks", "Locks granted";
+    "watched", Result, "share", "Watched keys whose last value was reported";
     "lost", Result, "keys", "Keys whose current value no node has";
     "keys", Result, "keys", "Keys with a value, not written for 10 s";
-    "copies", Result, "nodes", "Replicas per position of a key, mean";
-    "copies_min", Result, "nodes", "Replicas per position of a key, minimum";
+    "destroyed", Result, "share", "Keys whose copies have all failed at once";
+    "copies", Result, "nodes", "Replicas of a key, mean";
+    "copies_min", Result, "nodes", "Replicas of a key, minimum";
+    "mirrors", Result, "mirrors", "Current mirrors of a key, mean";
+    "mirrors_min", Result, "mirrors", "Current mirrors of a key, minimum";
     "lookups", Operations, "lookups", "Completed lookups, one per position of a key";
     "found", Result, "share", "Lookups that found the owner";
     "hops", Result, "links", "Path of a lookup, mean";

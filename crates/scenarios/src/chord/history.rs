@@ -21,6 +21,8 @@ pub(super) struct History {
     entries: BTreeMap<Key, Vec<Entry>>,
     /// Keys with new results since the last check.
     unchecked: BTreeSet<Key>,
+    /// Keys that have lost their records, and when.
+    restarts: BTreeMap<Key, Duration>,
 }
 
 /// An operation. Values are identified by the number of their write.
@@ -70,10 +72,16 @@ impl History {
         }
     }
 
+    /// The writes of this key so far can have had any effect.
+    pub(super) fn restart(&mut self, key: Key, now: Duration) {
+        self.restarts.insert(key, now);
+    }
+
     /// Checks the operations that began at `since` or later. Earlier writes can have had any effect.
     pub(super) fn check(&mut self, since: Duration) -> Result<(), Broken> {
         while let Some(key) = self.unchecked.pop_first() {
             let entries = &self.entries[&key];
+            let since = self.restarts.get(&key).map_or(since, |at| since.max(*at));
             let holds_until = |until| match key {
                 Key::Plain(_) | Key::Signed(_) => is_register(entries, since, until),
                 Key::Map(_) => Some(is_growing_map(entries, since, until)),
@@ -129,7 +137,7 @@ fn is_register(entries: &[Entry], since: Duration, until: Duration) -> Option<bo
 }
 
 /// Whether the results up to `until` are those of a map that only grows. The returned maps then
-/// contain each other, so their sizes order all operations.
+/// contain each other, so their sizes order all operations. A delta returns the first map that contains it.
 fn is_growing_map(entries: &[Entry], since: Duration, until: Duration) -> bool {
     let maps = entries.iter().filter_map(|entry| match entry.outcome_within(since, until) {
         Outcome::Done(found) => Some((entry, found)),
@@ -139,13 +147,20 @@ fn is_growing_map(entries: &[Entry], since: Duration, until: Duration) -> bool {
     maps.sort_by_key(|(_, found)| found.len());
     // Rank, call and result. A delta ranks just before the first map that contains it.
     let (mut order, mut ranks) = (Vec::new(), BTreeMap::new());
+    let mut last_delta = None;
     for (entry, found) in maps {
         for write in found {
             ranks.entry(*write).or_insert(2 * found.len() - 1);
         }
-        let lacks_itself = matches!(entry.call, Call::Delta(write) if !found.contains(&write));
-        if ranks.len() != found.len() || lacks_itself {
+        if ranks.len() != found.len() {
             return false;
+        }
+        if let Call::Delta(write) = entry.call {
+            let rank = ranks.get(&write).copied();
+            if rank.is_none_or(|rank| rank + 1 != 2 * found.len()) || last_delta == rank {
+                return false;
+            }
+            last_delta = rank;
         }
         order.push((2 * found.len(), entry.begun, entry.ended));
     }

@@ -34,7 +34,7 @@ pub(super) fn name(message: &Message) -> Option<&'static str> {
 
 /// Encodes an operation, an answer or another message.
 pub(super) fn variant(flag: u64, name: &str, fields: Vec<Value>) -> Option<Value> {
-    let number = names(flag).position(|other| other == name)? as u64;
+    let (number, _) = names(flag).find(|(_, other)| *other == name)?;
     Some(Value::Array([number.into()].into_iter().chain(fields).collect()))
 }
 
@@ -48,25 +48,41 @@ fn split(payload: &mut [Value]) -> Option<(u64, &'static str, &mut [Value])> {
         body
     };
     let (number, fields) = variant.split_first_mut()?;
-    Some((flag, names(flag).nth(number.as_u64()?.try_into().ok()?)?, fields))
+    let number = number.as_u64()?;
+    Some((flag, names(flag).find(|(other, _)| *other == number)?.1, fields))
 }
 
-/// In the order of their numbers.
-fn names(flag: u64) -> impl Iterator<Item = &'static str> {
-    let names = match flag {
-        REQUEST => "Find Get Write List Offer Fetch Adopt Flush Mirror Supersede",
-        REPLY => {
-            "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record \
-             Mirrored Superseded"
-        }
-        RING => "Ping Pong GetView View Notify Changed Hello",
-        REPLICA => {
-            "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated ListChanges \
-             Changes FetchRecords Records Lost"
-        }
-        _ => "",
+/// The numbers and names of the messages with this sub-flag.
+fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
+    // Names with consecutive numbers, after the first of these.
+    let runs: &[(u64, &str)] = match flag {
+        REQUEST => &[
+            (0, "Find Get Write List Offer Fetch Adopt Flush"),
+            (9, "Supersede Watch"),
+            (14, "Scan Lock"),
+            (28, "Inquire Check"),
+        ],
+        REPLY => &[
+            (0, "Found Value Absent NotReady Moved Written Counter Refused Listed Accepted Record"),
+            (12, "Superseded Changes"),
+            (16, "Expiring Counted Lock"),
+            (28, "Pending Missing"),
+            (34, "Checked Forgotten"),
+        ],
+        RING => &[
+            (0, "Ping Pong GetView View Notify Changed Hello"),
+            (10, "GetPlace Place"),
+            (13, "Large Receiving Silent"),
+        ],
+        REPLICA => &[
+            (0, "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated"),
+            (9, "ListChanges Changes FetchRecords Records Lost Recover"),
+            (20, "Poll Polled"),
+            (23, "Vacated"),
+        ],
+        _ => &[],
     };
-    names.split_whitespace()
+    runs.iter().flat_map(|(first, names)| (*first..).zip(names.split(' ')))
 }
 
 pub(super) const REQUEST: u64 = 0x2c;

@@ -12,44 +12,45 @@ mod old;
 mod operations;
 mod options;
 mod persistence;
+mod reads;
 mod real;
+mod results;
 mod signed;
 mod tampers;
 mod truth;
 mod users;
 mod verdict;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, Partition, Path, Table, WriteError, distance,
-};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, Partition, Table, distance};
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
     Tamper, Trial, Vocabulary, World, stream,
 };
-use rs2p_wire::Value;
 
 use crate::describe;
 use crate::harness::findings::Findings;
+use crate::harness::locks::Locks;
 use crate::harness::samples::Samples;
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use circle::Circle;
 use focus::Focus;
-use history::Outcome;
 use node::{Node, Told};
 use old::Old;
 use operations::{Operations, Owners};
 use options::Options;
 use persistence::Disks;
+use reads::Reads;
 use truth::Key;
 use users::{Operation, Workload};
+use watches::Watches;
 
 type Boxed = Box<dyn Tamper<Node> + Send>;
 type Verdict = Result<(), (&'static str, Broken)>;
@@ -62,9 +63,11 @@ pub struct ChordLayer {
     patience: Duration,
     /// For how long the ring may be out of order after a cut.
     settle: Duration,
+    read_delay: Option<Duration>,
     /// The share of nodes that are limited to the old messages.
     old: f64,
     focus: Option<Focus>,
+    declares_restores: bool,
     checks_ring: bool,
     /// Whether the higher epoch must win a partition. In chaos, both sides can execute the same write.
     checks_epochs: bool,
@@ -74,6 +77,8 @@ pub struct ChordLayer {
     disks: Disks,
     circle: Circle,
     operations: Operations<RequestId>,
+    locks: Locks,
+    watches: Watches,
     /// Phases that have begun.
     phases: u64,
     /// Whether nodes leave out periodic repair.
@@ -89,11 +94,15 @@ pub struct ChordLayer {
     bytes_before: u64,
     /// The records of each node, at the last measurement.
     load: Samples,
+    /// The share of the keys that a mass failure has destroyed.
+    destroyed: Option<f64>,
     findings: Findings,
 }
 
 /// Members that a node knows which joins a ring that has settled.
 const KNOWN: usize = 3;
+/// Room for a few values, so that most reads need the disk.
+const CACHE_BYTES: usize = 1_024;
 
 const RING: &str = "the ring is one, and safe";
 const LINEARIZABLE: &str = "each key is linearizable";
@@ -110,21 +119,6 @@ impl ChordLayer {
         (self.settle.is_zero() && self.is_strict(world)).then_some(self.config.successors)
     }
 
-    /// An old node may miss something: it is counted, and no more.
-    fn on_old_read(
-        &mut self,
-        world: &World<Node>,
-        node: NodeIndex,
-        request: RequestId,
-        value: Option<&Value>,
-    ) {
-        let Some(open) = self.operations.log.end(world, node, request) else { return };
-        match self.operations.truth.judge(open.key, open.begun, value) {
-            Ok(()) => self.old_reads.0 += 1,
-            Err(_) => self.old_reads.1 += 1,
-        }
-    }
-
     /// Whether a node is limited to the old messages: they are spread evenly, the first is not one.
     fn is_old(&self, node: NodeIndex) -> bool {
         let before = |node: f64| (node * self.old).floor();
@@ -135,70 +129,6 @@ impl ChordLayer {
     fn in_order(&self, world: &World<Node>) -> f64 {
         let nodes = world.counting().filter(|node| !self.is_old(*node)).count();
         self.circle.in_order(world, nodes)
-    }
-
-    fn on_user_event(
-        &mut self,
-        world: &World<Node>,
-        node: NodeIndex,
-        event: &ChordEvent,
-    ) -> Verdict {
-        let now = world.sim.elapsed();
-        let request = match event {
-            ChordEvent::Read { request, .. }
-            | ChordEvent::Written { request, .. }
-            | ChordEvent::Explained { request, .. } => *request,
-            _ => return Ok(()),
-        };
-        let Some(open) = self.operations.log.end(world, node, request) else { return Ok(()) };
-        match event {
-            ChordEvent::Read { result: Ok(value), .. } => {
-                let read = || evidence::slow("read", node, &open, now);
-                self.findings.note_slow("reads", now.saturating_sub(open.begun), read);
-                return self.operations.on_read(now, node, open, value.as_ref());
-            }
-            ChordEvent::Read { result: Err(error), .. } => {
-                self.findings.note("ok", || evidence::failed("read", node, &open, now, error));
-                self.operations.on_read_failed();
-            }
-            ChordEvent::Written { result, .. } => {
-                if self.checks_epochs
-                    && !matches!(open.key, Key::Signed(_))
-                    && let (Some(write), Ok(acknowledgement)) = (open.write, result)
-                {
-                    self.operations.truth.set_epoch(write, acknowledgement.version.epoch);
-                }
-                let outcome = match result {
-                    Ok(acknowledgement) => open.done(acknowledgement.value.as_ref()),
-                    Err(WriteError::Absent | WriteError::Conflict) => Outcome::Rejected,
-                    Err(_) => Outcome::Unknown,
-                };
-                if let Err(error) = result
-                    && outcome == Outcome::Unknown
-                {
-                    let failed = || evidence::failed("write", node, &open, now, error);
-                    self.findings.note("unacked", failed);
-                } else {
-                    let write = || evidence::slow("write", node, &open, now);
-                    self.findings.note_slow("writes", now.saturating_sub(open.begun), write);
-                }
-                self.operations.on_written(now, open, outcome);
-            }
-            ChordEvent::Explained { paths, .. } => {
-                let owner = |path: &Path| self.circle.owner(world, path.position.point());
-                let wrong = paths.iter().find(|path| path.hops.last().copied() != owner(path));
-                if let Some(path) = wrong {
-                    let owner = owner(path).and_then(|owner| self.circle.node(owner));
-                    let found = path.hops.last().and_then(|found| self.circle.node(*found));
-                    let lookup = || evidence::lookup(node, &open, now, found, owner);
-                    self.findings.note("found", lookup);
-                }
-                let paths = paths.iter().map(|path| (path.hops.as_slice(), owner(path)));
-                self.operations.on_explained(open, paths);
-            }
-            _ => {}
-        }
-        Ok(())
     }
 
     /// The owners of the key's positions, for a lookup.
@@ -223,23 +153,6 @@ impl ChordLayer {
         matches!(key, Key::Signed(_)) && Table::ALL.iter().all(is_lying)
     }
 
-    /// Notes a key that is lost, and one with few copies.
-    fn note_records(&mut self, world: &World<Node>, verdict: &verdict::Verdict) {
-        let now = world.sim.elapsed();
-        let owner = |name: &Bytes| {
-            let point = Table::HOME.position(name).point();
-            self.circle.owner(world, point).and_then(|owner| self.circle.node(owner))
-        };
-        if let Some((key, seen)) = &verdict.first_lost {
-            let name = key.name();
-            self.findings.note("lost", || evidence::records(now, &name, owner(&name), seen));
-        }
-        if let Some(name) = &verdict.fewest {
-            let seen = format!("{} copies in one of its positions", verdict.copies_min);
-            self.findings.note("copies_min", || evidence::records(now, name, owner(name), &seen));
-        }
-    }
-
     fn freeze(&mut self, world: &mut World<Node>, is_frozen: bool) {
         if self.is_frozen == is_frozen {
             return;
@@ -247,7 +160,7 @@ impl ChordLayer {
         self.is_frozen = is_frozen;
         for node in world.sim.nodes().collect::<Vec<_>>() {
             world.call(node, |node, now| {
-                if let Some(chord) = node.chord_mut() {
+                if let Some(chord) = node.chord_mut(now) {
                     chord.with(now, |chord, cx| chord.pause_upkeep(cx, is_frozen));
                 }
             });
@@ -285,6 +198,7 @@ impl Trial for ChordLayer {
         "chord/mixed",
         "chord/pauses",
         "chord/old-disks",
+        "chord/power",
         "chord/cuts",
         "chord/clock",
         "chord/replicas",
@@ -302,8 +216,10 @@ impl Trial for ChordLayer {
             config: options.config(seed),
             patience: options.patience(seed),
             settle: options.settle(seed),
+            read_delay: options.read_delay(seed),
             old: options.old.clamp(0.0, 1.0),
             focus: options.focus.then(Focus::default),
+            declares_restores: !options.undeclared_restores,
             checks_epochs: true,
             checks_ring: !options.false_suspicions,
             bug: bug.map(Into::into),
@@ -312,6 +228,8 @@ impl Trial for ChordLayer {
             disks: Disks::default(),
             circle: Circle::default(),
             operations: Operations::new(options.config(seed).partition),
+            locks: Locks::default(),
+            watches: Watches::default(),
             phases: 0,
             is_frozen: false,
             lenient_until: Duration::ZERO,
@@ -320,6 +238,7 @@ impl Trial for ChordLayer {
             old_reads: (0, 0),
             bytes_before: 0,
             load: Samples::default(),
+            destroyed: None,
             findings: Findings::default(),
         }
     }
@@ -351,6 +270,9 @@ impl Trial for ChordLayer {
         if self.is_old(node) {
             return Node::old(MeshNode::new(mesh_init, Old::default()));
         }
+        let mut options = ChordOptions::default();
+        options.cache_bytes = CACHE_BYTES;
+        options.restored = self.declares_restores && self.disks.is_restored(node, lives, &saved);
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);
         }
@@ -358,14 +280,17 @@ impl Trial for ChordLayer {
         let is_chaos = !self.checks_epochs && self.config.partition == Partition::Availability;
         let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
         let creates = Some(node.0 == 0 && lives == 0 || is_erased);
-        let mut chord = Chord::new(ChordConfig { creates, ..self.config.clone() });
+        let mut chord =
+            Chord::with_options(ChordConfig { creates, ..self.config.clone() }, options);
+        let rng = stream(seed, "reads", 0);
+        let reads = self.read_delay.map(|it| Reads::new(&mut chord, &saved.records, it, rng));
         if let Err(error) = chord.restore(saved.records) {
             unreachable!("a node can read what it has written: {error}");
         }
         chord.acknowledge_saved();
         let mut chord = ChordNode::new(mesh_init, chord);
         chord.with_mesh(now, |mesh| mesh.remember(now, saved.known_peers));
-        Node::new(chord)
+        Node::new(chord, reads, now)
     }
 
     fn bug(&mut self, node: NodeIndex) -> Option<Boxed> {
@@ -395,6 +320,11 @@ impl Trial for ChordLayer {
             self.lenient_until = world.sim.elapsed() + self.settle;
             self.operations.disturb(world.sim.elapsed(), self.lenient_until);
         }
+        if workload.mass_failure {
+            self.excuse_destroyed(world);
+        }
+        self.locks.act(world, workload.locks.as_ref(), rng);
+        self.watches.act(world, workload.watches, rng);
         let mut focus = self.focus.take();
         let (ids, circle) = (&self.ids, &self.circle);
         let is_user = |node: NodeIndex| self.is_old(node) || circle.contains(ids[node.0 as usize]);
@@ -410,7 +340,7 @@ impl Trial for ChordLayer {
         let request = world.call(plan.node, |node, now| match node.old_mut() {
             Some(old) => Some(old.with(now, |old, cx| old.get(cx, &plan.key.name()))),
             None => node
-                .chord_mut()?
+                .chord_mut(now)?
                 .with(now, |chord, cx| plan.begin(chord, cx, number, expected, self.patience)),
         });
         self.operations.begun(world, plan.node, request.flatten(), open);
@@ -426,6 +356,11 @@ impl Trial for ChordLayer {
                 self.on_old_read(world, node, request, value.as_ref());
                 Ok(())
             }
+            Told::Watched(watch, events) => {
+                let judged =
+                    self.watches.on_events(world, (node, watch), events, &self.operations.truth);
+                judged.map_err(|broken| (watches::IN_ORDER, broken))
+            }
             Told::RingChanged => {
                 let length = self.length(world);
                 let changed = self.circle.on_changed(world, node, length);
@@ -435,9 +370,7 @@ impl Trial for ChordLayer {
     }
 
     fn persist(&mut self, node: NodeIndex, machine: &mut Node, now: Time, disk: &mut Disk) {
-        if let Some(chord) = machine.chord_mut() {
-            self.disks.persist(node, chord, now, disk);
-        }
+        self.disks.persist(node, machine, now, disk);
     }
 
     fn check(&mut self, world: &World<Node>) -> Verdict {
@@ -474,7 +407,9 @@ impl Trial for ChordLayer {
         self.note_records(world, &verdict);
         let mut figures = self.operations.figures(self.circle.len() as f64);
         figures.insert("in_order", self.in_order(world));
-        figures.insert("lost", verdict.lost as f64);
+        figures.insert("lost", verdict.lost.len() as f64);
+        figures.extend(self.destroyed.map(|share| ("destroyed", share)));
+        figures.extend(self.current_watches(world).map(|share| ("watched", share)));
         figures.insert("keys", verdict.keys as f64);
         let phase_since = self.operations.phase.since;
         let seconds = world.sim.elapsed().saturating_sub(phase_since).as_secs_f64();
@@ -482,8 +417,9 @@ impl Trial for ChordLayer {
         let each = world.counting().count().max(1) as f64 * seconds.max(1e-6);
         figures.insert("bytes", bytes as f64 / each);
         if verdict.keys > 0 {
-            figures.insert("copies", verdict.copies);
-            figures.insert("copies_min", verdict.copies_min as f64);
+            figures.extend(["copies", "copies_min"].into_iter().zip(verdict.copies.mean_and_min()));
+            figures
+                .extend(["mirrors", "mirrors_min"].into_iter().zip(verdict.mirrors.mean_and_min()));
             figures.insert("load_max", verdict.load_max);
         }
         if let Some(since) = self.ordered_since {
@@ -505,6 +441,7 @@ impl Trial for ChordLayer {
                 Some(evidence::misplaced(world.sim.elapsed(), misplaced))
             }
             "copies" => self.findings.get("copies_min"),
+            "mirrors" => self.findings.get("mirrors_min"),
             "p50_ms" | "p99_ms" | "max_ms" => self.findings.get("reads"),
             "write_p50_ms" | "write_p99_ms" => self.findings.get("writes"),
             "failed" => self.findings.get("ok"),

@@ -1,17 +1,25 @@
 //! A node of the DHT that also tells when its place in the ring changes, for one who sees
 //! everything to look at that very moment.
 
+use std::time::Duration;
+
 use rs2p_base::{Input, LinkId, Machine, NodeId, OutFrame, Output, RequestId, Time};
 use rs2p_chord::{Chord, ChordEvent, ChordNode, Ring};
-use rs2p_mesh::{MeshNode, NodeEvent, Protocol as _};
+use rs2p_mesh::{MeshNode, NodeEvent, Protocol as _, WatchEvent};
 use rs2p_wire::{MainFlag, MessageId};
 
 use super::old::{Old, OldRead};
+use super::reads::Reads;
+use crate::harness::locks::Locking;
 
 /// A node under test.
 #[derive(Debug)]
 pub struct Node {
     kind: Kind,
+    /// The time of the last input or call.
+    now: Time,
+    /// `None` if all values are in memory.
+    pub(super) reads: Option<Reads>,
     /// As it was told last.
     ring: Option<Ring<NodeId>>,
     /// Received messages other than broadcasts.
@@ -31,17 +39,25 @@ pub enum Told {
     User(ChordEvent),
     /// To the user of an old node: a read has ended.
     Read(RequestId, Option<rs2p_wire::Value>),
+    /// To the reader of a watch.
+    Watched(RequestId, Vec<WatchEvent>),
     /// To nobody: its neighbours in the ring are others than before.
     RingChanged,
 }
 
 impl Node {
-    pub(super) fn new(chord: ChordNode) -> Self {
-        Self { kind: Kind::Full(Box::new(chord)), ring: None, whispers: 0 }
+    pub(super) fn new(chord: ChordNode, reads: Option<Reads>, now: Time) -> Self {
+        Self { kind: Kind::Full(Box::new(chord)), now, reads, ring: None, whispers: 0 }
     }
 
     pub(super) fn old(old: MeshNode<Old>) -> Self {
-        Self { kind: Kind::Old(Box::new(old)), ring: None, whispers: 0 }
+        Self {
+            kind: Kind::Old(Box::new(old)),
+            now: Time::default(),
+            reads: None,
+            ring: None,
+            whispers: 0,
+        }
     }
 
     /// The node, unless it is limited to the old messages.
@@ -52,7 +68,8 @@ impl Node {
         }
     }
 
-    pub(super) fn chord_mut(&mut self) -> Option<&mut ChordNode> {
+    pub(super) fn chord_mut(&mut self, now: Time) -> Option<&mut ChordNode> {
+        self.now = now;
         match &mut self.kind {
             Kind::Full(chord) => Some(chord),
             Kind::Old(_) => None,
@@ -68,11 +85,24 @@ impl Node {
     }
 }
 
+impl Locking for Node {
+    fn lock(&mut self, now: Time, key: String, lease: Duration) -> Option<RequestId> {
+        self.chord_mut(now)?.with(now, |chord, cx| chord.lock(cx, key, lease, None)).ok()
+    }
+
+    fn unlock(&mut self, now: Time, request: RequestId) {
+        if let Some(chord) = self.chord_mut(now) {
+            chord.with(now, |chord, cx| chord.unlock(cx, request));
+        }
+    }
+}
+
 impl Machine for Node {
     type Payload = OutFrame;
     type Event = Told;
 
     fn handle_input(&mut self, now: Time, input: Input) {
+        self.now = now;
         if let Input::Message { message, .. } = &input {
             self.whispers += u64::from(message.kind() != MainFlag::Broadcast);
         }
@@ -83,8 +113,14 @@ impl Machine for Node {
     }
 
     fn handle_timeout(&mut self, now: Time) {
+        self.now = now;
         match &mut self.kind {
-            Kind::Full(chord) => chord.handle_timeout(now),
+            Kind::Full(chord) => {
+                if let Some(reads) = &mut self.reads {
+                    reads.handle_timeout(chord, now);
+                }
+                chord.handle_timeout(now);
+            }
             Kind::Old(old) => old.handle_timeout(now),
         }
     }
@@ -105,6 +141,15 @@ impl Machine for Node {
         while let Some(output) = chord.poll_output() {
             match output.into_event() {
                 Ok(NodeEvent::Mesh(_)) => {}
+                Ok(NodeEvent::Protocol(ChordEvent::Unread)) => {
+                    if let Some(reads) = &mut self.reads {
+                        reads.begin(chord, self.now);
+                    }
+                }
+                Ok(NodeEvent::Protocol(ChordEvent::Watched { watch })) => {
+                    let events = chord.with(self.now, |chord, cx| chord.take_watched(cx, watch));
+                    return Some(Output::Event(Told::Watched(watch, events)));
+                }
                 Ok(NodeEvent::Protocol(event)) => return Some(Output::Event(Told::User(event))),
                 Err(output) => return Some(output),
             }
@@ -118,7 +163,10 @@ impl Machine for Node {
 
     fn poll_timeout(&self) -> Option<Time> {
         match &self.kind {
-            Kind::Full(chord) => chord.poll_timeout(),
+            Kind::Full(chord) => {
+                let read = self.reads.as_ref().and_then(Reads::poll_timeout);
+                chord.poll_timeout().into_iter().chain(read).min()
+            }
             Kind::Old(old) => old.poll_timeout(),
         }
     }
@@ -141,7 +189,7 @@ impl Machine for Node {
         match event {
             Told::User(event) => Chord::completes(event),
             Told::Read(request, _) => Some(*request),
-            Told::RingChanged => None,
+            Told::Watched(..) | Told::RingChanged => None,
         }
     }
 }

@@ -57,6 +57,7 @@ pub(super) type Owners = [Option<NodeId>; Table::ALL.len()];
 #[derive(Debug, Default)]
 pub(super) struct Phase {
     pub(super) since: Duration,
+    pub(super) locks: u64,
     ok: u64,
     failed: u64,
     acknowledged: u64,
@@ -106,6 +107,12 @@ impl<C: Ord> Operations<C> {
         if self.strict_since > self.phase.since {
             self.truth.excuse(key);
         }
+    }
+
+    /// No node has the latest record of a key any more, so it can have any earlier value, or none.
+    pub(super) fn excuse(&mut self, key: Key, now: Duration) {
+        self.truth.excuse(key);
+        self.history.restart(key, now);
     }
 
     /// Checks that each key is linearizable.
@@ -245,6 +252,7 @@ impl<C: Ord> Operations<C> {
             ("pending", self.log.pending() as f64),
             ("acked", phase.acknowledged as f64),
             ("unacked", phase.unacknowledged as f64),
+            ("locks", phase.locks as f64),
             ("lookups", phase.lookups as f64),
         ]);
         if ended > 0 {

@@ -16,6 +16,8 @@ pub struct Options {
     /// Whether faults make running members look dead. The invariant of the ring assumes that they do
     /// not, so it is not checked then. Reads and writes are.
     pub(super) false_suspicions: bool,
+    /// Whether nodes start from old disks without `ChordOptions::restored`.
+    pub(super) undeclared_restores: bool,
     /// The share of nodes that are limited to the old messages.
     pub(super) old: f64,
     replicas: Option<usize>,
@@ -24,6 +26,8 @@ pub struct Options {
     timeout: Option<Spread<Span>>,
     stabilise: Option<Spread<Span>>,
     tombstone_age: Option<Spread<Span>>,
+    /// Nodes keep values of 256 bytes or more on disk, cache few of them, and need up to this long to read one.
+    read_delay: Option<Spread<Span>>,
     /// How long users wait for what they read. 30 s if nothing is said.
     patience: Option<Spread<Span>>,
     /// For how long after a partition the ring may be out of order and, with availability, reads may
@@ -68,6 +72,10 @@ impl Options {
     pub(super) fn patience(&self, seed: u64) -> Duration {
         let patience = self.patience.unwrap_or(Spread::fixed(Span::from_secs(30)));
         patience.draw(seed, "options.patience").into()
+    }
+
+    pub(super) fn read_delay(&self, seed: u64) -> Option<Duration> {
+        self.read_delay.map(|it| it.draw(seed, "options.read_delay").into())
     }
 
     pub(super) fn settle(&self, seed: u64) -> Duration {

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
-use rs2p_chord::{ChordNode, Record};
+use rs2p_chord::Record;
 use rs2p_simnet::{Disk, NodeIndex};
 
+use super::node::Node;
+use super::reads::Reads;
 use super::truth::Key;
 use crate::harness::holders::Holders;
 use crate::harness::storage::{Follower, Saved};
@@ -15,6 +17,8 @@ use crate::harness::storage::{Follower, Saved};
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     nodes: BTreeMap<NodeIndex, Follower>,
+    /// The latest state that each node has seen on its disk.
+    progress: BTreeMap<NodeIndex, Option<(u64, u64)>>,
     /// The nodes that have each record.
     holders: Holders<Bytes, Version>,
     /// Running copies of nodes. Their disks are lost when they stop.
@@ -30,7 +34,7 @@ struct Version {
 
 impl Version {
     /// The version of a home record with its key. Mirrors do not count: they restore a lost home only
-    /// if they are reachable in the minute after the loss.
+    /// if they are reachable in the minute after the loss. Nor do records with a value in another entry.
     fn of(name: &[u8], bytes: &[u8]) -> Option<Self> {
         let (_, record) = Record::from_stored(name, bytes).filter(|(slot, _)| slot.is_home())?;
         Some(Self { key: record.key?, version: record.version })
@@ -38,6 +42,12 @@ impl Version {
 }
 
 impl Disks {
+    /// Whether a node is about to start from a copy: of another node's disk, or an older one of its own.
+    pub(super) fn is_restored(&self, node: NodeIndex, lives: u64, saved: &Saved) -> bool {
+        let is_older = self.progress.get(&node).is_some_and(|seen| saved.progress() < *seen);
+        saved.id.is_some() && (lives == 0 || is_older)
+    }
+
     /// A node starts with what is on its disk. Returns keys of which the latest records were destroyed by
     /// that.
     pub(super) fn start(
@@ -47,6 +57,8 @@ impl Disks {
         saved: &Saved,
     ) -> Vec<Key> {
         self.nodes.insert(node, Follower::new(id, lives));
+        let seen = self.progress.entry(node).or_default();
+        *seen = saved.progress().max(*seen);
         if lives == 0 && saved.id.is_some() {
             self.copies.insert(node);
         }
@@ -78,15 +90,18 @@ impl Disks {
     pub(super) fn persist(
         &mut self,
         node: NodeIndex,
-        chord: &mut ChordNode,
+        machine: &mut Node,
         now: Time,
         disk: &mut Disk,
     ) {
         let Some(follower) = self.nodes.get_mut(&node) else { return };
+        let file = machine.reads.as_ref().map(Reads::file);
+        let Some(chord) = machine.chord_mut(now) else { return };
         let count = chord.change_count();
         if follower.has_news(count) {
             let changes = chord.take_changes();
             for (name, record) in &changes {
+                file.iter().for_each(|file| file.write(name, record.as_deref()));
                 self.holders.set(
                     node,
                     name.clone(),
@@ -96,6 +111,9 @@ impl Disks {
             follower.write(changes, Vec::new(), count);
         }
         let result = follower.advance(now, chord.mesh(), disk);
+        if let Some(progress) = follower.progress() {
+            self.progress.insert(node, Some(progress));
+        }
         if chord.awaits_disk() {
             let saved = match result {
                 // It waits for the next transaction otherwise.

@@ -141,6 +141,16 @@ impl Truth {
         last.is_none_or(|id| self.writes[*id as usize].begun < at)
     }
 
+    /// Whether one write had ended when another began.
+    pub(super) fn precedes(&self, one: WriteId, other: WriteId) -> bool {
+        self.writes[one as usize].ended < self.writes[other as usize].begun
+    }
+
+    /// Whether a user has begun to delete a key.
+    pub(super) fn has_deletion(&self, key: Key) -> bool {
+        self.of_key.get(&key).into_iter().flatten().any(|id| self.writes[*id as usize].is_deletion)
+    }
+
     /// Whether a value is one that somebody wrote under this key.
     pub(super) fn is_written(&self, key: Key, value: &Value) -> bool {
         let Some(found) = numbers(key, value) else { return false };

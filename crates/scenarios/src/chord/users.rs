@@ -14,6 +14,7 @@ use serde::Deserialize;
 use super::focus::Focus;
 use super::signed;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
+use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, fixed, number, short_text, size};
 use crate::real::to_json;
@@ -46,6 +47,12 @@ pub struct Workload {
     swap: u32,
     #[serde(default)]
     explain: u32,
+    /// Beside these operations, users take locks. Only the simulator does that.
+    #[serde(default)]
+    pub(super) locks: Option<LockWorkload>,
+    /// How many users watch keys. Only the simulator does that.
+    #[serde(default)]
+    pub(super) watches: usize,
     /// Whether the values are signed records. These cannot be deleted.
     #[serde(default)]
     signed: bool,
@@ -57,6 +64,9 @@ pub struct Workload {
     /// the ring can be out of order, and with availability reads can miss writes.
     #[serde(default)]
     pub(super) disturbed: bool,
+    /// Whether so many nodes fail at once that some keys can lose all their copies. Only these are excused.
+    #[serde(default)]
+    pub(super) mass_failure: bool,
     /// How long a node has to be there for its user to do something. With 0, it need not be a member yet.
     #[serde(default = "ten_seconds")]
     settled: Spread<Span>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::{Slot, Table, Version};
+use rs2p_chord::{Table, Version};
 use rs2p_simnet::World;
 use rs2p_wire::RawValue;
 
@@ -15,19 +15,39 @@ use crate::harness::samples::Samples;
 /// What is held, all in all.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Verdict {
-    /// Keys of which no node holds what a read would have to give.
-    pub(super) lost: usize,
-    /// One of them, and what nodes hold instead.
-    pub(super) first_lost: Option<(Key, String)>,
+    /// Keys of which no node holds what a read would have to give, and what nodes hold instead.
+    pub(super) lost: Vec<(Key, String)>,
     /// Keys with a value that has not just been written.
     pub(super) keys: usize,
-    /// How many nodes hold the latest record of a position, on average and at the least.
-    pub(super) copies: f64,
-    pub(super) copies_min: usize,
-    /// A key with so few copies.
-    pub(super) fewest: Option<Bytes>,
+    /// How many nodes hold the latest record of such a key at its home.
+    pub(super) copies: Tally,
+    /// How many of its other positions have that record.
+    pub(super) mirrors: Tally,
     /// Records of the node that has most, by the mean.
     pub(super) load_max: f64,
+}
+
+/// A number for each key.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tally {
+    sum: usize,
+    keys: usize,
+    /// The lowest number, and a key that has it.
+    pub(super) fewest: Option<(usize, Bytes)>,
+}
+
+impl Tally {
+    pub(super) fn mean_and_min(&self) -> [f64; 2] {
+        let min = self.fewest.as_ref().map_or(0, |(count, _)| *count);
+        [self.sum as f64 / self.keys.max(1) as f64, min as f64]
+    }
+
+    fn add(&mut self, name: &Bytes, count: usize) {
+        (self.sum, self.keys) = (self.sum + count, self.keys + 1);
+        if self.fewest.as_ref().is_none_or(|(fewest, _)| count < *fewest) {
+            self.fewest = Some((count, name.clone()));
+        }
+    }
 }
 
 /// The latest record of a key, whoever holds it.
@@ -62,13 +82,13 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
                 found.copies = [0; 5];
             }
             if found.version == version {
-                found.copies[place(slot)] += 1;
+                found.copies[place(slot.table())] += 1;
             }
         }
         load.record(records);
     }
     let now = world.sim.elapsed();
-    let mut verdict = Verdict { copies_min: usize::MAX, ..Verdict::default() };
+    let mut verdict = Verdict::default();
     for key in truth.keys() {
         let found = latest.get(&key.name());
         let value = found.and_then(|found| found.value.as_ref()).map(RawValue::to_value);
@@ -77,33 +97,27 @@ pub(super) fn judge(world: &World<Node>, truth: &Truth, load: &mut Samples) -> V
         if let Err(seen) = truth.judge(key, now, value.as_ref())
             && !(was_current() && is_with_byzantine(world, truth, key))
         {
-            verdict.lost += 1;
-            verdict.first_lost.get_or_insert((key, seen));
+            verdict.lost.push((key, seen));
         }
     }
     let quiet = now.saturating_sub(UNDER_WAY);
     let is_quiet = |name: &Bytes| Key::of(name).is_some_and(|key| truth.is_quiet_since(key, quiet));
     let live = latest.iter().filter(|(name, it)| it.value.is_some() && is_quiet(name));
-    let (mut sum, mut positions) = (0, 0);
     for (name, found) in live {
+        let home = found.copies[place(Table::HOME)];
+        let positions = found.copies.iter().filter(|copies| **copies > 0).count();
         verdict.keys += 1;
-        for copies in found.copies {
-            sum += copies;
-            positions += 1;
-            if copies < verdict.copies_min {
-                (verdict.copies_min, verdict.fewest) = (copies, Some(name.clone()));
-            }
-        }
+        verdict.copies.add(name, home);
+        verdict.mirrors.add(name, positions - usize::from(home > 0));
     }
-    verdict.copies = sum as f64 / f64::from(positions.max(1));
     verdict.load_max = load.phase().map_or(0.0, |load| load.max() as f64 / load.mean().max(1.0));
     verdict
 }
 
 /// Whether the last write is on a byzantine node.
 ///
-/// All replicas that acknowledge a write can be byzantine, and mirrors only follow with the next
-/// heartbeat. Such a write is therefore not lost during [`UNDER_WAY`], if honest nodes have the value
+/// All replicas that acknowledge a write can be byzantine, and mirrors only follow
+/// later. Such a write is therefore not lost during [`UNDER_WAY`], if honest nodes have the value
 /// that was current before. After that time, they must have the write.
 fn is_with_byzantine(world: &World<Node>, truth: &Truth, key: Key) -> bool {
     let now = world.sim.elapsed();
@@ -114,9 +128,9 @@ fn is_with_byzantine(world: &World<Node>, truth: &Truth, key: Key) -> bool {
     values.any(|value| truth.judge(key, now, value.as_ref()).is_ok())
 }
 
-/// How soon after a write its copies are counted: after the next heartbeat of its mirrors.
+/// How soon after a write its copies are counted.
 pub(super) const UNDER_WAY: Duration = Duration::from_secs(10);
 
-fn place(slot: Slot) -> usize {
-    Table::ALL.iter().position(|table| *table == slot.table()).unwrap_or(0)
+fn place(table: Table) -> usize {
+    Table::ALL.iter().position(|other| *other == table).unwrap_or(0)
 }

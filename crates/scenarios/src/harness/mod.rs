@@ -5,6 +5,7 @@
 pub(crate) mod evidence;
 pub(crate) mod findings;
 pub(crate) mod holders;
+pub(crate) mod locks;
 pub(crate) mod log;
 pub(crate) mod population;
 pub(crate) mod samples;

@@ -157,6 +157,11 @@ impl Follower {
         self.writer.saved()
     }
 
+    /// The [progress](Saved::progress) that the disk has at least, once this life has saved a change.
+    pub(crate) fn progress(&self) -> Option<(u64, u64)> {
+        (self.saved() > 0).then(|| (self.life, self.saved()))
+    }
+
     /// Whether a disk contains everything that was saved in this life. Otherwise it is damaged, or an older
     /// copy.
     pub(crate) fn is_complete(&self, saved: &Saved) -> bool {
@@ -178,6 +183,11 @@ pub(crate) struct Saved {
 }
 
 impl Saved {
+    /// Orders the states of one node's disk: an older copy has a lower value.
+    pub(crate) fn progress(&self) -> Option<(u64, u64)> {
+        self.count
+    }
+
     pub(crate) fn read(disk: &BTreeMap<Bytes, Bytes>) -> Self {
         let records = disk.iter().filter(|(key, _)| key.first() == Some(&RECORD));
         let value = |name| disk.get(&meta(name));

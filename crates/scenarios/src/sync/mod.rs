@@ -30,10 +30,10 @@ use serde::Deserialize;
 
 use crate::describe;
 use crate::harness::findings::Findings;
+use crate::harness::locks::{EXCLUSIVE, Locks, PREFIX};
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use leases::Leases;
-use locks::Locks;
 use persistence::{Disks, SAVED};
 use phase::Phase;
 use replicas::{Held, Replicas};
@@ -360,17 +360,15 @@ impl Trial for SyncLayer {
             }
             SyncEvent::Delete { key, .. } => key,
             SyncEvent::Lock { request, state } => {
-                let is_granted = self.locks.on_state(world, node, *request, state);
-                self.phase.locks += u64::from(is_granted.map_err(|it| (locks::EXCLUSIVE, it))?);
+                let is_granted = self.locks.on_state(world, node, *request, locks::held(state));
+                self.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
                 return Ok(());
             }
             _ => return Ok(()),
         };
         match Truth::key(name) {
             Some(key) => self.look_up(world, node, key),
-            None if !self.byzantine.is_empty() || name.starts_with(locks::PREFIX.as_bytes()) => {
-                Ok(())
-            }
+            None if !self.byzantine.is_empty() || name.starts_with(PREFIX.as_bytes()) => Ok(()),
             None => {
                 let seen = format!("it holds {name:?}, which nobody has written");
                 Err((UNWRITTEN, Broken::at(node, seen)))

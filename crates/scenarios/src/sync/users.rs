@@ -9,8 +9,8 @@ use rs2p_simnet::{NodeIndex, Span, Spread, World};
 use rs2p_sync::{Replica, SyncNode, WriteError};
 use serde::Deserialize;
 
-use super::locks::LockWorkload;
 use super::truth::{Key, Truth, WriteId, numbered, numbered_delta};
+use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, number, short_text, size};
 

@@ -291,6 +291,13 @@ fn chord_old_disks_holds() {
 }
 
 #[test]
+fn chord_power_holds() {
+    for nodes in [3, 5, 8, 16] {
+        assert_holds("chord/power", nodes, 1..3);
+    }
+}
+
+#[test]
 fn chord_cuts_holds() {
     for nodes in [3, 5, 8, 16] {
         assert_holds("chord/cuts", nodes, 1..5);

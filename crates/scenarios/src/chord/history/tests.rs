@@ -99,6 +99,14 @@ fn a_map_grows_in_one_order() {
 }
 
 #[test]
+fn a_delta_returns_the_map_right_after_itself() {
+    let both = found(&[1, 2]);
+    assert_last_is_invalid(0, &[(0, 4, Delta(1), both.clone()), (0, 5, Delta(2), both.clone())]);
+    let rows = [(0, 0, Delta(2), Unknown), (0, 9, Delta(1), both), (1, 10, Get, found(&[1]))];
+    assert_last_is_invalid(0, &rows);
+}
+
+#[test]
 fn any_write_can_win_a_partition_but_only_one() {
     let rows = [
         (0, 1, Set(1), OK),

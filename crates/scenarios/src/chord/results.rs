@@ -1,0 +1,160 @@
+//! Judges the results that nodes report to their users, and the records that they hold.
+
+use bytes::Bytes;
+use rs2p_base::RequestId;
+use rs2p_chord::{ChordEvent, LockState, Path, Table, WriteError};
+use rs2p_simnet::{NodeIndex, World};
+use rs2p_wire::Value;
+
+use super::history::Outcome;
+use super::node::Node;
+use super::truth::Key;
+use super::{ChordLayer, Verdict, evidence, verdict};
+use crate::harness::locks::EXCLUSIVE;
+
+impl ChordLayer {
+    pub(super) fn on_user_event(
+        &mut self,
+        world: &World<Node>,
+        node: NodeIndex,
+        event: &ChordEvent,
+    ) -> Verdict {
+        let now = world.sim.elapsed();
+        let request = match event {
+            ChordEvent::Read { request, .. }
+            | ChordEvent::Written { request, .. }
+            | ChordEvent::Explained { request, .. } => *request,
+            ChordEvent::Lock { request, state } => {
+                return self.on_lock(world, node, *request, state);
+            }
+            _ => return Ok(()),
+        };
+        let Some(open) = self.operations.log.end(world, node, request) else { return Ok(()) };
+        match event {
+            ChordEvent::Read { result: Ok(value), .. } => {
+                let read = || evidence::slow("read", node, &open, now);
+                self.findings.note_slow("reads", now.saturating_sub(open.begun), read);
+                return self.operations.on_read(now, node, open, value.as_ref());
+            }
+            ChordEvent::Read { result: Err(error), .. } => {
+                self.findings.note("ok", || evidence::failed("read", node, &open, now, error));
+                self.operations.on_read_failed();
+            }
+            ChordEvent::Written { result, .. } => {
+                if self.checks_epochs
+                    && !matches!(open.key, Key::Signed(_))
+                    && let (Some(write), Ok(acknowledgement)) = (open.write, result)
+                {
+                    self.operations.truth.set_epoch(write, acknowledgement.version.epoch);
+                }
+                let outcome = match result {
+                    Ok(acknowledgement) => open.done(acknowledgement.value.as_ref()),
+                    Err(WriteError::Absent | WriteError::Conflict) => Outcome::Rejected,
+                    Err(_) => Outcome::Unknown,
+                };
+                if let Err(error) = result
+                    && outcome == Outcome::Unknown
+                {
+                    let failed = || evidence::failed("write", node, &open, now, error);
+                    self.findings.note("unacked", failed);
+                } else {
+                    let write = || evidence::slow("write", node, &open, now);
+                    self.findings.note_slow("writes", now.saturating_sub(open.begun), write);
+                }
+                self.operations.on_written(now, open, outcome);
+            }
+            ChordEvent::Explained { paths, .. } => {
+                let owner = |path: &Path| self.circle.owner(world, path.position.point());
+                let wrong = paths.iter().find(|path| path.hops.last().copied() != owner(path));
+                if let Some(path) = wrong {
+                    let owner = owner(path).and_then(|owner| self.circle.node(owner));
+                    let found = path.hops.last().and_then(|found| self.circle.node(*found));
+                    let lookup = || evidence::lookup(node, &open, now, found, owner);
+                    self.findings.note("found", lookup);
+                }
+                let paths = paths.iter().map(|path| (path.hops.as_slice(), owner(path)));
+                self.operations.on_explained(open, paths);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_lock(
+        &mut self,
+        world: &World<Node>,
+        node: NodeIndex,
+        request: RequestId,
+        state: &LockState,
+    ) -> Verdict {
+        let held = match *state {
+            LockState::Waiting => return Ok(()),
+            LockState::Held { token, until } => Some((token, until)),
+            _ => None,
+        };
+        let is_granted = self.locks.on_state(world, node, request, held);
+        self.operations.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
+        Ok(())
+    }
+
+    /// An old node may miss something: it is counted, and no more.
+    pub(super) fn on_old_read(
+        &mut self,
+        world: &World<Node>,
+        node: NodeIndex,
+        request: RequestId,
+        value: Option<&Value>,
+    ) {
+        let Some(open) = self.operations.log.end(world, node, request) else { return };
+        match self.operations.truth.judge(open.key, open.begun, value) {
+            Ok(()) => self.old_reads.0 += 1,
+            Err(_) => self.old_reads.1 += 1,
+        }
+    }
+
+    /// The share of watched keys whose last value the watch has reported.
+    pub(super) fn current_watches(&mut self, world: &World<Node>) -> Option<f64> {
+        let keys = self.watches.judge(world, &self.operations.truth);
+        if let Some((node, seen)) = keys.iter().find_map(|key| key.as_ref().err()) {
+            self.findings.note("watched", || evidence::watch(world.sim.elapsed(), *node, seen));
+        }
+        let current = keys.iter().filter(|key| key.is_ok()).count();
+        (!keys.is_empty()).then(|| current as f64 / keys.len() as f64)
+    }
+
+    /// Notes a key that is lost, and one with few copies.
+    pub(super) fn note_records(&mut self, world: &World<Node>, verdict: &verdict::Verdict) {
+        let now = world.sim.elapsed();
+        let owner = |name: &Bytes| {
+            let point = Table::HOME.position(name).point();
+            self.circle.owner(world, point).and_then(|owner| self.circle.node(owner))
+        };
+        if let Some((key, seen)) = verdict.lost.first() {
+            let name = key.name();
+            self.findings.note("lost", || evidence::records(now, &name, owner(&name), seen));
+        }
+        for (figure, what, tally) in [
+            ("copies_min", "copies at its home", &verdict.copies),
+            ("mirrors_min", "mirrors", &verdict.mirrors),
+        ] {
+            if let Some((count, name)) = &tally.fewest {
+                let seen = format!("{count} {what}");
+                self.findings.note(figure, || evidence::records(now, name, owner(name), &seen));
+            }
+        }
+    }
+
+    /// Excuses the keys of which a failure of many nodes has left no current copy, as soon as it happens.
+    /// A key that is lost later counts.
+    pub(super) fn excuse_destroyed(&mut self, world: &World<Node>) {
+        if self.destroyed.is_some() || world.sim.nodes().all(|node| world.sim.is_up(node)) {
+            return;
+        }
+        let verdict = verdict::judge(world, &self.operations.truth, &mut self.load);
+        let keys = self.operations.truth.keys().count().max(1);
+        self.destroyed = Some(verdict.lost.len() as f64 / keys as f64);
+        for (key, _) in verdict.lost {
+            self.operations.excuse(key, world.sim.elapsed());
+        }
+    }
+}

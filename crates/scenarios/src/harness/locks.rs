@@ -1,0 +1,117 @@
+//! Users that take locks, and the invariant that a lock has one holder.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_base::{Machine, RequestId, Time};
+use rs2p_simnet::{Broken, NodeIndex, Span, Spread, World};
+use serde::Deserialize;
+
+use super::population::Population as _;
+
+pub(crate) const EXCLUSIVE: &str = "a lock has one holder, and each a higher token";
+/// The keys of locks begin with it.
+pub(crate) const PREFIX: &str = "lock/";
+
+/// A node whose users can take locks.
+pub(crate) trait Locking: Machine {
+    /// Begins to wait for a lock, without a time limit. `None` if the node rejects the request.
+    fn lock(&mut self, now: Time, key: String, lease: Duration) -> Option<RequestId>;
+
+    fn unlock(&mut self, now: Time, request: RequestId);
+}
+
+/// How users take locks, beside their writes.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LockWorkload {
+    keys: u32,
+    /// How many requests are open at a time.
+    users: usize,
+    lease: Spread<Span>,
+    /// For how long a holder works.
+    work: Spread<Span>,
+}
+
+/// All times are since the start of the run.
+#[derive(Debug, Default)]
+pub(crate) struct Locks {
+    /// By node, life of the node, and request.
+    users: BTreeMap<(NodeIndex, u64, RequestId), User>,
+    last_tokens: BTreeMap<u32, u64>,
+}
+
+#[derive(Debug)]
+struct User {
+    key: u32,
+    work: Duration,
+    /// When it releases the lock, once it has had an answer.
+    ends: Option<Duration>,
+    /// Until when it counts on the lock, also if its node is paused or has crashed.
+    deadline: Duration,
+}
+
+impl Locks {
+    /// Ends the requests whose work is done, and begins another one.
+    pub(crate) fn act<M: Locking>(
+        &mut self,
+        world: &mut World<M>,
+        workload: Option<&LockWorkload>,
+        rng: &mut Xoshiro256PlusPlus,
+    ) {
+        let now = world.sim.elapsed();
+        self.users.retain(|(node, life, request), user| {
+            if !world.sim.is_up(*node) || world.sim.lives(*node) != *life {
+                return user.deadline > now;
+            }
+            let unlock = |node: &mut M, now| node.unlock(now, *request);
+            user.ends.is_none_or(|ends| ends > now) || world.call(*node, unlock).is_none()
+        });
+        let Some(workload) = workload.filter(|it| self.users.len() < it.users) else { return };
+        let Some(node) = world.draw(rng, |_| true) else { return };
+        let key = rng.random_range(0..workload.keys.max(1));
+        let [lease, work] =
+            [workload.lease, workload.work].map(|it| it.draw(rng.random(), "lock").into());
+        let lock = |node: &mut M, now| node.lock(now, format!("{PREFIX}{key}"), lease);
+        if let Some(Some(request)) = world.call(node, lock) {
+            let user = User { key, work, ends: None, deadline: Duration::ZERO };
+            self.users.insert((node, world.sim.lives(node), request), user);
+        }
+    }
+
+    /// A request holds its lock with this token until this time, or has ended. Returns whether it has just got its lock.
+    pub(crate) fn on_state(
+        &mut self,
+        world: &World<impl Locking>,
+        node: NodeIndex,
+        request: RequestId,
+        held: Option<(u64, Time)>,
+    ) -> Result<bool, Broken> {
+        let (now, id) = (world.sim.elapsed(), (node, world.sim.lives(node), request));
+        let Some(user) = self.users.get_mut(&id) else { return Ok(false) };
+        let Some((token, until)) = held else {
+            (user.ends, user.deadline) = (Some(now), now);
+            return Ok(false);
+        };
+        user.deadline = now + until.since(world.sim.clock_of(node));
+        let (key, is_new) = (user.key, user.ends.is_none());
+        user.ends.get_or_insert(now + user.work);
+        let mut others = self.users.iter().filter(|(other, _)| **other != id);
+        if let Some(((other, ..), _)) = others.find(|(_, it)| it.key == key && it.deadline > now) {
+            return Err(Broken::at(
+                node,
+                format!("it holds lock {key}, and so does node {}", other.0),
+            ));
+        }
+        if is_new && let Some(last) = self.last_tokens.insert(key, token).filter(|it| *it >= token)
+        {
+            return Err(Broken::at(
+                node,
+                format!("its token {token} for lock {key} follows {last}"),
+            ));
+        }
+        Ok(is_new)
+    }
+}
