@@ -179,7 +179,12 @@ fn value(tagged: &Value) -> Value {
         "str" | "int" | "bool" => content.clone(),
         "nil" => Value::Null,
         // JSON has neither infinity nor what is no number.
-        "float" => content.as_f64().map_or(Value::Null, Value::from),
+        "float" => match content.as_str() {
+            Some(name) => {
+                json!({ "$f64": hex::encode(name.parse::<f64>().unwrap().to_be_bytes()) })
+            }
+            None => content.as_f64().unwrap().into(),
+        },
         "bin" => json!({ "bin": content }),
         "array" => values(content),
         "map" => content
