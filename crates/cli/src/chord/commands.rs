@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rs2p_chord::{ChordError, Membership, Unavailable, WriteError, WriteOptions};
+use rs2p_chord::{ChordError, Membership, Partition, Unavailable, WriteError, WriteOptions};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
@@ -53,6 +53,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     .needs_network(),
     plain("join", "store data for the network"),
     plain("unjoin", "stop storing, and hand the data to other nodes"),
+    super::recover::COMMAND,
     on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1))),
     plain("ring", "show this node's position on the ring, and its neighbours"),
 ];
@@ -220,7 +221,9 @@ impl Dictionary for ChordNode {
     async fn gap(&self) -> Result<Option<String>, CommandError> {
         let status = self.socket.status()?;
         let text = "this node has lost all other members, and has taken over their ranges";
-        Ok((status.counts.forced > 0 && status.storing_peers == 0).then(|| text.to_owned()))
+        // With consistency, an operator has decided that this is all there is.
+        let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
+        Ok((is_alone && status.counts.forced > 0).then(|| text.to_owned()))
     }
 }
 

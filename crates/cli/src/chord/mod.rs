@@ -2,6 +2,7 @@
 
 mod commands;
 mod place;
+mod recover;
 mod render;
 mod transfer;
 
@@ -57,7 +58,7 @@ impl ChordNode {
         let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
         let mut builder =
             builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
-        builder = builder.mirrors(!options.no_mirrors);
+        builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
         }
@@ -165,6 +166,7 @@ impl Layer for ChordNode {
             "bootstrap" => self.bootstrap(call).await,
             "join" => self.join().await,
             "unjoin" => self.unjoin().await,
+            "recover" => self.recover(words).await,
             "explain" => self.explain(words).await,
             "ring" => self.ring(),
             "status" => self.status().await,

@@ -277,6 +277,10 @@ pub(crate) struct ChordOptions {
     #[arg(long, env = "RS2P_NO_JOIN", help_heading = "DHT")]
     pub(crate) no_join: bool,
 
+    /// Declare that the store is an old copy; files of `rs2p backup` declare that themselves
+    #[arg(long, env = "RS2P_RESTORED", help_heading = "DHT")]
+    pub(crate) restored: bool,
+
     /// Has no effect
     #[arg(long, env = "RS2P_NO_ANNOUNCE", hide = true)]
     no_announce: bool,
@@ -342,6 +346,7 @@ impl From<SeedOptions> for ChordOptions {
             mesh,
             store,
             no_join: false,
+            restored: false,
             no_announce: false,
             no_mirrors: false,
             create,

@@ -20,6 +20,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("cargo ", "builds; `cargo rs2p` is run as `rs2p`"),
     ("sudo systemctl ", "needs systemd; the unit's command is run"),
     ("sudo install ", "changes the machine"),
+    ("rs2p recover ", "needs a ring that has lost members; `stores::procedures` runs it"),
     ("sudo chown ", "needs a second user"),
     ("/var/lib/rs2p", "copies files of the service; `stores::procedures` tests the procedure"),
     ("docker compose up", "needs Docker; the commands of the services are run"),

@@ -174,6 +174,46 @@ fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
     run_procedures("chord", &["--partition", "consistency"], 500);
 }
 
+/// The survivor and a member that is restored from its backup are no majority.
+#[test]
+fn an_operator_recovers_a_consistent_ring_from_the_loss_of_a_majority() {
+    let mut network = Network::start("chord", &["--partition", "consistency", "--timeout", "5s"]);
+    network.import(0, paragraphs(20));
+    let [survivor, restored, lost] = &mut network.machines[..] else { unreachable!() };
+    restored.run(&["backup", "config.backup"]);
+    lost.stop();
+    // Each of the two has to store these writes.
+    let records = std::mem::take(&mut network.records);
+    let is_set = |it: &Machine, key: &str| it.try_run(&["set", key, "new"]).status.success();
+    records.keys().for_each(|key| survivor.until("a write", |it| is_set(it, key)));
+    let records: Records = records.into_keys().map(|key| (key, "new".into())).collect();
+
+    survivor.stop();
+    restored.stop();
+    survivor.start();
+    restored.start();
+    survivor.await_records("two of three after a power cut", &records);
+
+    restored.stop();
+    fs::copy(restored.path("config.backup"), restored.path("rs2p/config/chord")).unwrap();
+    survivor.stop();
+    survivor.start();
+    restored.start();
+    survivor.until("a ring", |it| it.status()["chord"]["storing_peers"] == 1);
+    assert_eq!(survivor.export(), None);
+
+    restored.stop();
+    survivor.stop();
+    survivor.start();
+    let refused = survivor.try_run(&["recover"]);
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("are lost"));
+    let reply: Value =
+        serde_json::from_str(&survivor.run(&["recover", "--accept-loss", "--json"])).unwrap();
+    assert_eq!(reply, json!({ "reply": "recover", "members": 1, "forced": 1 }));
+    survivor.await_records("the recovery", &records);
+}
+
 fn tar(machine: &Machine, args: &[&str]) {
     assert!(
         Command::new("tar").args(args).current_dir(machine.path("")).status().unwrap().success()
