@@ -283,7 +283,8 @@ A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a leading `json:` 
 which {\"bin\":\"00ff\"} is binary. For `cas`, json:null stands for an absent key.
 
 A node without --connect creates a ring. A node with --connect waits until it finds one, unless it has
---create.
+--create. With --partition consistency, a node first listens for five seconds, and creates a ring if most
+nodes of --connect have none either, so all members can have the same options.
 
 Examples:
   rs2p chord --listen 127.0.0.1:4446

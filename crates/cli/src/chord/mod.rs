@@ -14,7 +14,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition, Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition,
+    Watch,
 };
 use rs2p_mesh::{AnyEvent, Handle};
 use rs2p_store::StoreError;
@@ -51,13 +52,27 @@ impl ChordNode {
         let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
         // Discovery can miss an existing ring. Two rings merge like the sides of a partition, which
         // only availability permits.
-        let creates_if_first = mesh.connect.is_empty() && *partition == Partition::Availability;
-        let has_seeds = !mesh.connect.is_empty() || !mesh.bootstrap.is_empty();
-        let creates = *create || (!has_seeds && (!mesh.lan || creates_if_first));
+        let is_available = *partition == Partition::Availability;
+        let creates_if_first = mesh.connect.is_empty() && is_available;
+        let discovers = !mesh.bootstrap.is_empty() || mesh.lan && !is_available;
+        let creates = match mesh.connect.is_empty() {
+            _ if *create => Some(true),
+            true if discovers => Some(false),
+            _ if is_available => Some(mesh.connect.is_empty()),
+            _ => None,
+        };
+        let config =
+            ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
+        let mut chord_options = rs2p_chord::ChordOptions::default();
+        chord_options.extra_seeds.clone_from(&mesh.connect);
         // It joins after its first attempts to connect, so that --create prefers an existing ring.
         let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
-        let mut builder =
-            builder.joins(false).creates(creates).partition(*partition).timeout(*timeout);
+        let mut builder = builder
+            .chord_config(config)
+            .chord_options(chord_options)
+            .joins(false)
+            .partition(*partition)
+            .timeout(*timeout);
         builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
@@ -273,6 +288,7 @@ fn failure(error: ChordStartError) -> Failure {
 
 /// How long the end may wait for others to take what the node has.
 const HANDING_OVER: Duration = Duration::from_secs(10);
-const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
+/// Longer than a node listens before it creates a consistent ring.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(8);
 /// Records that one completion examines, while the node is blocked.
 const MAX_SCANNED: usize = 50_000;

@@ -1,7 +1,7 @@
 //! The commands `explain`, `ring` and `status`.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordStatus, Membership, Partition, Path, distance};
+use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Path, distance};
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
@@ -56,13 +56,12 @@ impl ChordNode {
 
     pub(super) async fn status(&self) -> Answer {
         let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
+        // The status contains the result.
+        let _ = self.socket.serves().await;
         let status = self.socket.status()?;
         let counts = status.counts;
         let announced = self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?;
-        let partition = match status.partition {
-            Partition::Availability => "availability",
-            Partition::Consistency => "consistency",
-        };
+        let partition = mode(status.partition);
         let json_counts = json!({
             "served": counts.served,
             "routed": counts.routed,
@@ -88,7 +87,7 @@ impl ChordNode {
             "redated": 0,
             "read_repairs": 0,
         });
-        let json = json!({
+        let mut json = json!({
             "partition": partition,
             "lease": status.lease.map(|lease| json!({
                 "from": lease.range.from.to_string(),
@@ -117,6 +116,9 @@ impl ChordNode {
             "store_problem": unsaved,
             "counts": json_counts,
         });
+        for (name, value) in health(&status) {
+            json[name] = value;
+        }
         let storing = format!(
             "{} of the peers; {} do not answer",
             status.storing_peers, status.suspect_peers
@@ -141,9 +143,11 @@ impl ChordNode {
             None => "none: records live in memory".to_owned(),
         };
         self.mesh.status(|output| {
-            Ok(output
-                .field("chord", json)
-                .line(row("ring", standing(&status)))
+            let output = output.field("chord", json).line(row("ring", standing(&status)));
+            let others = status.other_rings.iter().map(|other| row("conflict", other.to_string()));
+            Ok(others
+                .fold(output, Output::line)
+                .line(row("settings", status.ring.to_string()))
                 .line(row("lease", lease(&status)))
                 .line(row("replicas", replicas(&status)))
                 .line(row(
@@ -185,6 +189,59 @@ impl ChordNode {
     }
 }
 
+fn mode(partition: Partition) -> &'static str {
+    match partition {
+        Partition::Availability => "availability",
+        Partition::Consistency => "consistency",
+    }
+}
+
+/// The fields that identify the ring, and tell whether the node can serve.
+fn health(status: &ChordStatus) -> [(&'static str, Json); 6] {
+    let problem = status.serves.as_ref().err();
+    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": remedy(it) }));
+    let others = status.other_rings.iter().map(|other| {
+        json!({
+            "peer": other.peer.to_string(),
+            "addr": other.address.as_ref().map(ToString::to_string),
+            "ring_id": other.theirs.id.map(|id| id.to_string()),
+            "partition": mode(other.theirs.partition),
+            "replication": other.theirs.replicas,
+            "what": other.cause(),
+            "remedy": other.remedy(),
+        })
+    });
+    [
+        ("ring_id", json!(status.ring.id.map(|id| id.to_string()))),
+        ("replication", json!(status.ring.replicas)),
+        ("serves", json!(problem.is_none())),
+        ("problem", json!(problem)),
+        ("waits_for", json!(ids(&status.waits_for))),
+        ("other_rings", others.collect()),
+    ]
+}
+
+fn cause(problem: &NotServing) -> String {
+    match problem {
+        NotServing::OtherRing(other) => other.cause(),
+        problem => problem.to_string(),
+    }
+}
+
+fn remedy(problem: &NotServing) -> &'static str {
+    match problem {
+        NotServing::OtherRing(other) => other.remedy(),
+        NotServing::NoRing => "connect to one, or start the first node with --create",
+        NotServing::AwaitsSeeds { .. } => {
+            "start the other nodes of --connect; if there is no ring yet, one node can use --create"
+        }
+        NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
+        NotServing::NoMajority { .. } => "start those members, or restore the links to them",
+        NotServing::Stalled => "check the disks of the replicas, and the links to them",
+        _ => "this usually ends within seconds",
+    }
+}
+
 fn membership(membership: Membership) -> &'static str {
     match membership {
         Membership::Leeching => "leeching",
@@ -199,16 +256,17 @@ fn membership(membership: Membership) -> &'static str {
 /// The role of the node, or why it is waiting.
 pub(super) fn standing(status: &ChordStatus) -> String {
     match status.membership {
-        Membership::Leeching => "this node is a client: `join` makes it store data",
-        Membership::Joining if status.storing_peers == 0 => {
-            return format!("this node waits for a ring, because {NO_RING}");
+        Membership::Joining if status.serves == Err(NotServing::Syncing) => {
+            "this node is looking for its place in the ring"
         }
-        Membership::Joining => "this node is looking for its place in the ring",
-        Membership::Syncing => {
-            "this node waits for records and a lease from the previous replicas of its range"
+        Membership::Leeching if matches!(status.serves, Ok(()) | Err(NotServing::NoRing)) => {
+            "this node is a client: `join` makes it store data"
         }
         Membership::Leaving => "this node is handing over its records",
-        _ => "this node is a member",
+        _ => match &status.serves {
+            Ok(()) => "this node is a member",
+            Err(problem) => return format!("{}: {}", cause(problem), remedy(problem)),
+        },
     }
     .to_owned()
 }
@@ -223,8 +281,15 @@ fn lease(status: &ChordStatus) -> String {
 }
 
 fn replicas(status: &ChordStatus) -> String {
-    let Some((_, others)) = status.replicas.split_first() else { return "none".to_owned() };
-    others.iter().fold("this node".to_owned(), |text, id| text + ", " + &name(&id.to_string()).1)
+    let names = |ids: &[NodeId]| ids.iter().map(|id| name(&id.to_string()).1).collect::<Vec<_>>();
+    let answering = match status.replicas.split_first() {
+        Some((_, others)) => [vec!["this node".to_owned()], names(others)].concat().join(", "),
+        None => "none".to_owned(),
+    };
+    match &names(&status.waits_for)[..] {
+        [] => answering,
+        silent => format!("{answering}; no answer from {}", silent.join(", ")),
+    }
 }
 
 fn ids(all: &[NodeId]) -> Vec<String> {

@@ -148,6 +148,9 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
     {
         report.wrong(name, text, advice);
     }
+    if let Some(chord) = status.get("chord") {
+        check_ring(report, name, chord);
+    }
     let refused = status.get("incompatible").and_then(Json::as_array).into_iter().flatten();
     let refused: Vec<_> = refused.filter_map(|it| it.get("what")?.as_str()).collect();
     for text in &refused {
@@ -157,6 +160,25 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
     let last = problems.last().and_then(|it| it.get("what")?.as_str());
     if let Some(last) = last.filter(|last| !refused.contains(last)) {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
+    }
+}
+
+/// Whether a node of a DHT can serve, and whether it has met another ring.
+fn check_ring(report: &mut Report, name: &str, chord: &Json) {
+    let others = chord["other_rings"].as_array().into_iter().flatten();
+    let mut problems: Vec<_> = std::iter::once(&chord["problem"])
+        .chain(others)
+        .filter_map(|it| it["what"].as_str().zip(it["remedy"].as_str()))
+        .collect();
+    problems.dedup();
+    for (text, advice) in problems {
+        report.wrong(name, text, advice);
+    }
+    let silent = chord["waits_for"].as_array().map_or(0, Vec::len);
+    if silent > 0 && chord["serves"] == true {
+        let text =
+            format!("a majority of the replicas of its range answers, but not {silent} of them");
+        report.doubtful(name, text, format!("`rs2p status -n {name}` names them"));
     }
 }
 

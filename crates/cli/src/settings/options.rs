@@ -285,11 +285,12 @@ pub(crate) struct ChordOptions {
     #[arg(long, env = "RS2P_NO_ANNOUNCE", hide = true)]
     no_announce: bool,
 
-    /// Create the ring if no reachable node has one; use it on one node if all have --connect
+    /// Create the ring at once if no reachable node has one. With availability, use it on one node if all
+    /// have --connect. With consistency, use it only for the first start
     #[arg(long, env = "RS2P_CREATE", help_heading = "DHT")]
     pub(crate) create: bool,
 
-    /// What happens to a key when most of its replicas are unreachable; use the same on all nodes.
+    /// What happens to a key when most of its replicas are unreachable; the same on all members.
     /// availability: other nodes take over, and writes can be lost when a partition heals;
     /// consistency: reads and writes fail until the replicas return
     #[arg(
@@ -306,6 +307,17 @@ pub(crate) struct ChordOptions {
     /// it on all nodes
     #[arg(long, env = "RS2P_NO_MIRRORS", help_heading = "DHT")]
     pub(crate) no_mirrors: bool,
+
+    /// Members that store each range of keys, from 1 to 8; the same on all members
+    #[arg(
+        long,
+        env = "RS2P_REPLICAS",
+        value_name = "N",
+        default_value = "3",
+        value_parser = clap::value_parser!(u8).range(1..=8),
+        help_heading = "DHT"
+    )]
+    pub(crate) replicas: u8,
 
     /// Time limit of a read or write, from 100ms to 1h
     #[arg(
@@ -351,6 +363,7 @@ impl From<SeedOptions> for ChordOptions {
             no_mirrors: false,
             create,
             partition,
+            replicas: 3,
             timeout,
         }
     }

@@ -104,7 +104,7 @@ fn explain_shows_the_route_to_each_of_the_five_places() {
 #[test]
 fn what_a_script_without_a_store_sets_is_there_when_it_has_quit() {
     // A takeover must not hide it if a range still needs the vote of a node that has left.
-    let mut one = Node::start_chord(&["--partition=consistency"]);
+    let mut one = Node::start_chord(&["--partition=consistency", "--create"]);
     for number in 0..5 {
         let options = ["--memory", "--partition=consistency", "--connect", &one.address];
         let mut two = Node::start_chord(&options);
@@ -158,11 +158,31 @@ fn the_first_node_at_a_seed_creates_the_ring_only_with_availability() {
 fn the_last_of_three_members_answers_only_with_availability() {
     for (partition, awaited, outcome) in [("availability", 3, "value"), ("consistency", 2, "error")]
     {
-        let mut nodes = Node::chord_ring_with(3, &["--partition", partition]);
+        let mut nodes = Node::chord_ring_with(3, &["--partition", partition, "--create"]);
         assert_eq!(nodes[0].ask("set colour green")["replicas"], awaited);
         nodes.drain(1..).for_each(Node::kill);
         let answer = nodes[0].ask("pop colour");
         assert!(answer[outcome].is_string(), "{partition}: {answer}");
-        assert_eq!(nodes[0].ask("status")["chord"]["partition"], partition);
+        let status = nodes[0].ask("status")["chord"].clone();
+        assert_eq!(status["partition"], partition);
+        if partition == "consistency" {
+            assert_eq!((&status["serves"], &status["lease"]), (&json!(false), &Value::Null));
+            assert_eq!(status["waits_for"].as_array().unwrap().len(), 2);
+            let doctor = nodes[0].command(&["doctor"]).output().unwrap();
+            assert_eq!(doctor.status.code(), Some(1));
+            assert!(String::from_utf8(doctor.stdout).unwrap().contains("no majority"));
+        }
     }
+}
+
+#[test]
+fn a_member_needs_the_settings_of_its_ring_and_a_client_follows_them() {
+    let ring = Node::start_chord(&["--partition=consistency", "--replicas=2", "--create"]);
+    let mut client = Node::start_chord(&["--no-join", "--connect", &ring.address]);
+    assert_eq!(client.ask("set colour green")["reply"], "set");
+    let status = client.ask("status")["chord"].clone();
+    assert_eq!((&status["partition"], &status["replication"]), (&json!("consistency"), &json!(2)));
+    let refused = client.ask("join");
+    assert!(refused["error"].as_str().unwrap().contains("same --partition"), "{refused}");
+    assert_eq!(client.ask("status")["chord"]["other_rings"][0]["ring_id"], status["ring_id"]);
 }
