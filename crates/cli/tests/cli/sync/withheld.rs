@@ -34,7 +34,10 @@ impl Stale {
             runtime.block_on(peer.del(key)).unwrap();
         }
         let mut node = start();
-        assert_eq!(node.event("withheld")["keys"], 2);
+        // A node dials its stored peers at once, and may find the keys before it prints events.
+        if node.ask("status")["sync"]["withheld"] != 2 {
+            assert_eq!(node.event("withheld")["keys"], 2);
+        }
         Self { node, peer, runtime, _directory: directory }
     }
 
