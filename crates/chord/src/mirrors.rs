@@ -99,7 +99,8 @@ impl Mirrors {
     pub(crate) fn on_message(&mut self, cx: &mut Cx<'_>, message: LossMessage) {
         match message {
             LossMessage::Lost { losses } if cx.config.partition == Partition::Availability => {
-                if !self.lost.insert(cx, losses).is_empty() {
+                let new = self.lost.insert(cx, losses);
+                if !new.is_empty() {
                     self.scan.request();
                 }
             }

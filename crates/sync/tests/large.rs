@@ -1,6 +1,7 @@
 //! Nodes with a key, a store and many small keys.
 #![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::print_stdout, reason = "a child process reports to the test")]
 
 use std::net::SocketAddr;
 use std::path::Path;

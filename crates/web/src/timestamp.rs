@@ -1,5 +1,6 @@
 //! The timestamp extension of MessagePack, for times in milliseconds since 1970.
 
+#[cfg(target_family = "wasm")]
 pub(crate) const TYPE: i8 = -1;
 
 /// The shortest of the three forms.

@@ -268,7 +268,8 @@ const MAX_NEIGHBOURS: usize = 8;
 #[cfg(feature = "plain")]
 const MAX_ADDRESSES: usize = 64;
 
-#[cfg(all(test, feature = "plain"))]
+#[cfg(test)]
+#[cfg(feature = "plain")]
 mod tests {
     use super::*;
 
