@@ -195,7 +195,7 @@ impl Run {
         let restarted = Bench::with_records(
             bench.now(),
             bench.own_id(),
-            ChordConfig::default(),
+            ChordConfig { partition: bench.chord().status().partition, ..ChordConfig::default() },
             saved.collect(),
         );
         assert!(restarted.chord().records().eq(bench.chord().records()));
