@@ -59,11 +59,9 @@ fn a_value_with_an_expiry_disappears() {
     assert_eq!(node.ask("set a b --expire=0s")["kind"], "usage");
     node.ask("set lasting x --expire=1day");
     assert_eq!(node.ask("set brief x --expire=1s")["replicas"], 1);
-    let began = std::time::Instant::now();
-    while node.ask("keys")["keys"] != json!(["lasting"]) {
-        assert!(began.elapsed() < crate::node::DEADLINE);
-        std::thread::sleep(std::time::Duration::from_millis(100));
-    }
+    let pause = crate::node::DEADLINE / 600;
+    let mut attempts = (0..600).inspect(|_| std::thread::sleep(pause));
+    assert!(attempts.any(|_| node.ask("keys")["keys"] == json!(["lasting"])));
 }
 
 #[test]
