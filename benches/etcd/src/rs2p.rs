@@ -52,11 +52,9 @@ impl Rs2p {
     async fn probe(&self) -> Result<()> {
         for member in 0..MEMBERS {
             let mut client = self.connect(member).await?;
-            for key in 0..100 {
-                let reply = client.ask(&["set", &format!("probe/{member}/{key}"), "-"]).await?;
-                if reply["replicas"] != MEMBERS {
-                    return Err(format!("a write has too few replicas: {reply}").into());
-                }
+            let status = client.ask(&["status"]).await?["chord"].take();
+            if status["replicas"].as_array().is_none_or(|replicas| replicas.len() < MEMBERS) {
+                return Err(format!("a range has too few replicas: {status}").into());
             }
         }
         Ok(())
