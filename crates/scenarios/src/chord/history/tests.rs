@@ -101,7 +101,8 @@ fn a_map_grows_in_one_order() {
 #[test]
 fn a_delta_returns_the_map_right_after_itself() {
     let both = found(&[1, 2]);
-    assert_last_is_invalid(0, &[(0, 4, Delta(1), both.clone()), (0, 5, Delta(2), both.clone())]);
+    let pair = |first| check(0, &[(0, 4, Delta(1), first), (0, 5, Delta(2), both.clone())]);
+    assert!(pair(found(&[1])).is_ok() && pair(both.clone()).is_err());
     let rows = [(0, 0, Delta(2), Unknown), (0, 9, Delta(1), both), (1, 10, Get, found(&[1]))];
     assert_last_is_invalid(0, &rows);
 }
