@@ -182,12 +182,12 @@ mod tests {
         assert_eq!(node.get("carol").await.unwrap(), Some("555 0103".into()));
     }
 
-    use rs2p::chord::{Chord, ChordConfig, ChordNode};
+    use rs2p::chord::{Chord, ChordConfig, ChordNode, Table};
     use rs2p::mesh::{MeshInit, NodeEvent};
     use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 
     #[test]
-    fn no_key_is_lost_when_a_third_of_the_nodes_crashes() {
+    fn each_key_with_a_surviving_copy_is_found_when_a_third_of_the_nodes_crashes() {
         let mut sim = Sim::new(1, Network::default());
         for _ in 0..60 {
             sim.add(|init| {
@@ -209,8 +209,17 @@ mod tests {
         for node in sim.nodes().skip(1).step_by(3).collect::<Vec<_>>() {
             sim.crash(node, Crash::Host);
         }
+        // All seven copies of a key are among the crashed nodes once in 2,000 times.
+        let up: Vec<_> = sim.nodes().filter(|node| sim.is_up(*node)).collect();
+        let has_copy = |number: &u64| {
+            let key = format!("key {number}");
+            let mut nodes = up.iter().filter_map(|node| sim.machine(*node));
+            nodes.any(|node| Table::ALL.iter().any(|table| node.record(*table, &key).is_some()))
+        };
+        let survivors: Vec<_> = (0..100).filter(has_copy).collect();
+        assert!(survivors.len() >= 99);
         let limit = Duration::from_secs(30);
-        for number in 0..100u64 {
+        for number in &survivors {
             let key = format!("key {number}");
             let get = |node: &mut ChordNode, now| {
                 node.with(now, |chord, cx| chord.get_within(cx, key, limit))
@@ -225,6 +234,6 @@ mod tests {
                 found += 1;
             }
         }
-        assert_eq!(found, 100);
+        assert_eq!(found, survivors.len());
     }
 }
