@@ -114,7 +114,9 @@ mod tests {
         timeout(DEADLINE, tokio::spawn(check_dictionary(node.clone()))).await.unwrap().unwrap();
         timeout(DEADLINE, check(node.typed("services/"))).await.unwrap();
         let meta = node.entry("services/ssh").unwrap().unwrap().meta;
-        assert_eq!(meta.expiry, Some(rs2p_sync::Time::from_secs(meta.timestamp + 300)));
+        // An expiry is rounded up, unless the value was set at a whole second.
+        let ends = [300, 301].map(|ttl| Some(rs2p_sync::Time::from_secs(meta.timestamp + ttl)));
+        assert!(ends.contains(&meta.expiry), "{meta:?}");
         assert!(node.typed("").set("other", &None::<u8>).await.is_err());
         node.close().await.unwrap();
         assert_eq!(node.scan("").collect::<Vec<_>>().await, [Err(rs2p_sync::Stopped)]);
