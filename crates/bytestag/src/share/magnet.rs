@@ -297,6 +297,9 @@ mod tests {
                 (&expected["bytestag_info_hash_hex"], &expected["bittorrent_info_hash_hex"]);
             if !bytestag.is_null() {
                 assert_eq!(topic, Ok(Topic::Bytestag(hex_key(bytestag))), "{id}");
+            } else if id == "upper-urn" {
+                // Bytestag does not recognize it, but RFC 8141 ignores the case of a namespace.
+                assert!(matches!(topic, Ok(Topic::Bytestag(_))), "{topic:?}");
             } else if !torrent.is_null() {
                 assert_eq!(topic, Ok(Topic::BitTorrent(hex_key(torrent))), "{id}");
             } else {
