@@ -142,17 +142,18 @@ fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {
     }
 }
 
-/// Requests the values for the first page of a transfer.
+/// Requests the values for the first page of a transfer. Only its first record is awaited, because
+/// the cache may never hold the whole page. The answer ends before a value that is missing.
 fn is_page_loading(store: &Store, slots: &[Slot]) -> bool {
-    let (mut bytes, mut is_loading) = (0, false);
+    let (mut bytes, mut is_loading) = (0, None);
     for slot in slots.iter().filter(|_| store.has_values_on_disk()) {
-        is_loading |= store.is_loading(*slot);
+        is_loading = is_loading.or(Some(store.is_loading(*slot)));
         bytes += store.get(*slot).map_or(0, |held| held.size());
         if bytes >= super::transfer::MAX_BYTES {
             break;
         }
     }
-    is_loading
+    is_loading == Some(true)
 }
 
 /// Of the requests, and again of the messages.
