@@ -57,7 +57,7 @@ fn reports<E>(events: &[NodeEvent<E>]) -> usize {
 #[test]
 fn the_number_of_a_version_is_that_of_the_documentation() {
     let page = include_str!("../../../../docs/protocol/handshake.md");
-    for (name, version) in [("mesh", 1), ("sync", 2), ("chord", 2)] {
+    for (name, version) in [("mesh", 1), ("sync", 2), ("chord", 3)] {
         let code = format!("`{:#x}`", ProtocolVersion::new(name, version).code());
         assert!(page.contains(&code), "{name}: {code}");
     }
