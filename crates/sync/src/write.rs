@@ -326,7 +326,8 @@ impl Writer<'_> {
         let mut left = left_of(&lost.stamp);
         let mut value = lost.value.filter(|_| left != Some(0));
         let mut base = lost.stamp.base().filter(|_| value.is_some());
-        if value.is_some()
+        // Only a delta adds to the map that it lost against. A whole value replaces it.
+        if base.is_some()
             && held.live().is_some()
             && lost.stamp.is_sibling(&held.stamp)
             && let Some((own, others)) =
