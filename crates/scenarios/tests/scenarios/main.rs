@@ -180,9 +180,9 @@ fn sync_filled_holds() {
 #[test]
 fn sync_full_holds() {
     assert_holds("sync/full", 4, 2..3);
-    // The documented limit: full replicas differ.
+    // Peers with equal limits have room for twice the limit, which is enough here.
     let full = outcome("sync/full", 4, 1, None);
-    assert!(full.passed() && full.figure("agree").unwrap() < 1.0, "{:?}", full.failures);
+    assert!(full.passed() && full.figure("agree").unwrap() == 1.0, "{:?}", full.failures);
 }
 
 #[test]
