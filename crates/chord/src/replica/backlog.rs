@@ -55,6 +55,8 @@ struct Feed {
     /// Whether it has had a round since the last heartbeat.
     is_renewed: bool,
     has_answered: bool,
+    /// Whether its last acknowledgement was for a round that it has not stored.
+    is_rejecting: bool,
     /// Whether it lacks records that are in no entry.
     has_gap: bool,
 }
@@ -153,7 +155,7 @@ impl Backlog {
         }
         self.trim();
         let feed = &mut self.feeds[index];
-        (feed.has_answered, feed.silent) = (true, 0);
+        (feed.has_answered, feed.is_rejecting, feed.silent) = (true, !has_stored, 0);
     }
 
     /// The next round is complete, and these replicas have received it.
@@ -202,9 +204,11 @@ impl Backlog {
             let Some(oldest) = oldest else { continue };
             if feed.waited < LATE || !is_moving(feed.id) {
                 feed.waited = feed.waited.saturating_add(1);
-                // A replica that rejects a round receives it again after each poll.
-                let is_due =
-                    feed.waited.is_power_of_two() || feed.waited.is_multiple_of(POLL_EVERY);
+                // A repetition takes three messages, of which each can be dropped. But a replica
+                // that rejects a round receives it again after each poll.
+                let is_due = !feed.is_rejecting && feed.waited <= EAGER
+                    || feed.waited.is_power_of_two()
+                    || feed.waited.is_multiple_of(POLL_EVERY);
                 if feed.waited >= LATE && is_due {
                     self.polls += 1;
                     let (number, _) = *feed.poll.get_or_insert((self.polls, feed.next));
@@ -262,6 +266,7 @@ impl Feed {
             silent: 0,
             is_renewed: false,
             has_answered: false,
+            is_rejecting: false,
             has_gap: false,
         }
     }
@@ -286,3 +291,5 @@ const DELAY: Duration = Duration::from_millis(25);
 /// In ticks.
 const LATE: u32 = 2;
 const POLL_EVERY: u32 = 8;
+/// For how many ticks a replica is polled with each one. By then, the planner replaces it.
+const EAGER: u32 = 24;

@@ -64,7 +64,7 @@ fn a_round_is_sent_again_only_after_a_poll_has_shown_that_it_was_dropped() {
     let messages = bench.take(slow, REPLICA);
     assert_eq!(writes(&messages).len(), 1);
     let polls: Vec<_> = messages.iter().filter(|it| it[0] == 20.into()).collect();
-    assert_eq!(polls.len(), 2);
+    assert_eq!(polls.len(), 4, "one with each tick but the first");
     for poll in polls {
         bench.send(slow, REPLICA, list![21, poll[1].clone(), poll[2].clone()]);
     }
