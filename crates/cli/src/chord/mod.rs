@@ -166,6 +166,12 @@ impl Layer for ChordNode {
         self.mesh.peer_count()
     }
 
+    /// With consistency, only `recover` takes a range without a majority.
+    fn has_recovered(&self) -> bool {
+        let status = self.socket.status();
+        status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
+    }
+
     /// Requests go to the owner of their key, so they need not wait until this node has joined.
     async fn caught_up(&self) {}
 

@@ -67,7 +67,7 @@ impl Host {
 
     /// Whether the node was given nodes to connect to, and has reached none.
     pub(super) fn is_cut_off(&self) -> bool {
-        self.entry() != Entry::Done && self.layer.peer_count() == 0
+        self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.has_recovered()
     }
 
     /// Waits until the first attempts to connect have ended.
@@ -79,6 +79,9 @@ impl Host {
     /// Waits until the node can answer for its network, within limits. Gives what to say if it
     /// cannot.
     pub(super) async fn ready_for_commands(&self) -> Option<String> {
+        if self.entry() != Entry::Done && self.layer.has_recovered() {
+            return None;
+        }
         let mut entry = self.entry.subscribe();
         let connected = entry.wait_for(|entry| *entry == Entry::Done);
         let is_connected = timeout(CONNECTING, connected).await.is_ok();

@@ -63,6 +63,11 @@ pub(crate) trait Layer: Send + Sync + 'static {
     /// How many nodes this one is connected to.
     fn peer_count(&self) -> usize;
 
+    /// Whether its operator has given up the nodes that it cannot reach, so that it needs no peer to answer.
+    fn has_recovered(&self) -> bool {
+        false
+    }
+
     /// Waits until the node can answer for its network: at once for a node that is alone.
     async fn caught_up(&self);
 
