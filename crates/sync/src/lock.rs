@@ -105,7 +105,7 @@ impl SyncSocket {
                 LockState::Refused(refusal) => return Err(refusal.into()),
                 _ => continue,
             };
-            // Otherwise it was lost while this task did not run, and nobody has used it.
+            // Otherwise the lock was lost while this task was suspended, before any caller used it.
             if let Some((state, deadline, change)) = self.confirmation(id) {
                 self.saved(change).wait().await?;
                 let (sender, deadline) = watch::channel(deadline);

@@ -69,7 +69,7 @@ mod long {
 
     /// Each node is a process, which runs this test with a role.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "long"]
+    #[ignore = "slow: cargo xtask ci long runs it"]
     async fn a_million_small_keys_take_at_most_150_mb() {
         if let Ok(role) = std::env::var("RS2P_TEST_ROLE") {
             // Also ends a node whose parent was killed.

@@ -96,7 +96,7 @@ impl ChordSocket {
                 LockState::Failed(error) => return Err(error.into()),
                 _ => continue,
             };
-            // Otherwise it was lost while this task did not run, and nobody has used it.
+            // Otherwise the lock was lost while this task was suspended, before any caller used it.
             if let Some((state, deadline)) = self.lock_deadline(id) {
                 let (sender, deadline) = watch::channel(deadline);
                 self.mesh().node().runtime().spawn(self.clone().follow_lock(id, state, sender));

@@ -357,7 +357,7 @@ fn no_order_of_failures_loses_a_write_or_blocks_a_range_for_good() {
 
 mod long {
     #[test]
-    #[ignore = "long"]
+    #[ignore = "slow: cargo xtask ci long runs it"]
     fn no_order_of_failures_loses_a_write_or_blocks_a_range_for_good() {
         (6..300).for_each(super::run);
     }

@@ -49,7 +49,7 @@ const LEASE: Duration = Duration::from_secs(3);
 const ENTER: &str = "exec 9>>mutex; flock -n 9 || echo overlap >>log; echo $RS2P_LOCK_TOKEN >>log";
 
 #[test]
-#[ignore = "long"]
+#[ignore = "slow: cargo xtask ci long runs it"]
 fn a_thousand_rounds_with_signals_restarts_and_pauses_never_overlap() {
     let home = Rc::new(TempDir::new().unwrap());
     let directory: &TempDir = &home;
