@@ -50,7 +50,7 @@ pub struct NetConfig {
     /// Default 1 s.
     pub linger_timeout: Duration,
     /// How long a full event stream with [back-pressure](super::StreamConfig::backpressure) can
-    /// stop the node from reading its links. The node receives nothing meanwhile, so keep it well
+    /// delay the node's links and timers. The node receives nothing meanwhile, so keep it well
     /// below [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). Default 1
     /// s.
     pub backpressure_timeout: Duration,

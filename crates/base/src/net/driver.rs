@@ -331,13 +331,18 @@ impl Driver {
     /// Waits until paced streams have room, their readers have timed out, or the node has stopped.
     pub(super) async fn wait_for_room(&self) {
         while self.is_congested() {
-            let room = self.room.notified();
-            tokio::pin!(room);
-            room.as_mut().enable();
-            if self.update_congestion(false) {
-                let waited = tokio::time::timeout(self.config.backpressure_timeout, room).await;
-                self.update_congestion(waited.is_err());
-            }
+            self.wait_for_readers().await;
+        }
+    }
+
+    /// As [`wait_for_room`](Self::wait_for_room), but others may have filled the streams again.
+    async fn wait_for_readers(&self) {
+        let room = self.room.notified();
+        tokio::pin!(room);
+        room.as_mut().enable();
+        if self.update_congestion(false) {
+            let waited = tokio::time::timeout(self.config.backpressure_timeout, room).await;
+            self.update_congestion(waited.is_err());
         }
     }
 
@@ -514,6 +519,10 @@ impl Driver {
                 () = due => {}
                 () = changed => {}
                 () = self.stop.cancelled() => return,
+            }
+            // Timers emit events too. They wait only once, so that busy links cannot starve them.
+            if self.is_congested() {
+                self.stop.run_until_cancelled(self.wait_for_readers()).await;
             }
         }
     }

@@ -19,8 +19,8 @@ pub struct StreamConfig {
     /// Maximum total size of the queued events, in bytes as the subscriber counts them. A single
     /// event is queued regardless of its size. Default 64 MiB.
     pub bytes: usize,
-    /// Whether the node stops reading its links while the stream is full, so that peers wait and no
-    /// event is lost. The node stops waiting for a reader that takes no event for
+    /// Whether the node delays its links and timers while the stream is full, so that peers wait and
+    /// no event is lost. The node stops waiting for a reader that takes no event for
     /// [`backpressure_timeout`](super::NetConfig::backpressure_timeout). Default `false`: the
     /// stream drops its oldest event and reports [`RecvError::Lagged`].
     pub backpressure: bool,

@@ -45,6 +45,50 @@ async fn a_stopped_node_waits_for_no_reader() {
     assert!(!driver.is_congested());
 }
 
+/// Emits an event every millisecond.
+struct Ticker {
+    next: Time,
+    is_due: bool,
+}
+
+impl Machine for Ticker {
+    type Payload = OutFrame;
+    type Event = ();
+
+    fn handle_input(&mut self, _: Time, _: Input) {}
+
+    fn handle_timeout(&mut self, now: Time) {
+        *self = Self { next: now + Duration::from_millis(1), is_due: true };
+    }
+
+    fn poll_output(&mut self) -> Option<Output<()>> {
+        std::mem::take(&mut self.is_due).then_some(Output::Event(()))
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        Some(self.next)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_events_of_timers_do_not_overfill_a_paced_stream() {
+    let ticker = Ticker { next: Time::from_millis(0), is_due: false };
+    let network = Arc::new(Memory::new());
+    let typed = TypedDriver::new(ticker, network, Vec::new(), NetConfig::default(), None);
+    let paced = StreamConfig { events: 4, backpressure: true, ..StreamConfig::default() };
+    let (subscriber, mut events) = stream(paced, typed.any.room.clone(), |_| Some(()), |()| 0);
+    typed.with(|hosted, _| hosted.subscribe(subscriber));
+    tokio::spawn(typed.any.clone().run_timer());
+    for _ in 0..50 {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert!(events.waiting() <= 4);
+        assert_eq!(events.recv().await, Ok(()));
+    }
+    // A reader that has stopped does not stop the timers.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(events.recv().await.is_err());
+}
+
 #[tokio::test]
 async fn a_flood_of_inputs_is_handled_in_parts() {
     let network = Arc::new(Memory::new());
