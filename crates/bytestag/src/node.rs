@@ -45,6 +45,7 @@ use crate::value::ValueId;
 /// let one = DhtNode::builder().start().await?;
 /// let two = DhtNode::builder().start().await?;
 /// two.join([one.address()]).await?;
+/// one.ready().await?;
 ///
 /// let (id, copies) = one.put("a value").await?;
 /// assert_eq!(copies.stored, 1);
@@ -98,7 +99,8 @@ impl DhtNode {
     /// Joins the network through `addresses`, and returns the resulting number of contacts.
     ///
     /// At least one address must respond. They are tried once; [`add_seed`](Self::add_seed) retries
-    /// indefinitely. Dropping the future does not cancel the join.
+    /// indefinitely. Dropping the future does not cancel the join. The other nodes add this one to
+    /// their contacts when it has answered their ping, which can be just after the return.
     ///
     /// # Errors
     /// Fails if no node responds, or the names cannot be resolved.

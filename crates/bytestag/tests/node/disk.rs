@@ -69,6 +69,7 @@ async fn what_was_put_while_the_disk_was_full_is_in_the_file_once_there_is_room(
     let others = nodes(1).await;
     within(node.join([others[0].address()])).await.unwrap();
     within(node.published()).await.unwrap();
+    within(others[0].ready()).await.unwrap();
     let foreign = within(others[0].put(value(100))).await;
     assert!(foreign.is_err(), "a node that cannot keep a value refuses it: {foreign:?}");
 

@@ -27,6 +27,8 @@ async fn nodes_with(count: usize, config: &DhtConfig) -> Vec<DhtNode> {
         let node = DhtNode::builder().config(config.clone()).start().await.unwrap();
         if let Some(first) = nodes.first() {
             node.join([first.address()]).await.unwrap();
+            // The first node knows this one once its own ping is answered, which precedes this one.
+            node.ping(first.address()).await.unwrap();
         }
         nodes.push(node);
     }
