@@ -9,6 +9,7 @@ use rs2p_base::Time;
 use crate::context::{Cx, Timer};
 use crate::replica::Replica;
 use crate::route::Op;
+use crate::server::Owned;
 use crate::space::{Expiry, Slot};
 
 #[derive(Debug, Default)]
@@ -41,7 +42,7 @@ impl Expiries {
         let mut keys = Vec::new();
         for ((expiry, change), slot) in due {
             if lease.range.contains(slot.point()) {
-                if replica.owned(cx, slot).is_none() {
+                if Owned::of(cx, replica, slot).is_none() {
                     break;
                 }
                 keys.extend(expire(cx, replica, slot, now));
@@ -69,7 +70,7 @@ impl Expiries {
 }
 
 fn expire(cx: &mut Cx<'_>, replica: &mut Replica, slot: Slot, now: Time) -> Option<Bytes> {
-    let mut owned = replica.owned(cx, slot)?;
+    let mut owned = Owned::of(cx, replica, slot)?;
     owned.expiry().filter(|expiry| expiry.has_passed(now))?;
     owned.write(cx, None).ok()?;
     owned.key().cloned()

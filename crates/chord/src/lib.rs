@@ -92,7 +92,7 @@
 //! store. `docs/tutorial/chord.md` is the tutorial, and `docs/protocol/chord.md` describes the
 //! messages.
 
-// Dependencies: net → node → { client, replica, legacy } → route → { ring, storage } → space.
+// Modules depend on each other in one direction: see docs/architecture.md.
 mod client;
 mod config;
 mod context;
@@ -100,6 +100,7 @@ mod deprecated;
 mod error;
 mod event;
 mod expiries;
+mod handoff;
 mod legacy;
 mod limits;
 mod lock_state;
@@ -109,12 +110,16 @@ mod mirrors;
 mod net;
 mod node;
 mod options;
+mod parked;
 mod replica;
+mod results;
 mod ring;
 mod route;
+mod server;
 mod space;
 mod status;
 mod storage;
+mod tombstones;
 mod watch;
 
 pub use config::{ChordConfig, ChordOptions, Partition};

@@ -1,7 +1,7 @@
 //! Wires the modules together. This is the whole path of a request:
 //!
 //! ```text
-//! client ─► calls ─► dispatch ─► (peers: on_message ─► dispatch) ─► replica
+//! client ─► calls ─► dispatch ─► (peers: on_message ─► dispatch) ─► server
 //!   ▲                                                                  │
 //!   └────── calls ◄─ deliver ◄── (peers: on_message ─► deliver) ◄── answer
 //! ```
@@ -28,16 +28,20 @@ use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::expiries::Expiries;
+use crate::handoff::Handoff;
 use crate::legacy::{Effect, Legacy};
 use crate::locks::{Grants, Requests};
 use crate::mirrors::{LossMessage, Mirrors};
-use crate::replica::{REPLICA, Replica};
+use crate::parked::Parked;
+use crate::replica::{REPLICA, Replica, ReplicaMessage};
 use crate::ring::{Member, Neighbours, Peers, RING, Reach};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
     REQUEST, Reply, Request, Route,
 };
+use crate::server;
 use crate::space::Wire;
+use crate::tombstones::Tombstones;
 use crate::watch::{Publisher, Watches};
 
 const CAPABILITY: Capability = Capability::new(2);
@@ -54,6 +58,9 @@ struct Node {
     expiries: Expiries,
     watches: Watches,
     publisher: Publisher,
+    parked: Parked,
+    handoff: Handoff,
+    tombstones: Tombstones,
     replica: Replica,
     mirrors: Mirrors,
     legacy: Legacy,
@@ -94,7 +101,7 @@ impl Node {
             SubFlag::Other(REPLICA) if is_direct => match LossMessage::read(packet) {
                 Some(losses) if self.member.ring().is_some() => self.mirrors.on_message(cx, losses),
                 Some(_) => {}
-                None => self.replica.on_message(cx, &mut self.peers, from, Wire::read(packet)?),
+                None => self.on_replica_message(cx, from, Wire::read(packet)?),
             },
             SubFlag::Other(_) => return None,
             SubFlag::Handshake if is_broadcast => {}
@@ -153,7 +160,7 @@ impl Node {
             (NextHop::Local, Op::Lock { .. }) => {
                 let Request { route, op, .. } = request;
                 if let Some((route, op)) = self.grants.intercept(cx, &mut self.replica, route, op) {
-                    self.replica.serve(cx, &self.peers, route, op);
+                    self.serve(cx, route, op);
                 }
             }
             (NextHop::Local, Op::Watch { poll }) => {
@@ -166,7 +173,7 @@ impl Node {
                 }
                 let (legacy, _, view) = self.legacy();
                 if let Some((route, op)) = legacy.intercept(cx, view, request.route, request.op) {
-                    self.replica.serve(cx, &self.peers, route, op);
+                    self.serve(cx, route, op);
                 }
             }
             (NextHop::None, _) if request.route.hops.len() == 1 => {
@@ -178,6 +185,30 @@ impl Node {
                 }
             }
             _ => self.answer(cx, request.route, Answer::NotReady),
+        }
+    }
+
+    fn serve(&mut self, cx: &mut Cx<'_>, route: Route, op: Op) {
+        if let Some((route, op)) = self.parked.admit_request(&mut self.replica, route, op) {
+            server::serve(cx, &self.peers, &mut self.replica, route, op);
+        }
+    }
+
+    fn on_replica_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: ReplicaMessage) {
+        if let Some(message) = self.parked.admit_message(cx, self.replica.store(), from, message) {
+            self.replica.on_message(cx, &mut self.peers, from, message);
+        }
+    }
+
+    /// Continues with the messages and requests for which the disk is ready.
+    fn unpark(&mut self, cx: &mut Cx<'_>) {
+        if self.replica.store_mut().take_progress() {
+            for (from, message) in self.parked.take_messages(self.replica.store()) {
+                self.on_replica_message(cx, from, message);
+            }
+            for (route, op) in self.parked.take_requests(self.replica.store()) {
+                self.serve(cx, route, op);
+            }
         }
     }
 
@@ -230,7 +261,10 @@ impl Node {
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
-            Caller::Replica => self.replica.on_completed(cx, &mut self.calls, &call),
+            Caller::Replica if matches!(call.op, Op::Supersede { .. }) => {
+                self.replica.on_superseded(cx, &mut self.calls, &call)
+            }
+            Caller::Replica => self.handoff.on_completed(cx, &mut self.replica, &call),
             Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
             Caller::Watch => self.watches.on_completed(cx, call, self.legacy.is_present()),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
@@ -249,7 +283,7 @@ impl Node {
                 self.on_completed(cx, call);
             } else if let Some(effect) = self.legacy.poll_effect() {
                 match effect {
-                    Effect::Serve(route, op) => self.replica.serve(cx, &self.peers, route, op),
+                    Effect::Serve(route, op) => self.serve(cx, route, op),
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
                     Effect::Complete(call) => self.client.on_completed(cx, &mut self.calls, *call),
                 }
@@ -269,8 +303,10 @@ impl Node {
                     &mut self.replica,
                     &mut self.legacy,
                 );
-                let (member, has_legacy) = (&self.member, self.legacy.is_present());
-                self.replica.flush(cx, &mut self.peers, &mut self.calls, member, has_legacy);
+                self.unpark(cx);
+                let has_legacy = self.legacy.is_present();
+                self.replica.flush(cx, &mut self.peers, &self.member, has_legacy);
+                self.handoff.flush(cx, &self.peers, &mut self.calls, &mut self.replica);
                 self.mirrors.flush(cx, &mut self.calls, &mut self.replica, has_legacy);
                 self.watches.flush(cx, &mut self.calls);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
@@ -306,7 +342,7 @@ impl Node {
             Timer::Mirrors => self.mirrors.on_tick(cx, peers, replica),
             // The flush that follows sends them.
             Timer::Rounds => {}
-            Timer::Leave => replica.hand_off(),
+            Timer::Leave => self.handoff.begin_with_full_window(),
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Expiry => {
                 for key in self.expiries.on_timer(cx, replica) {
@@ -320,7 +356,9 @@ impl Node {
                 self.lifecycle.admission.on_heartbeat(cx, peers);
                 self.renewals.on_heartbeat(cx.now, replica.lease());
                 legacy.on_heartbeat(cx);
-                replica.on_heartbeat(cx, peers, calls);
+                let expired = self.tombstones.on_heartbeat(cx, replica);
+                replica.on_heartbeat(cx, peers, calls, expired);
+                self.handoff.begin();
                 self.mirrors.on_heartbeat(cx, replica);
                 self.publisher.on_heartbeat(cx.now, replica);
                 self.watches.on_heartbeat(cx);
@@ -347,6 +385,7 @@ impl Node {
 
     fn on_disconnected(&mut self, now: Time, peer: NodeId) {
         self.peers.on_disconnected(now, peer);
+        self.parked.on_disconnected(peer);
         self.replica.on_disconnected(peer);
         self.legacy.on_disconnected(peer);
     }

@@ -1,34 +1,30 @@
-//! Storage: which node may answer for a range, and how its records reach the replicas.
+//! Consensus: which node may answer for a range, and how its records reach the replicas.
 //!
-//! | module | responsibility |
-//! | --- | --- |
-//! | `server`, `owner`, `backlog`, `execute`, `results` | operations under a lease, and their replication |
-//! | `leasing`, `planner`, `claim`, `quorum`, `orphans`, `recovery` | how a node obtains a lease |
-//! | `acceptor`, `promises`, `incarnation`, `copies` | how a node grants one, and stores writes of other owners |
-//! | `transfer`, `handoff`, `tombstones` | records that move, or expire |
-//! | `parked` | requests and messages that wait for the disk |
+//! A node has three roles, and this file passes messages between them:
 //!
-//! This file passes messages between them. The rule "may this node answer?" is [`Lease::may_answer`].
+//! | role | responsibility | parts |
+//! | --- | --- | --- |
+//! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `recovery` |
+//! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `orphans` |
+//!
+//! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
 mod acceptor;
 mod backlog;
 mod claim;
+mod claimant;
 mod copies;
-mod execute;
-mod handoff;
-mod incarnation;
-mod leasing;
+mod disk;
+mod intake;
 mod message;
 mod orphans;
 mod owner;
-mod parked;
+mod permit;
 mod planner;
 mod promises;
 mod quorum;
 mod recovery;
-mod results;
-mod server;
-mod tombstones;
 mod transfer;
 
 use std::mem;
@@ -38,28 +34,25 @@ use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
 
 use self::acceptor::{Acceptor, Preparation};
-use self::claim::Claim;
-use self::handoff::Handoff;
-pub(crate) use self::message::REPLICA;
-use self::message::{Outbox, ReplicaMessage};
+use self::claimant::Claimant;
+use self::intake::Intake;
+pub(crate) use self::intake::{Notice, Written};
+use self::message::{Ack, Outbox};
+pub(crate) use self::message::{REPLICA, ReplicaMessage};
 use self::orphans::Orphans;
-use self::owner::Waiting;
-use self::parked::{Admission, Parked};
+use self::owner::{Answers, Owner};
+pub(crate) use self::permit::Permit;
 use self::planner::Planner;
 use self::promises::Group;
 pub use self::recovery::Recovered;
-use self::recovery::Recovery;
-pub(crate) use self::server::Notice;
-pub(crate) use self::server::Owned;
-use self::server::Server;
-pub(crate) use self::server::Written;
-use self::transfer::Transfers;
+pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::ring::{Member, Peers, Reach};
-use crate::route::{Answer, Calls, Completed, Op, Route};
-use crate::space::{Lease, Range, Record, Slot};
-use crate::storage::{DISK, GROUPS, RestoreError, StorageChanges, Store, find_state};
+use crate::event::ChordEvent;
+use crate::ring::{Member, Peers};
+use crate::route::{Answer, Calls, Completed, Route};
+use crate::space::{Contact, Lease, Permission, Range, Record, Slot, Version};
+use crate::storage::{RestoreError, StorageChanges, Store};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -67,17 +60,15 @@ pub(crate) struct Replica {
     /// The range that the ring assigns to this node; `None` unless it is a member.
     assigned: Option<Range>,
     store: Store,
-    server: Server,
+    claimant: Claimant,
+    /// `None` without a lease.
+    owner: Option<Owner>,
     acceptor: Acceptor,
-    planner: Planner,
-    claim: Option<Box<Claim>>,
-    recovery: Recovery,
-    transfers: Transfers,
-    handoff: Handoff,
+    intake: Intake,
     outbox: Outbox,
-    parked: Parked,
-    /// Whether something has happened on which a claim depends.
-    needs_review: bool,
+    answers: Answers,
+    /// Whether a group has changed, so that records can be misplaced.
+    has_regrouped: bool,
 }
 
 impl Replica {
@@ -90,18 +81,18 @@ impl Replica {
     }
 
     pub(crate) fn lease(&self) -> Option<Lease> {
-        self.server.owner().map(|owner| owner.lease)
+        self.owner.as_ref().map(|owner| owner.lease)
     }
 
     /// The replicas that have this node's range, beginning with itself.
     pub(crate) fn replicas(&self) -> Vec<NodeId> {
-        let Some(owner) = self.server.owner() else { return Vec::new() };
+        let Some(owner) = &self.owner else { return Vec::new() };
         owner.group.ids().filter(|id| !owner.behind().any(|it| it == *id)).collect()
     }
 
     /// All nodes in the group of this node's lease.
     pub(crate) fn group(&self) -> Vec<NodeId> {
-        self.server.owner().iter().flat_map(|owner| owner.group.ids()).collect()
+        self.owner.iter().flat_map(|owner| owner.group.ids()).collect()
     }
 
     /// The nodes of each group that, as far as this node knows, may have the records of a part of a range.
@@ -123,38 +114,33 @@ impl Replica {
 
     /// The peer that reaches the owner of a point in this node's range, if this node does not.
     pub(crate) fn detour(&self, point: NodeId) -> Option<NodeId> {
-        self.planner.detour(point)
+        self.claimant.planner.detour(point)
     }
 
     /// Takes the first lease of a new ring.
     pub(crate) fn create(&mut self, cx: &mut Cx<'_>) {
-        let Some(contact) = cx.contact() else { return };
-        let (range, epoch) = (Range { from: cx.id, to: cx.id }, self.store.highest_epoch() + 1);
-        let group = Group { epoch, replicas: vec![(contact, self.acceptor.disk.incarnation(cx))] };
-        self.acceptor.grant(cx, range, epoch);
-        self.acceptor.promises.propose(range, &group);
-        self.acceptor.copies.begin(range, epoch, Some(self.store.head()));
-        self.acceptor.copies.confirm(cx.id, epoch);
-        self.begin_lease(cx, range, group, self.store.head());
+        if let Some((range, group)) = self.acceptor.create(cx, &self.store) {
+            self.begin_lease(cx, range, group, [], self.store.head());
+        }
     }
 
     /// Gives up the members that are unreachable.
     pub(crate) fn recover(&mut self, cx: &mut Cx<'_>) {
-        self.recovery.begin(cx);
-        self.on_recovery();
+        self.claimant.recovery.begin(cx);
+        self.claimant.on_recovery();
     }
 
     pub(crate) fn is_recovering(&self) -> bool {
-        self.recovery.is_active()
+        self.claimant.recovery.is_active()
     }
 
     pub(crate) fn recovered(&self) -> Option<Recovered> {
-        self.recovery.result()
+        self.claimant.recovery.result()
     }
 
     /// Gives up the lease, although no other node has claimed it.
     pub(crate) fn resign(&mut self) {
-        self.server.hand_over(Range::WHOLE);
+        self.hand_over(Range::WHOLE);
     }
 
     /// Drops all records, because legacy peers have taken them over.
@@ -163,67 +149,54 @@ impl Replica {
         slots.into_iter().for_each(|slot| self.store.remove(slot));
     }
 
-    /// Executes an operation that has reached this node. See [`poll_answer`](Self::poll_answer).
-    pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, peers: &Peers, route: Route, op: Op) {
-        let is_owned = self.lease().is_some_and(|lease| lease.range.contains(op.point()));
-        let (route, op) = match self.parked.admit_request(&self.store, is_owned, route, op) {
-            Admission::Serve(route, op) => (route, op),
-            Admission::Answer(route, answer) => {
-                return self.server.answers.push_back((route, answer));
-            }
-            Admission::Parked => return,
-        };
-        let point = op.point();
-        if let Err(route) = self.server.serve(cx, peers, &mut self.store, route, op) {
-            self.reject(route, point);
-        }
-        self.needs_review |=
-            self.claim.is_none() && self.server.owner().is_some_and(|it| it.is_outdated);
+    /// `None` without a lease for the point, or while too many writes wait for the replicas.
+    pub(crate) fn permit(&mut self, cx: &Cx<'_>, point: NodeId) -> Option<Permit<'_>> {
+        let Self { owner: Some(owner), store, intake, answers, .. } = self else { return None };
+        let permission = owner.may_answer(cx, point);
+        let permit = Permit { point, permission, owner, store, intake, answers };
+        (permission != Permission::Denied).then_some(permit)
     }
 
-    /// Sends an answer that shows the records of this moment, when the lease permits that.
-    pub(crate) fn answer(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        route: Route,
-        point: NodeId,
-        answer: Answer,
-    ) {
-        match self.server.admit(cx, peers, point) {
-            Some(permission) => {
-                self.server.answer(cx, permission, Waiting { point, route, answer })
-            }
-            None => self.reject(route, point),
-        }
+    /// A node that was alone serves no request until it has merged with the ring that it has just met.
+    pub(crate) fn is_merging(&self, peers: &Peers) -> bool {
+        self.lease().is_some_and(|it| it.range.from == it.range.to) && peers.has_strangers()
+    }
+
+    /// The answer to an inquiry, if the answer to its request waits in a round.
+    pub(crate) fn progress(&self, route: &Route) -> Option<Answer> {
+        self.owner.as_ref()?.progress(route)
+    }
+
+    /// Sends an answer that needs no lease.
+    pub(crate) fn reply(&mut self, route: Route, answer: Answer) {
+        self.answers.push_back((route, answer));
     }
 
     /// Lets the client try again, at the owner of the point if that is known.
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
-        let answer =
-            self.planner.owner_of(point).map_or(Answer::NotReady, |to| Answer::Moved { to });
-        self.server.answers.push_back((route, answer));
+        let owner = self.claimant.planner.owner_of(point);
+        self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
     }
 
     /// The new records of homes within the lease. They are collected while this is `Some`.
     pub(crate) fn written(&mut self) -> &mut Option<Vec<Written>> {
-        &mut self.server.written
+        &mut self.intake.written
     }
 
     pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
-        self.server.answers.pop_front()
+        self.answers.pop_front()
     }
 
     pub(crate) fn poll_notice(&mut self) -> Option<Notice> {
-        self.server.notices.pop_front()
+        self.intake.notices.pop_front()
     }
 
     /// Stores a record from another slot of its key. Returns whether it was new.
     pub(crate) fn absorb(&mut self, cx: &mut Cx<'_>, slot: Slot, record: Record) -> bool {
-        self.server.absorb(cx, &mut self.store, slot, record) == Ok(true)
+        self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record) == Ok(true)
     }
 
-    /// Drops a [spare](Record::is_spare) record of this node.
+    /// Drops a record that is [spare](Record::is_spare), or that its owner has accepted.
     pub(crate) fn discard(&mut self, slot: Slot) {
         self.store.remove(slot);
     }
@@ -235,10 +208,7 @@ impl Replica {
         from: NodeId,
         message: ReplicaMessage,
     ) {
-        let Some(message) = self.parked.admit_message(cx, &self.store, from, message) else {
-            return;
-        };
-        let Self { store, acceptor, transfers, server, outbox: out, .. } = self;
+        let Self { store, claimant, owner, acceptor, intake, outbox: out, .. } = self;
         let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
         match message {
             ReplicaMessage::Probe { number, end } => {
@@ -250,44 +220,38 @@ impl Replica {
                 if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
                     return out.push_back((from, ReplicaMessage::Report { number, report }));
                 }
-                server.hand_over(up_to(end));
-                self.claim.iter_mut().for_each(|claim| claim.postpone(false));
                 store.touch();
                 let reply = ReplicaMessage::Handover { number, report };
-                acceptor.reply_when_saved(cx, out, store, from, reply);
-                self.claim.take_if(|claim| from != cx.id && claim.range.overlaps(up_to(end)));
-                self.needs_review = true;
+                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
+                claimant.on_granted(cx.id, up_to(end));
+                self.hand_over(up_to(end));
             }
             ReplicaMessage::Report { number, report } => {
-                self.on_report(cx, from, number, report, false)
+                claimant.on_report(cx, from, number, report, false)
             }
             ReplicaMessage::Handover { number, report } => {
-                self.on_report(cx, from, number, report, true)
+                claimant.on_report(cx, from, number, report, true)
             }
             ReplicaMessage::Prepare { number, end, head, proposal } => {
-                acceptor.on_prepare(
-                    out,
-                    transfers,
-                    Preparation { number, range: up_to(end), head, proposal },
-                );
-                acceptor.prepare(cx, out, store, transfers, from);
+                acceptor.on_prepare(out, Preparation { number, range: up_to(end), head, proposal });
+                acceptor.prepare(cx, out, store, from);
             }
             ReplicaMessage::Prepared { number, is_done } => {
-                self.claim.iter_mut().for_each(|claim| claim.on_prepared(from, number, is_done));
-                self.needs_review = true;
+                claimant.claim.iter_mut().for_each(|it| it.on_prepared(from, number, is_done));
+                claimant.is_due = true;
             }
             ReplicaMessage::Commit { end, epoch } => {
                 acceptor.on_commit(cx, store, up_to(end), epoch);
                 acceptor.copies.confirm(from, epoch);
-                transfers.on_commit(from);
-                self.handoff.begin();
+                acceptor.transfers.on_commit(from);
+                self.has_regrouped = true;
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
-                batch.records.iter().for_each(|(_, record)| server.results.note(record));
+                batch.records.iter().for_each(|(_, record)| intake.results.note(record));
                 // The store of the owner also has the rounds that it has not sent yet.
-                let own = server.next_round().filter(|_| from == cx.id);
-                let rounds = (number, own.unwrap_or(0).max(number.saturating_add(1)));
+                let own = owner.as_ref().filter(|_| from == cx.id).map_or(0, Owner::next_round);
+                let rounds = (number, own.max(number.saturating_add(1)));
                 let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, rounds, batch)
                 else {
                     return;
@@ -296,112 +260,121 @@ impl Replica {
                 if is_renewal {
                     out.push_back((from, reply));
                 } else {
-                    acceptor.reply_when_saved(cx, out, store, from, reply);
+                    acceptor.disk.reply_when_saved(cx, out, store, from, reply);
                 }
             }
             ReplicaMessage::Replicated { number, epoch, ack } => {
-                self.needs_review |= server.on_ack(cx, from, number, epoch, ack)
+                self.on_ack(cx, from, number, epoch, ack)
             }
             ReplicaMessage::Poll { number, epoch } => {
                 let reply = ReplicaMessage::Polled { number, epoch };
-                acceptor.reply_when_saved(cx, out, store, from, reply);
+                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
             }
-            ReplicaMessage::Polled { number, epoch } => server.on_polled(from, number, epoch),
+            ReplicaMessage::Polled { number, epoch } => {
+                if let Some(owner) = owner.as_mut().filter(|it| it.lease.epoch == epoch) {
+                    owner.on_polled(from, number);
+                }
+            }
             // The request is repeated, and may be a repetition itself.
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
                 // Legacy peers turn single copies into records that the replicas lack.
-                checkpoints.retain(|_| !server.has_legacy_peers);
+                checkpoints.retain(|_| !intake.has_legacy_peers);
                 let since =
                     since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
                 // Single copies move to a new owner, but not to its replicas.
-                let has_spares = from == range.from || server.has_legacy_peers;
+                let has_spares = from == range.from || intake.has_legacy_peers;
                 let changes = transfer::list_changes(store, number, range, since, has_spares);
                 out.push_back((from, changes))
             }
             ReplicaMessage::FetchRecords { number, slots } => {
-                let is_owed = server.owner().is_some_and(|it| it.lease.range.contains(from));
+                let is_owed = owner.as_ref().is_some_and(|it| it.lease.range.contains(from));
                 if is_owed && self.assigned.is_some_and(|range| range.to == from) {
-                    self.claim.iter_mut().for_each(|claim| claim.postpone(!peers.has_strangers()));
+                    claimant.claim.iter_mut().for_each(|it| it.postpone(!peers.has_strangers()));
                 }
                 out.push_back((from, transfer::fetch_records(store, number, &slots)))
             }
             ReplicaMessage::Recover { number, members, forced } => {
                 let is_operable = is_member && cx.config.partition == Partition::Consistency;
                 if is_operable && (from == cx.id || !peers.is_gone(from)) {
-                    self.recovery.on_turn(cx.now, number, Recovered { members, forced });
-                    self.on_recovery();
+                    claimant.recovery.on_turn(cx.now, number, Recovered { members, forced });
+                    claimant.on_recovery();
                 }
             }
             ReplicaMessage::Changes { number, changes, until, is_last } => {
-                self.needs_review |=
-                    transfers.on_changes(store, (from, number), changes, until, is_last);
-                acceptor.prepare(cx, out, store, transfers, from);
+                claimant.is_due |=
+                    acceptor.transfers.on_changes(store, (from, number), changes, until, is_last);
+                acceptor.prepare(cx, out, store, from);
             }
             ReplicaMessage::Records { number, records, count } => {
-                let Some(range) = transfers.requested_range((from, number)) else { return };
+                let Some(range) = acceptor.transfers.requested_range((from, number)) else {
+                    return;
+                };
                 cx.counts.transferred += records.len() as u64;
                 acceptor.copies.on_mixed(range);
                 let mut records =
                     records.into_iter().filter(|(slot, _)| range.contains(slot.point()));
-                if records.all(|(slot, record)| server.absorb(cx, store, slot, record).is_ok()) {
-                    transfers.on_records((from, number), count);
-                    acceptor.prepare(cx, out, store, transfers, from);
-                    self.needs_review = true;
+                if records
+                    .all(|(slot, it)| intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok())
+                {
+                    acceptor.transfers.on_records((from, number), count);
+                    acceptor.prepare(cx, out, store, from);
+                    claimant.is_due = true;
                 }
             }
         }
     }
 
-    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: &Completed) {
-        if let Op::Supersede { .. } = call.op {
-            self.on_superseded(cx, calls, call);
-        } else {
-            let kept = self.kept();
-            self.handoff.on_completed(cx, &mut self.store, &self.acceptor.promises, &kept, call);
+    /// Forgets an orphaned group in one range, and continues with the next range.
+    pub(crate) fn on_superseded(&mut self, cx: &Cx<'_>, calls: &mut Calls, call: &Completed) {
+        let Some((range, epoch)) = self.orphans(cx.id).superseded(cx, call) else { return };
+        self.acceptor.promises.forget(range, epoch);
+        self.acceptor.promises.trim(cx.id);
+        self.store.touch();
+        if self.lease().is_some_and(|lease| lease.epoch == epoch) {
+            self.hand_over(range);
+            self.acceptor.release(cx.id);
         }
+        self.has_regrouped = true;
+        self.orphans(cx.id).report_at(cx, calls, range.to);
     }
 
     pub(crate) fn on_peers_changed(&mut self) {
-        self.needs_review = true;
+        self.claimant.is_due = true;
     }
 
     pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
-        self.parked.on_disconnected(peer);
-        self.transfers.on_disconnected(peer);
         self.acceptor.on_disconnected(peer);
     }
 
-    /// Offers misplaced records to their owners now, instead of at the next heartbeat.
-    pub(crate) fn hand_off(&mut self) {
-        self.handoff.begin_with_full_window();
-    }
-
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
-        let mut late = self.server.on_tick(cx, peers, &mut self.outbox);
-        late.iter().for_each(|(replica, _)| peers.expect_reply(cx, *replica));
-        let behind: Vec<_> = self.server.owner().iter().flat_map(|it| it.behind()).collect();
-        late.retain(|(id, _)| peers.reach(*id) == Reach::Live && !behind.contains(id));
-        self.needs_review |= self.planner.on_lagging(cx, late);
-        self.needs_review |= self.claim.is_some() || self.planner.is_pausing();
-        self.claim.iter_mut().for_each(|claim| claim.on_tick());
-        self.planner.on_tick();
-        let claimant = self.claim.is_some().then_some(cx.id);
-        self.transfers.on_tick(&mut self.outbox, claimant, |id| peers.is_transferring(cx.now, id));
+        let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
+        let stalled = owner.as_mut().map(|owner| owner.on_tick(cx, peers, out, answers));
+        claimant.on_tick(cx, &stalled.unwrap_or_default());
+        let me = claimant.claim.is_some().then_some(cx.id);
+        acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
     }
 
-    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
+    /// `expired`: tombstones within the lease that the group can remove.
+    pub(crate) fn on_heartbeat(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &Peers,
+        calls: &mut Calls,
+        expired: Vec<(Slot, Version)>,
+    ) {
         if cx.config.partition == Partition::Availability {
             self.orphans(cx.id).report(cx, peers, calls);
         }
         self.store.on_heartbeat();
-        if self.claim.is_none() {
-            self.recovery.expire(cx.now);
+        if self.claimant.claim.is_none() {
+            self.claimant.recovery.expire(cx.now);
         }
         self.acceptor.copies.on_heartbeat();
-        self.server.on_heartbeat(cx, &self.store);
-        self.handoff.begin();
-        self.needs_review = true;
+        if let Some(owner) = &mut self.owner {
+            owner.on_heartbeat(expired);
+        }
+        self.claimant.is_due = true;
     }
 
     /// Does what follows from the calls before, given this node's place in the ring.
@@ -409,70 +382,49 @@ impl Replica {
         &mut self,
         cx: &mut Cx<'_>,
         peers: &mut Peers,
-        calls: &mut Calls,
         member: &Member,
         has_legacy_peers: bool,
     ) {
-        if self.store.take_progress() {
-            for (from, message) in self.parked.take_messages(&self.store) {
-                self.on_message(cx, peers, from, message);
-            }
-            for (route, op) in self.parked.take_requests(&self.store) {
-                self.serve(cx, peers, route, op);
-            }
-        }
         let assigned = member.range();
         if mem::replace(&mut self.assigned, assigned) != assigned {
-            (self.needs_review, self.acceptor.has_left) = (true, assigned.is_none());
+            (self.claimant.is_due, self.acceptor.has_left) = (true, assigned.is_none());
         }
-        self.server.has_legacy_peers = has_legacy_peers;
+        self.claimant.is_due |=
+            self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);
+        self.intake.has_legacy_peers = has_legacy_peers;
         loop {
-            self.server.flush(cx, &mut self.outbox, &self.store);
+            if let Some(owner) = &mut self.owner {
+                owner.replicate_owed(&self.store);
+                owner.flush(cx, &mut self.outbox);
+            }
             match self.outbox.pop_front() {
                 Some((to, message)) if to == cx.id => self.on_message(cx, peers, to, message),
                 Some((to, message)) => cx.send(to, REPLICA, &message),
-                None if mem::take(&mut self.needs_review) => {
-                    self.review(cx, peers, member.predecessor())
-                }
-                None => break,
+                None if !mem::take(&mut self.claimant.is_due) => break,
+                None => match assigned {
+                    Some(range) => self.review(cx, peers, range, member.predecessor()),
+                    None => self.withdraw(cx, peers),
+                },
             }
         }
-        self.acceptor.save_disk(cx, &mut self.store);
-        if self.handoff.can_offer() && peers.members().next().is_some() {
-            self.handoff.offer(cx, calls, &self.store, &self.acceptor.promises, &self.kept());
+        if self.has_history() {
+            self.acceptor.disk.update(cx, &mut self.store, self.acceptor.promises.forgotten);
         }
-        if self.claim.is_some()
-            || self.planner.is_pausing()
-            || !self.transfers.is_empty()
-            || self.server.needs_ticks()
+        if self.claimant.needs_ticks()
+            || !self.acceptor.transfers.is_empty()
+            || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
         {
             cx.wake(Timer::Replica, TICK);
         }
     }
 
     pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
-        let groups = find_state(entries, GROUPS)?;
-        let label = find_state(entries, DISK)?;
-        self.store.restore(entries)?;
-        if let Some(label) = label {
-            self.acceptor.promises.forgotten = self.acceptor.disk.restore(label);
-        }
-        if let Some(groups) = groups {
-            self.acceptor.promises.restore(groups);
-            // They are saved already.
-            self.acceptor.promises.take_changed();
-        }
-        Ok(())
+        self.acceptor.restore(&mut self.store, entries)
     }
 
     pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
         self.store.keep_changes();
-        if self.acceptor.promises.take_changed() || all {
-            self.store.set_state(GROUPS, &self.acceptor.promises.report(Range::WHOLE));
-        }
-        if let Some(label) = self.acceptor.disk.take_changed(all) {
-            self.store.set_state(DISK, &label);
-        }
+        self.acceptor.save(&mut self.store, all);
         self.store.take_changes(all)
     }
 
@@ -483,51 +435,129 @@ impl Replica {
     }
 
     pub(crate) fn use_disk(&mut self) {
-        self.acceptor.use_disk(self.store.head());
+        self.acceptor.disk.enable(self.store.head());
     }
 
     pub(crate) fn awaits_disk(&self) -> bool {
-        self.acceptor.awaits_disk()
+        self.acceptor.disk.is_awaited()
     }
 
     pub(crate) fn on_saved(&mut self, cx: &mut Cx<'_>, count: Option<u64>) {
-        self.acceptor.on_saved(cx, &mut self.outbox, count);
-    }
-
-    /// Forgets an orphaned group in one range, hands off its records, and continues with the next range.
-    fn on_superseded(&mut self, cx: &Cx<'_>, calls: &mut Calls, call: &Completed) {
-        let Some((range, epoch)) = self.orphans(cx.id).superseded(cx, call) else { return };
-        self.acceptor.promises.forget(range, epoch);
-        self.acceptor.promises.trim(cx.id);
-        self.store.touch();
-        if self.lease().is_some_and(|lease| lease.epoch == epoch) {
-            self.server.hand_over(range);
-            self.acceptor.release(cx.id);
-        }
-        self.handoff.begin();
-        self.orphans(cx.id).report_at(cx, calls, range.to);
-    }
-
-    fn orphans(&self, me: NodeId) -> Orphans<'_> {
-        let replicated = self.acceptor.ranges().filter(|range| range.from != me);
-        Orphans {
-            promises: &self.acceptor.promises,
-            served: replicated.chain(self.assigned).collect(),
-        }
+        self.acceptor.disk.on_saved(cx, &mut self.outbox, count);
     }
 
     /// The ranges whose records belong on this node.
     pub(crate) fn kept(&self) -> Vec<Range> {
-        let own = [
-            self.assigned,
-            self.lease().map(|it| it.range),
-            self.claim.as_ref().map(|it| it.range),
-        ];
-        own.into_iter()
-            .flatten()
-            .chain(self.acceptor.ranges())
-            .chain(self.transfers.ranges())
-            .collect()
+        let claimed = self.claimant.claim.as_ref().map(|it| it.range);
+        let own = [self.assigned, self.lease().map(|it| it.range), claimed].into_iter().flatten();
+        own.chain(self.acceptor.copies.ranges()).chain(self.acceptor.transfers.ranges()).collect()
+    }
+
+    /// The highest epoch that this node has granted for a point.
+    pub(crate) fn granted_epoch(&self, point: NodeId) -> u64 {
+        self.acceptor.promises.at(point).epoch
+    }
+
+    /// Whether a group has changed since the last call.
+    pub(crate) fn take_regrouped(&mut self) -> bool {
+        mem::take(&mut self.has_regrouped)
+    }
+
+    /// Starts a claim if one is needed, and advances it.
+    fn review(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        range: Range,
+        predecessor: Option<&Contact>,
+    ) {
+        let Self { store, claimant, owner, acceptor, outbox: out, .. } = self;
+        claimant.start(cx, peers, range, predecessor, owner.as_ref());
+        let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) else {
+            return;
+        };
+        let reports = claim.reports();
+        let parts = reports.parts(claim.range);
+        let inherited = parts.iter().filter(|part| !reports.has_owners(part));
+        let lost = parts.iter().filter(|part| !reports.has_survivors(part));
+        self.intake.notices.push_back(Notice::Leased {
+            inherited: inherited.map(|part| part.range).collect(),
+            lost: lost.map(|part| part.range).collect(),
+        });
+        self.begin_lease(cx, claim.range, claim.group.clone(), claim.behind(), claim.head);
+    }
+
+    /// A node that is no member claims nothing.
+    fn withdraw(&mut self, cx: &Cx<'_>, peers: &Peers) {
+        (self.claimant.claim, self.claimant.planner) = (None, Planner::default());
+        // The transfers of abandoned claims would delay the handover.
+        self.acceptor.transfers.on_commit(cx.id);
+        self.acceptor.transfers.forget_finished();
+        // A ring that this node has only just met does not know its lease, and will not claim it.
+        // But a group that includes other nodes needs its vote, even if it is only proposed.
+        let is_shared = |group: &Group| group.contains(cx.id) && group.replicas.len() > 1;
+        let is_needed = self.acceptor.promises.at(cx.id).groups().any(is_shared);
+        if !is_needed && peers.has_strangers() && cx.config.replicas() > 1 {
+            self.resign();
+            self.acceptor.release(cx.id);
+        }
+    }
+
+    /// The replicas, except those `behind`, have this node's changes up to `head`.
+    fn begin_lease(
+        &mut self,
+        cx: &mut Cx<'_>,
+        range: Range,
+        group: Group,
+        behind: impl IntoIterator<Item = NodeId>,
+        head: u64,
+    ) {
+        let lease = Lease { range, epoch: group.epoch, until: Time::default() };
+        tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
+        let Self { store, intake, .. } = &*self;
+        let is_owed = |slot: &Slot| {
+            range.contains(slot.point())
+                && store.get(*slot).is_some_and(|it| intake.has_legacy_peers || !it.is_spare(*slot))
+        };
+        let owed = store.changes_after(head).map(|(_, slot)| slot).filter(is_owed).collect();
+        self.owner.insert(Owner::new(lease, group, behind, owed)).replicate_owed(&self.store);
+        self.claimant.is_due = true;
+        cx.counts.leases += 1;
+        cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
+    }
+
+    /// Ends the lease from the beginning of a range on.
+    fn hand_over(&mut self, range: Range) {
+        let Some(owner) = &mut self.owner else { return };
+        let owned = owner.lease.range;
+        match owned.before(range.from).filter(|_| !range.contains(owned.from)) {
+            Some(rest) => owner.lease.range = rest,
+            None => {
+                owner.reject_waiting(&mut self.answers);
+                self.owner = None;
+            }
+        }
+    }
+
+    fn on_ack(&mut self, cx: &Cx<'_>, from: NodeId, number: u64, epoch: u64, ack: Ack) {
+        let Some(owner) = self.owner.as_mut().filter(|it| it.lease.epoch == epoch) else { return };
+        let before = owner.lease.range;
+        if owner.on_ack(cx, &mut self.answers, from, number, ack) {
+            self.claimant.is_due |= owner.is_outdated
+                || owner.lease.range != before
+                || owner.behind().any(|id| id == from);
+        } else {
+            self.resign();
+            self.claimant.is_due = true;
+        }
+    }
+
+    fn orphans(&self, me: NodeId) -> Orphans<'_> {
+        let replicated = self.acceptor.copies.ranges().filter(|range| range.from != me);
+        Orphans {
+            promises: &self.acceptor.promises,
+            served: replicated.chain(self.assigned).collect(),
+        }
     }
 }
 

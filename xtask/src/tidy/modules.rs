@@ -86,10 +86,10 @@ const CHORD: Layers = &[
     &["net"],
     &["node"],
     &["expiries", "locks", "watch"],
-    &["mirrors"],
+    &["handoff", "mirrors", "parked", "server", "tombstones"],
     &["client", "replica", "legacy"],
     &["route"],
-    &["ring", "storage"],
+    &["results", "ring", "storage"],
     // Types that the layers above share.
     &["context"],
     &["event", "status"],

@@ -11,8 +11,9 @@ use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE};
 use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::limits;
-use crate::replica::{Owned, Replica};
+use crate::replica::Replica;
 use crate::route::{Answer, LockAnswer, LockStep, Op, Route, Ticket};
+use crate::server::Owned;
 use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, lock_key};
 
 #[derive(Debug, Default)]
@@ -51,7 +52,7 @@ impl Grants {
     ) -> Option<(Route, Op)> {
         let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
         self.follow_lease(replica);
-        let Some(mut owned) = replica.owned(cx, slot) else { return Some((route, op)) };
+        let Some(mut owned) = Owned::of(cx, replica, slot) else { return Some((route, op)) };
         let (key, holder) = (lock_key(name), owned.record().and_then(Holder::of));
         if Slot::of(Table::HOME, &key) != slot {
             owned.answer(cx, route, Answer::Refused { reason: Refusal::Invalid });
@@ -95,7 +96,7 @@ impl Grants {
         let mut changed = self.queues.prune(self.stopwatch);
         while let Some(slot) = self.leases.pop_due(self.stopwatch) {
             let is_own = replica.lease().is_some_and(|lease| lease.range.contains(slot.point()));
-            match replica.owned(cx, slot) {
+            match Owned::of(cx, replica, slot) {
                 Some(mut owned) if owned.expiry() == Some(Expiry::LOCK) => {
                     changed.extend(owned.write(cx, None).is_ok().then_some(slot));
                 }
@@ -104,7 +105,7 @@ impl Grants {
             }
         }
         for slot in changed {
-            if let Some(owned) = replica.owned(cx, slot) {
+            if let Some(owned) = Owned::of(cx, replica, slot) {
                 self.review(&owned);
             }
         }
@@ -126,9 +127,10 @@ impl Grants {
         }
         (self.epoch, self.issued, self.leases) = (lease.map(|it| it.epoch), 0, Deadlines::new());
         let Some(lease) = lease else { return };
-        for (slot, record) in replica.lock_records() {
+        let store = replica.store();
+        for (_, slot) in store.expiring((Expiry::LOCK, 0)) {
             if lease.range.contains(slot.point())
-                && let Some(holder) = Holder::of(record)
+                && let Some(holder) = store.get(slot).and_then(|held| Holder::of(held.indexed()))
             {
                 self.restart(slot, holder);
             }

@@ -1,28 +1,27 @@
 //! This node as a replica: it grants claims, and stores what the owners of ranges send.
 
 use std::cmp::Reverse;
-use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
 use rs2p_base::{NodeId, Time, VecMap};
 
 use super::copies::Copies;
-use super::incarnation::Disk;
+use super::disk::Disk;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
 use super::transfer::Transfers;
-use crate::config::Partition;
 use crate::context::Cx;
-use crate::event::ChordEvent;
 use crate::ring::Peers;
 use crate::space::{Range, ceiling};
-use crate::storage::Store;
+use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
 
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
     pub(super) promises: Promises,
     pub(super) copies: Copies,
+    pub(super) transfers: Transfers,
     pub(super) disk: Disk,
     /// Whether this node has left the ring, and not joined it again.
     pub(super) has_left: bool,
@@ -30,10 +29,6 @@ pub(super) struct Acceptor {
     granted: VecMap<NodeId, Time>,
     /// `Prepare` messages that wait for records, by claimant.
     preparing: VecMap<NodeId, Preparation>,
-    /// The last change that is on the disk; `None` without a disk.
-    saved: Option<u64>,
-    /// Replies that wait until a change is on the disk.
-    unsaved: VecDeque<(u64, NodeId, ReplicaMessage)>,
 }
 
 #[derive(Debug)]
@@ -45,8 +40,15 @@ pub(super) struct Preparation {
 }
 
 impl Acceptor {
-    pub(super) fn ranges(&self) -> impl Iterator<Item = Range> {
-        self.copies.ranges()
+    /// Grants this node the first lease of a new ring.
+    pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store) -> Option<(Range, Group)> {
+        let (range, epoch) = (Range { from: cx.id, to: cx.id }, store.highest_epoch() + 1);
+        let group = Group { epoch, replicas: vec![(cx.contact()?, self.disk.incarnation(cx))] };
+        self.grant(cx, range, epoch);
+        self.promises.propose(range, &group);
+        self.copies.begin(range, epoch, Some(store.head()));
+        self.copies.confirm(cx.id, epoch);
+        Some((range, group))
     }
 
     /// `is_member`: whether this node is in the ring.
@@ -103,15 +105,22 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn on_prepare(
+    /// See [`Transfers::pull`].
+    pub(super) fn pull(
         &mut self,
+        cx: &Cx<'_>,
         out: &mut Outbox,
-        transfers: &mut Transfers,
-        preparation: Preparation,
-    ) {
+        from: NodeId,
+        range: Range,
+        head: u64,
+    ) -> bool {
+        self.transfers.pull(cx, out, &self.copies, from, range, head)
+    }
+
+    pub(super) fn on_prepare(&mut self, out: &mut Outbox, preparation: Preparation) {
         let (claimant, number) = (preparation.range.from, preparation.number);
         if self.preparing.insert(claimant, preparation).is_some()
-            && transfers.take_progress(claimant)
+            && self.transfers.take_progress(claimant)
         {
             out.push_back((claimant, ReplicaMessage::Prepared { number, is_done: false }));
         }
@@ -123,22 +132,19 @@ impl Acceptor {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         store: &mut Store,
-        transfers: &mut Transfers,
         claimant: NodeId,
     ) {
-        if !self.preparing.get(&claimant).is_some_and(|it| {
-            transfers.pull(cx, out, &self.copies, claimant, it.range, it.head.unwrap_or(0))
-        }) {
+        let Some(&Preparation { range, head, .. }) = self.preparing.get(&claimant) else { return };
+        if !self.pull(cx, out, claimant, range, head.unwrap_or(0)) {
             return;
         }
-        let Some(Preparation { number, range, head, proposal }) = self.preparing.remove(&claimant)
-        else {
+        let Some(Preparation { number, proposal, .. }) = self.preparing.remove(&claimant) else {
             return;
         };
         let reply = ReplicaMessage::Prepared { number, is_done: true };
         let Some(group) = proposal else {
             // A disk that fails must stall the claim while the range is still in service.
-            return self.reply_when_saved(cx, out, store, claimant, reply);
+            return self.disk.reply_when_saved(cx, out, store, claimant, reply);
         };
         if self.promises.propose(range, &group) {
             self.promises.trim(cx.id);
@@ -148,7 +154,7 @@ impl Acceptor {
                 self.copies.begin(range, group.epoch, head);
             }
             store.touch();
-            self.reply_when_saved(cx, out, store, claimant, reply);
+            self.disk.reply_when_saved(cx, out, store, claimant, reply);
         }
     }
 
@@ -163,9 +169,8 @@ impl Acceptor {
             return;
         }
         self.promises.trim(cx.id);
-        store.touch();
         // Until it is saved, a restart needs quorums of the earlier groups as well.
-        cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
+        self.disk.request_save(cx, store);
         self.granted.remove(&range.from);
         let is_replica = self.promises.at(range.from).groups().any(|group| group.contains(cx.id));
         self.copies.retain(|owner| !range.contains(owner) || is_replica && owner == range.from);
@@ -216,61 +221,37 @@ impl Acceptor {
     pub(super) fn on_disconnected(&mut self, peer: NodeId) {
         self.preparing.remove(&peer);
         self.granted.remove(&peer);
+        self.transfers.on_disconnected(peer);
     }
 
-    /// Keeps what identifies the disk in step with the promises.
-    pub(super) fn save_disk(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        if !self.promises.is_empty() && self.disk.update(cx, self.promises.forgotten) {
-            store.touch();
-            cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
-        }
-    }
-
-    /// From now on, replies wait for the disk, which has the changes up to `saved`.
-    pub(super) fn use_disk(&mut self, saved: u64) {
-        (self.saved, self.disk.is_durable) = (Some(saved), true);
-    }
-
-    pub(super) fn awaits_disk(&self) -> bool {
-        !self.unsaved.is_empty()
-    }
-
-    pub(super) fn reply_when_saved(
+    /// Restores the store, and the promises that were saved with it.
+    pub(super) fn restore(
         &mut self,
-        cx: &mut Cx<'_>,
-        out: &mut Outbox,
-        store: &Store,
-        to: NodeId,
-        reply: ReplicaMessage,
-    ) {
-        if self.saved.is_none_or(|saved| saved >= store.head()) {
-            out.push_back((to, reply));
-        } else if self.unsaved.len() < MAX_UNSAVED {
-            cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
-            self.unsaved.push_back((store.head(), to, reply));
-        } else {
-            cx.counts.dropped += 1;
+        store: &mut Store,
+        entries: &[(Bytes, Vec<u8>)],
+    ) -> Result<(), RestoreError> {
+        let (groups, label) = (find_state(entries, GROUPS)?, find_state(entries, DISK)?);
+        store.restore(entries)?;
+        if let Some(label) = label {
+            self.promises.forgotten = self.disk.restore(label);
         }
+        if let Some(groups) = groups {
+            self.promises.restore(groups);
+            // They are saved already.
+            self.promises.take_changed();
+        }
+        Ok(())
     }
 
-    /// The changes up to `count` are on the disk. `None`: it fails, and the replies say so.
-    pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
-        self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        while let Some((_, to, mut reply)) =
-            self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
-        {
-            if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
-            {
-                *is_saved = count.is_some();
-            } else if count.is_none() && cx.config.partition == Partition::Consistency {
-                // After a restart, this node would not know the group that it has accepted.
-                continue;
-            }
-            out.push_back((to, reply));
+    /// Adds what has changed to the next changes of the store, or `all` of it.
+    pub(super) fn save(&mut self, store: &mut Store, all: bool) {
+        if self.promises.take_changed() || all {
+            store.set_state(GROUPS, &self.promises.report(Range::WHOLE));
         }
-        cx.events.extend(self.awaits_disk().then_some(ChordEvent::Unsaved));
+        if let Some(label) = self.disk.take_changed(all) {
+            store.set_state(DISK, &label);
+        }
     }
 }
 
-const MAX_UNSAVED: usize = 16_384;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);

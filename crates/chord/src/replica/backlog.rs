@@ -10,10 +10,11 @@ use rs2p_base::{LinkId, NodeId, Time};
 
 use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
 use crate::context::{Cx, Timer};
+use crate::ring::{Peers, Reach};
 use crate::space::Lease;
 
 /// Sets of replicas have one bit for each, in the order of the group.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Backlog {
     entries: VecDeque<Entry>,
     bytes: usize,
@@ -52,28 +53,31 @@ struct Feed {
     waited: u32,
     /// Ticks since its last acknowledgement, while it lacks a round.
     silent: u32,
+    /// Ticks for which it has lacked the same complete round, although it answers pings.
+    lagging: Option<u32>,
     /// Whether it has had a round since the last heartbeat.
     is_renewed: bool,
     has_answered: bool,
     /// Whether its last acknowledgement was for a round that it has not stored.
     is_rejecting: bool,
-    /// Whether it lacks records that are in no entry.
-    has_gap: bool,
+    /// Whether it lacks records that are in no entry: it began the epoch without them, has restarted,
+    /// or has missed too many rounds.
+    is_behind: bool,
 }
 
 impl Backlog {
     pub(super) fn new(replicas: impl Iterator<Item = NodeId>) -> Self {
-        Self {
-            entries: VecDeque::new(),
-            bytes: 0,
-            first: 0,
-            incomplete: 0,
-            checkpoint: 0,
-            after: 0,
-            feeds: replicas.map(Feed::new).collect(),
-            preferred: u8::MAX,
-            polls: 0,
-        }
+        Self { feeds: replicas.map(Feed::new).collect(), preferred: u8::MAX, ..Self::default() }
+    }
+
+    /// The number of the first incomplete round.
+    pub(super) fn incomplete(&self) -> u64 {
+        self.incomplete
+    }
+
+    /// How many rounds have been added, and are not complete.
+    pub(super) fn in_flight(&self) -> usize {
+        (self.end() - self.incomplete) as usize
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -86,7 +90,11 @@ impl Backlog {
 
     /// The replicas that lack records which are in no entry.
     pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
-        self.feeds.iter().filter(|feed| feed.has_gap).map(|feed| feed.id)
+        self.feeds.iter().filter(|feed| feed.is_behind).map(|feed| feed.id)
+    }
+
+    pub(super) fn leave_behind(&mut self, replica: NodeId) {
+        self.feeds.iter_mut().for_each(|feed| feed.is_behind |= feed.id == replica);
     }
 
     /// Whether another round may be added. A replica that keeps answering slows the owner down before
@@ -94,7 +102,7 @@ impl Backlog {
     pub(super) fn has_room(&self) -> bool {
         let lacking = self.entries.front().map_or(0, |entry| entry.lacking);
         let is_catching_up = |(index, feed): (usize, &Feed)| {
-            lacking & 1 << index != 0 && feed.silent < LATE && !feed.has_gap
+            lacking & 1 << index != 0 && feed.silent < LATE && !feed.is_behind
         };
         self.bytes < MAX_BYTES / 2 || !self.feeds.iter().enumerate().any(is_catching_up)
     }
@@ -185,15 +193,16 @@ impl Backlog {
         }
     }
 
-    /// Polls the replicas that are late. Returns them, each with the ticks for which it has lacked
-    /// the same complete round. Time does not count while a large message `is_moving` to a replica.
+    /// Polls the replicas that are late. Returns those that should be replaced. Time does not count
+    /// while a large message is on its way to a replica.
     pub(super) fn on_tick(
         &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
         out: &mut Outbox,
         epoch: u64,
-        is_moving: impl Fn(NodeId) -> bool,
-    ) -> Vec<(NodeId, u32)> {
-        let mut late = Vec::new();
+    ) -> Vec<NodeId> {
+        let mut stalled = Vec::new();
         for (index, feed) in self.feeds.iter_mut().enumerate() {
             let position = self.entries.iter().position(|it| it.lacking & 1 << index != 0);
             let oldest = position.map(|position| self.first + position as u64);
@@ -201,12 +210,13 @@ impl Backlog {
             if oldest != feed.oldest {
                 (feed.oldest, feed.waited) = (oldest, 0);
             }
+            let lagging = feed.lagging.take();
             let Some(oldest) = oldest else { continue };
-            if feed.waited < LATE || !is_moving(feed.id) {
+            if feed.waited < LATE || !peers.is_transferring(cx.now, feed.id) {
                 feed.waited = feed.waited.saturating_add(1);
                 // A repetition takes three messages, of which each can be dropped. But a replica
                 // that rejects a round receives it again after each poll.
-                let is_due = !feed.is_rejecting && feed.waited <= EAGER
+                let is_due = !feed.is_rejecting && feed.waited <= LAGGING
                     || feed.waited.is_power_of_two()
                     || feed.waited.is_multiple_of(POLL_EVERY);
                 if feed.waited >= LATE && is_due {
@@ -216,10 +226,15 @@ impl Backlog {
                 }
             }
             if feed.waited.max(feed.silent) >= LATE {
-                late.push((feed.id, if oldest < self.incomplete { feed.waited } else { 0 }));
+                peers.expect_reply(cx, feed.id);
+                if peers.reach(feed.id) == Reach::Live && !feed.is_behind {
+                    let limit = if oldest < self.incomplete { feed.waited } else { 0 };
+                    feed.lagging = Some(lagging.map_or(0, |ticks| ticks + 1).min(limit));
+                    stalled.extend((feed.lagging >= Some(LAGGING)).then_some(feed.id));
+                }
             }
         }
-        late
+        stalled
     }
 
     /// Makes the next round go to all replicas at once. Returns whether they all have every record
@@ -228,7 +243,7 @@ impl Backlog {
         let end = self.end();
         self.feeds.iter_mut().for_each(|feed| feed.is_renewed = false);
         std::mem::replace(&mut self.checkpoint, end) <= self.first
-            && self.feeds.iter().all(|feed| feed.has_answered && !feed.has_gap)
+            && self.feeds.iter().all(|feed| feed.has_answered && !feed.is_behind)
     }
 
     fn end(&self) -> u64 {
@@ -248,7 +263,7 @@ impl Backlog {
             self.first += 1;
             self.bytes -= entry.bytes;
             for (index, feed) in self.feeds.iter_mut().enumerate() {
-                feed.has_gap |= entry.lacking & 1 << index != 0;
+                feed.is_behind |= entry.lacking & 1 << index != 0;
             }
         }
     }
@@ -264,10 +279,11 @@ impl Feed {
             oldest: None,
             waited: 0,
             silent: 0,
+            lagging: None,
             is_renewed: false,
             has_answered: false,
             is_rejecting: false,
-            has_gap: false,
+            is_behind: false,
         }
     }
 
@@ -291,5 +307,5 @@ const DELAY: Duration = Duration::from_millis(25);
 /// In ticks.
 const LATE: u32 = 2;
 const POLL_EVERY: u32 = 8;
-/// For how many ticks a replica is polled with each one. By then, the planner replaces it.
-const EAGER: u32 = 24;
+/// For how many ticks a replica is polled with each one, and after which it is replaced.
+const LAGGING: u32 = 24;

@@ -12,12 +12,10 @@
 use rand::Rng as _;
 use rs2p_base::{NodeId, VecMap};
 
-use super::copies::Copies;
-use super::incarnation::Incarnation;
+use super::acceptor::Acceptor;
 use super::message::{Outbox, ReplicaMessage, Report};
-use super::promises::Group;
+use super::promises::{Group, Incarnation};
 use super::quorum::{Reports, Trust};
-use super::transfer::Transfers;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
@@ -108,20 +106,18 @@ impl Claim {
         range: Range,
         nodes: impl IntoIterator<Item = Contact>,
     ) -> Self {
-        let group = Group { epoch: 0, replicas: Vec::new() };
-        let (number, voters) = (cx.rng.next_u64() >> 16, VecMap::new());
         let mut claim = Self {
             range,
             assigned: range,
-            group,
+            group: Group { epoch: 0, replicas: Vec::new() },
             terms: Terms::default(),
             step: Step::Probe,
-            number,
+            number: cx.rng.next_u64() >> 16,
             ticks: 0,
             age: 0,
             expiry: 0,
             head: 0,
-            voters,
+            voters: VecMap::new(),
             passes: 0,
             pass_age: 0,
             needs_reminder: false,
@@ -227,15 +223,15 @@ impl Claim {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &mut Peers,
-        (store, copies): (&Store, &Copies),
-        transfers: &mut Transfers,
+        store: &Store,
+        acceptor: &mut Acceptor,
     ) -> Progress {
         if std::mem::take(&mut self.needs_reminder) && !self.has_claimed() {
             self.remind(out, store);
         }
         loop {
             let mut awaited = match self.step {
-                Step::Fetch => self.fetch(cx, out, copies, transfers),
+                Step::Fetch => self.fetch(cx, out, acceptor),
                 _ => self.ask(cx, out, peers),
             };
             if self.step == Step::Probe {
@@ -402,14 +398,8 @@ impl Claim {
     }
 
     /// Fetches records. Returns the voters from which they are on their way.
-    fn fetch(
-        &mut self,
-        cx: &Cx<'_>,
-        out: &mut Outbox,
-        copies: &Copies,
-        transfers: &mut Transfers,
-    ) -> Vec<NodeId> {
-        if transfers.take_progress(cx.id) {
+    fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, acceptor: &mut Acceptor) -> Vec<NodeId> {
+        if acceptor.transfers.take_progress(cx.id) {
             self.ticks = 0;
         }
         // One at a time at first, because they have the same records.
@@ -418,7 +408,7 @@ impl Claim {
             .reports()
             .0
             .into_iter()
-            .filter(|(id, it)| !transfers.pull(cx, out, copies, *id, self.range, it.head));
+            .filter(|(id, it)| !acceptor.pull(cx, out, *id, self.range, it.head));
         unfinished.map(|(id, _)| id).take(at_once).collect()
     }
 

@@ -3,8 +3,7 @@
 use rs2p_base::NodeId;
 
 use super::copies::Checkpoint;
-use super::incarnation::Incarnation;
-use super::promises::{Group, Promise};
+use super::promises::{Group, Incarnation, Promise};
 use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
 
 /// The sub-flag of a [`ReplicaMessage`].

@@ -16,6 +16,7 @@ use crate::error::Refusal;
 use crate::ring::Peers;
 use crate::route::{Answer, Route};
 use crate::space::{Lease, Permission, Record, Slot, Version};
+use crate::storage::Store;
 
 /// Answers that may be sent.
 pub(super) type Answers = VecDeque<(Route, Answer)>;
@@ -28,12 +29,9 @@ pub(super) struct Owner {
     pub(super) is_outdated: bool,
     /// The incomplete rounds: first those in flight, then unsent ones.
     rounds: VecDeque<Round>,
-    /// The numbers of the first of them, and of the first unsent one.
-    incomplete: u64,
-    unsent: u64,
     backlog: Backlog,
-    /// Replicas that began this epoch without all records, or have restarted since.
-    unfilled: Vec<NodeId>,
+    /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
+    owed: Vec<Slot>,
     /// Ticks for which rounds have been in flight without progress.
     stalled: u32,
     /// Whether they wait for a large message to reach a replica.
@@ -50,6 +48,7 @@ pub(super) struct Owner {
 
 #[derive(Debug, Default)]
 struct Round {
+    /// The backlog takes it when the round is sent.
     batch: Batch,
     bytes: usize,
     waiting: Vec<Waiting>,
@@ -72,44 +71,55 @@ pub(super) struct Waiting {
 }
 
 impl Owner {
-    pub(super) fn new(lease: Lease, group: Group) -> Self {
-        let (rounds, dirty) = Default::default();
+    /// `behind`: the replicas that lack the records with which the lease begins.
+    pub(super) fn new(
+        lease: Lease,
+        group: Group,
+        behind: impl IntoIterator<Item = NodeId>,
+        owed: Vec<Slot>,
+    ) -> Self {
+        let mut backlog = Backlog::new(group.ids());
+        behind.into_iter().for_each(|id| backlog.leave_behind(id));
         Self {
-            backlog: Backlog::new(group.ids()),
             lease,
             group,
             is_outdated: false,
-            rounds,
+            rounds: VecDeque::from([Round { is_urgent: true, ..Round::default() }]),
+            backlog,
+            owed,
             stalled: 0,
             is_moving: false,
             pending: BTreeSet::new(),
-            unfilled: Vec::new(),
-            incomplete: 0,
-            unsent: 0,
-            dirty,
+            dirty: BTreeMap::new(),
             full: 0,
             purged: 0,
         }
+    }
+
+    /// Whether this node can take another request for a point.
+    pub(super) fn may_answer(&self, cx: &Cx<'_>, point: NodeId) -> Permission {
+        if self.is_busy() || !self.owed.is_empty() {
+            return Permission::Denied;
+        }
+        self.lease.may_answer(point, cx.now, cx.config.partition)
+    }
+
+    /// All changes of the store within the lease are in rounds before this one.
+    pub(super) fn next_round(&self) -> u64 {
+        if self.owed.is_empty() { self.end() } else { u64::MAX }
+    }
+
+    pub(super) fn purged(&self) -> u64 {
+        self.purged
     }
 
     pub(super) fn is_any_replica_full(&self) -> bool {
         self.full != 0
     }
 
-    /// Whether too much waits for the replicas to accept more requests.
-    pub(super) fn is_busy(&self) -> bool {
-        self.rounds.len() >= MAX_INCOMPLETE
-    }
-
     /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.
     pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
-        self.backlog.behind().chain(self.unfilled.iter().copied())
-    }
-
-    pub(super) fn leave_behind(&mut self, replica: NodeId) {
-        if !self.unfilled.contains(&replica) {
-            self.unfilled.push(replica);
-        }
+        self.backlog.behind()
     }
 
     pub(super) fn has_sent_rounds(&self) -> bool {
@@ -122,16 +132,17 @@ impl Owner {
         self.dirty.insert(slot, self.end() - 1);
     }
 
-    /// The version after which a new key begins. Its mirrors can still have an earlier tombstone.
-    pub(super) fn base_version(&self) -> Version {
-        Version { epoch: self.lease.epoch, counter: self.purged }
-    }
-
-    pub(super) fn purge(&mut self, slot: Slot, version: Version) {
-        self.purged = self.purged.max(version.counter);
-        let round = self.open_round(0);
-        round.batch.purged.push((slot, version));
-        round.is_urgent = true;
+    /// Adds the owed records to a round whose values are in memory, and requests the others.
+    pub(super) fn replicate_owed(&mut self, store: &Store) {
+        for slot in mem::take(&mut self.owed) {
+            match store.load(slot) {
+                Ok(record) => {
+                    record.into_iter().for_each(|it| self.replicate(slot, it.into_owned()));
+                    self.renew();
+                }
+                Err(_) => self.owed.push(slot),
+            }
+        }
     }
 
     pub(super) fn renew(&mut self) {
@@ -151,7 +162,7 @@ impl Owner {
         let is_dirty = slot.map_or(!self.dirty.is_empty(), |slot| self.dirty.contains_key(&slot));
         if permission == Permission::Now && !is_dirty {
             answers.push_back((waiting.route, waiting.answer));
-            if self.incomplete == self.unsent && self.lease.until.since(now) < Lease::DURATION / 2 {
+            if self.backlog.in_flight() == 0 && self.lease.until.since(now) < Lease::DURATION / 2 {
                 self.renew();
             }
         } else {
@@ -170,7 +181,8 @@ impl Owner {
     /// Lets the answer to a repeated write wait for the round that has its record. Returns the answer
     /// if there is none.
     pub(super) fn join_round(&mut self, slot: Slot, waiting: Waiting) -> Option<Waiting> {
-        let index = self.dirty.get(&slot).map(|number| (number - self.incomplete) as usize);
+        let index =
+            self.dirty.get(&slot).map(|number| (number - self.backlog.incomplete()) as usize);
         match index.map(|index| &mut self.rounds[index]) {
             Some(round) if round.waiting.len() < 2 * MAX_ITEMS => {
                 self.pending.insert(request_of(&waiting.route));
@@ -191,11 +203,8 @@ impl Owner {
     /// Sends rounds. While one is in flight, the next collects writes until it is full or has waited
     /// briefly. Under load, many writes therefore share their messages and their syncs of the disks.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, out: &mut Outbox) {
-        while self.unsent < self.end()
-            && self.unsent - self.incomplete < WINDOW
-            && self.backlog.has_room()
-        {
-            let index = (self.unsent - self.incomplete) as usize;
+        while self.backlog.in_flight() < self.rounds.len().min(WINDOW) && self.backlog.has_room() {
+            let index = self.backlog.in_flight();
             if index + 1 == self.rounds.len() {
                 if !self.rounds[index].is_urgent {
                     break;
@@ -208,8 +217,7 @@ impl Owner {
             }
             let round = &mut self.rounds[index];
             round.sent = cx.now;
-            self.backlog.push(cx.now, round.batch.clone(), round.bytes);
-            self.unsent += 1;
+            self.backlog.push(cx.now, mem::take(&mut round.batch), round.bytes);
         }
         self.backlog.flush(cx, out, &self.lease);
     }
@@ -226,11 +234,11 @@ impl Owner {
         let Some(index) = self.group.ids().position(|id| id == from) else { return true };
         match ack {
             Ack::Superseded => return false,
-            Ack::Unknown => self.leave_behind(from),
+            Ack::Unknown => self.backlog.leave_behind(from),
             Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
                 self.full = self.full & !(1 << index) | u8::from(is_full) << index;
-                let position = number.checked_sub(self.incomplete);
+                let position = number.checked_sub(self.backlog.incomplete());
                 if let Some(round) = position.map(|it| &mut self.rounds[it as usize]) {
                     round.stored |= 1 << index;
                     round.saved |= u8::from(is_saved) << index;
@@ -253,12 +261,12 @@ impl Owner {
     /// See [`Backlog::on_tick`].
     pub(super) fn on_tick(
         &mut self,
-        cx: &Cx<'_>,
-        peers: &Peers,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
         out: &mut Outbox,
         answers: &mut Answers,
-    ) -> Vec<(NodeId, u32)> {
-        let in_flight = (self.unsent - self.incomplete) as usize;
+    ) -> Vec<NodeId> {
+        let in_flight = self.backlog.in_flight();
         self.rounds.iter_mut().take(in_flight).for_each(|round| round.ticks += 1);
         let is_moving = |id| peers.is_transferring(cx.now, id);
         self.is_moving = self.rounds.front().is_some_and(|round| {
@@ -274,21 +282,35 @@ impl Owner {
         if self.stalled >= STALLED {
             self.reject_waiting(answers);
         }
-        self.backlog.on_tick(out, self.lease.epoch, is_moving)
+        self.backlog.on_tick(cx, peers, out, self.lease.epoch)
     }
 
-    /// Renews the lease with all replicas. Returns whether each has all but the latest records.
-    pub(super) fn on_heartbeat(&mut self) -> bool {
+    /// Renews the lease with all replicas, and removes `expired` tombstones.
+    pub(super) fn on_heartbeat(&mut self, expired: Vec<(Slot, Version)>) {
         if !self.is_busy() {
             self.renew();
         }
-        self.backlog.on_heartbeat() && self.unfilled.is_empty()
+        // A replica that has missed a deletion would bring the key back.
+        if !self.backlog.on_heartbeat() || self.is_busy() {
+            return;
+        }
+        for (slot, version) in expired {
+            self.purged = self.purged.max(version.counter);
+            let round = self.open_round(0);
+            round.batch.purged.push((slot, version));
+            round.is_urgent = true;
+        }
     }
 
     pub(super) fn reject_waiting(&mut self, answers: &mut Answers) {
         self.pending.clear();
         let waiting = self.rounds.iter_mut().flat_map(|round| mem::take(&mut round.waiting));
         answers.extend(waiting.map(|waiting| (waiting.route, Answer::NotReady)));
+    }
+
+    /// Whether too much waits for the replicas to accept more requests.
+    fn is_busy(&self) -> bool {
+        self.rounds.len() >= MAX_INCOMPLETE
     }
 
     fn complete_rounds(&mut self, cx: &Cx<'_>, answers: &mut Answers) {
@@ -301,20 +323,16 @@ impl Owner {
                 round.stored.count_ones() >= if round.ticks < GRACE { all } else { majority }
             }
         };
-        while let Some(mut round) = self.rounds.pop_front_if(is_complete) {
+        while let Some(round) = self.rounds.pop_front_if(is_complete) {
             self.stalled = 0;
             self.backlog.on_complete(round.stored);
             if cx.config.partition == Partition::Consistency {
                 self.backlog.prefer(round.saved);
             }
             self.lease.until = round.sent + Lease::DURATION;
-            for (slot, _) in &round.batch.records {
-                if self.dirty.get(slot) == Some(&self.incomplete) {
-                    self.dirty.remove(slot);
-                }
-            }
+            self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let saved = round.saved.count_ones();
-            for Waiting { point, route, mut answer } in mem::take(&mut round.waiting) {
+            for Waiting { point, route, mut answer } in round.waiting {
                 self.pending.remove(&request_of(&route));
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
@@ -326,13 +344,12 @@ impl Owner {
                 }
                 answers.push_back((route, answer));
             }
-            self.incomplete += 1;
         }
     }
 
     /// The number of the next round to be opened.
-    pub(super) fn end(&self) -> u64 {
-        self.incomplete + self.rounds.len() as u64
+    fn end(&self) -> u64 {
+        self.backlog.incomplete() + self.rounds.len() as u64
     }
 
     /// An unsent round with room for so many bytes. The answer to a write joins the round of its record.
@@ -345,7 +362,9 @@ impl Owner {
                 items < MAX_ITEMS && round.bytes + bytes <= MAX_BYTES
             }
         };
-        if self.unsent == self.end() || !self.rounds.back().is_some_and(has_room) {
+        if self.backlog.in_flight() == self.rounds.len()
+            || !self.rounds.back().is_some_and(has_room)
+        {
             self.rounds.push_back(Round::default());
         }
         let last = self.rounds.len() - 1;
@@ -359,7 +378,7 @@ fn request_of(route: &Route) -> (u64, Option<NodeId>) {
 }
 
 /// Rounds in flight.
-const WINDOW: u64 = 4;
+const WINDOW: usize = 4;
 /// How long after the last round in flight one follows that is not full.
 const COLLECT: Duration = Duration::from_millis(10);
 const MAX_INCOMPLETE: usize = 64;

@@ -18,8 +18,6 @@ use crate::space::{Contact, Range, distance};
 pub(super) struct Planner {
     /// Nodes that answer pings but have stalled a claim or a write, and until when they are avoided.
     avoided: VecMap<NodeId, Time>,
-    /// For how many ticks replicas have been late although they answer pings.
-    lagging: Vec<(NodeId, u32)>,
     /// For how many ticks a part of the range has lacked a quorum.
     blocked: Option<u32>,
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
@@ -44,32 +42,11 @@ impl Planner {
         self.owners.iter().find(|(range, _)| range.contains(point)).map(|(_, owner)| *owner)
     }
 
-    pub(super) fn avoid(&mut self, cx: &Cx<'_>, node: NodeId) {
-        if node != cx.id {
-            self.avoided.insert(node, cx.now + AVOIDED_FOR);
+    /// Chooses other replicas than these for some time.
+    pub(super) fn avoid(&mut self, cx: &Cx<'_>, nodes: &[NodeId], time: Duration) {
+        for node in nodes.iter().filter(|node| **node != cx.id) {
+            self.avoided.insert(*node, cx.now + time);
         }
-    }
-
-    /// A claim has gone on without these nodes. The next one would wait for them as well.
-    pub(super) fn on_late(&mut self, cx: &Cx<'_>, nodes: &[NodeId]) {
-        for node in nodes {
-            self.avoided.insert(*node, cx.now + LATE_FOR);
-        }
-    }
-
-    /// `late`: the live replicas that lack a complete round, and for how many ticks they have.
-    /// Returns whether one of them should be replaced.
-    pub(super) fn on_lagging(&mut self, cx: &Cx<'_>, mut late: Vec<(NodeId, u32)>) -> bool {
-        for (id, ticks) in &mut late {
-            // The time for which it was unreachable does not count.
-            let before = self.lagging.iter().find(|(other, _)| other == id);
-            *ticks = before.map_or(0, |(_, before)| before + 1).min(*ticks);
-        }
-        let stalled: Vec<_> = late.iter().filter(|(_, ticks)| *ticks >= LAGGING).collect();
-        stalled.iter().for_each(|(id, _)| self.avoid(cx, *id));
-        let has_stalled = !stalled.is_empty();
-        self.lagging = late;
-        has_stalled
     }
 
     pub(super) fn on_tick(&mut self) {
@@ -109,8 +86,7 @@ impl Planner {
         if !is_recovering
             && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
         {
-            let (avoided, lagging) = (mem::take(&mut self.avoided), mem::take(&mut self.lagging));
-            *self = Self { avoided, lagging, ..Self::default() };
+            *self = Self { avoided: mem::take(&mut self.avoided), ..Self::default() };
             return None;
         }
         if self.is_pausing() {
@@ -305,14 +281,10 @@ fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
     replicas.iter().filter(|id| reports.contains(**id)).count() > replicas.len() / 2
 }
 
-const AVOIDED_FOR: Duration = Duration::from_secs(30);
-const LATE_FOR: Duration = Duration::from_secs(5);
 /// Ticks without a quorum after which disks are trusted, if the missing replicas are unreachable.
 const DEAD_REPLICA: u32 = 8;
 /// The same if one is not known to be.
 const SLOW_REPLICA: u32 = 120;
-/// Ticks after which a replica is replaced that lacks a write, although it answers pings.
-const LAGGING: u32 = 24;
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
 /// Peers that are asked when the nearest ones yield no quorum.

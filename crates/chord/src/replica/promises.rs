@@ -4,10 +4,10 @@
 //! can therefore split and merge without further rules.
 
 use rs2p_base::NodeId;
+use rs2p_wire::{Element, MessageWriter};
 
-use super::incarnation::Incarnation;
 use crate::config::ChordConfig;
-use crate::space::{Contact, Range, ZERO, distance, wire_struct};
+use crate::space::{Contact, Range, Wire, ZERO, distance, wire_struct};
 
 /// The replicas of a range during one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +16,11 @@ pub(crate) struct Group {
     /// The owner first.
     pub(super) replicas: Vec<(Contact, Incarnation)>,
 }
+
+/// Identifies a replica in a group by two random numbers of 32 bits each: that of its disk, which
+/// keeps its promises, and that of its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Incarnation(u64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Promise {
@@ -58,6 +63,16 @@ impl Group {
 
     pub(super) fn is_valid(&self) -> bool {
         (1..=ChordConfig::MAX_REPLICAS).contains(&self.replicas.len())
+    }
+}
+
+impl Incarnation {
+    pub(super) fn new(disk: u64, run: u64) -> Self {
+        Self(disk << 32 | run & u64::from(u32::MAX))
+    }
+
+    pub(super) fn disk(self) -> u64 {
+        self.0 >> 32
     }
 }
 
@@ -240,6 +255,16 @@ impl Promises {
 impl Default for Promises {
     fn default() -> Self {
         Self { segments: vec![(ZERO, Segment::default())], has_changed: false, forgotten: 0 }
+    }
+}
+
+impl Wire for Incarnation {
+    fn write(&self, writer: &mut MessageWriter) {
+        self.0.write(writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        u64::read(element).map(Self)
     }
 }
 

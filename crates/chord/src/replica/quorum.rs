@@ -9,9 +9,8 @@
 
 use rs2p_base::NodeId;
 
-use super::incarnation::Incarnation;
 use super::message::Report;
-use super::promises::{Group, Promise};
+use super::promises::{Group, Incarnation, Promise};
 use crate::space::{Contact, Range, distance};
 
 /// The reports that have arrived, by sender.

@@ -232,6 +232,6 @@ const MAX_LISTED: usize = 512;
 const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
 /// so it is nearly as large as the soft limit of a send queue.
-pub(super) const MAX_BYTES: usize = 224 << 10;
+pub(crate) const MAX_BYTES: usize = 224 << 10;
 /// In ticks.
 const MAX_IDLE: u32 = 40;

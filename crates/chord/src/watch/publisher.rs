@@ -59,7 +59,13 @@ impl Publisher {
             || changes.page.is_some()
             || poll.covered(lease.range.to) != poll.range;
         if has_news || !poll.may_wait || route.is_retry || poll.prefix.len() > cx.config.max_key {
-            return replica.answer(cx, peers, route, point, Answer::Changes { changes });
+            if !replica.is_merging(peers)
+                && let Some(permit) = replica.permit(cx, point)
+            {
+                cx.counts.served += 1;
+                return permit.answer(cx, None, route, Answer::Changes { changes });
+            }
+            return replica.reject(route, point);
         }
         let peer = route.hops.iter().rev().nth(1).copied();
         if active.held.values().map(Vec::len).sum::<usize>() >= MAX_HELD

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
-use super::results::Results;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::results::Results;
 use crate::route::{Answer, Change};
 use crate::space::{Execution, Expiry, Lookup, Range, Record, Signed, Version, WriteId, ZERO};
 use crate::storage::Store;

@@ -4,114 +4,118 @@
 
 use rs2p_base::NodeId;
 
-use super::message::ReplicaMessage;
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::replica::{PAGE_BYTES, Replica, ReplicaMessage};
 use crate::route::{Answer, Change, Op, Route};
-use crate::space::Slot;
+use crate::space::{Slot, Wire};
 use crate::storage::{Store, encoded_len};
 
+/// Requests must not take the room of the rounds that owners send, so each kind has its own queue.
 #[derive(Debug, Default)]
-pub(super) struct Parked {
-    /// Each with its size in bytes.
-    requests: Vec<(Route, Op, usize)>,
-    messages: Vec<(NodeId, ReplicaMessage, usize)>,
-    /// Their sizes in total. Requests must not take the room of the rounds that owners send.
-    request_bytes: usize,
-    message_bytes: usize,
+pub(crate) struct Parked {
+    requests: Queue<Route, Op>,
+    messages: Queue<NodeId, ReplicaMessage>,
 }
 
-/// What becomes of a request.
-pub(super) enum Admission {
-    Serve(Route, Op),
-    Answer(Route, Answer),
-    Parked,
+/// Items with their senders and their sizes in bytes.
+#[derive(Debug)]
+struct Queue<S, T> {
+    items: Vec<(S, T, usize)>,
+    bytes: usize,
 }
 
 impl Parked {
-    pub(super) fn admit_request(
+    /// Returns a request that need not wait. Others are parked or answered.
+    pub(crate) fn admit_request(
         &mut self,
-        store: &Store,
-        is_owned: bool,
+        replica: &mut Replica,
         route: Route,
         op: Op,
-    ) -> Admission {
-        if !is_owned {
-            return Admission::Serve(route, op);
-        }
-        if store.is_congested() && store.is_failing() && adds_values(&op) {
-            return Admission::Answer(route, Answer::Refused { reason: Refusal::Full });
-        }
+    ) -> Option<(Route, Op)> {
+        let store = replica.store();
         let is_same =
             |it: &Route| it.number == route.number && it.hops.first() == route.hops.first();
-        if matches!(op, Op::Inquire { .. }) && self.requests.iter().any(|(it, ..)| is_same(it)) {
-            return Admission::Answer(route, Answer::Pending { is_moving: false });
-        }
-        if !request_waits(store, &op) {
-            return Admission::Serve(route, op);
-        }
-        if self.request_bytes >= MAX_BYTES {
-            return Admission::Answer(route, Answer::NotReady);
-        }
-        let bytes = encoded_len(&op) + OVERHEAD;
-        self.request_bytes += bytes;
-        self.requests.push((route, op, bytes));
-        Admission::Parked
+        let answer = if !replica.lease().is_some_and(|lease| lease.range.contains(op.point())) {
+            return Some((route, op));
+        } else if store.is_congested() && store.is_failing() && adds_values(&op) {
+            Answer::Refused { reason: Refusal::Full }
+        } else if matches!(op, Op::Inquire { .. })
+            && self.requests.items.iter().any(|(it, ..)| is_same(it))
+        {
+            Answer::Pending { is_moving: false }
+        } else if !request_waits(store, &op) {
+            return Some((route, op));
+        } else if self.requests.is_full() {
+            Answer::NotReady
+        } else {
+            self.requests.push(route, op);
+            return None;
+        };
+        replica.reply(route, answer);
+        None
     }
 
     /// Returns a message that need not wait.
-    pub(super) fn admit_message(
+    pub(crate) fn admit_message(
         &mut self,
         cx: &mut Cx<'_>,
         store: &Store,
         from: NodeId,
         message: ReplicaMessage,
     ) -> Option<ReplicaMessage> {
-        // The records of this node's own rounds are stored already.
-        if from == cx.id || !message_waits(store, &message) {
+        if !message_waits(store, &message) {
             return Some(message);
         }
-        if self.message_bytes >= MAX_BYTES {
+        if self.messages.is_full() {
             cx.counts.dropped += 1;
-            return None;
+        } else {
+            self.messages.push(from, message);
         }
-        let bytes = encoded_len(&message) + OVERHEAD;
-        self.message_bytes += bytes;
-        self.messages.push((from, message, bytes));
         None
     }
 
     /// The requests that have to be admitted again.
-    pub(super) fn take_requests(&mut self, store: &Store) -> Vec<(Route, Op)> {
-        let is_due = |op: &Op| store.is_failing() && adds_values(op) || !request_waits(store, op);
-        let due = self.requests.extract_if(.., |(_, op, _)| is_due(op));
-        due.map(|(route, op, bytes)| {
-            self.request_bytes -= bytes;
-            (route, op)
-        })
-        .collect()
+    pub(crate) fn take_requests(&mut self, store: &Store) -> Vec<(Route, Op)> {
+        self.requests
+            .take(|_, op| store.is_failing() && adds_values(op) || !request_waits(store, op))
     }
 
     /// The messages that have to be admitted again.
-    pub(super) fn take_messages(&mut self, store: &Store) -> Vec<(NodeId, ReplicaMessage)> {
-        self.extract(|_, message| !message_waits(store, message))
+    pub(crate) fn take_messages(&mut self, store: &Store) -> Vec<(NodeId, ReplicaMessage)> {
+        self.messages.take(|_, message| !message_waits(store, message))
     }
 
     /// The peer may return as another incarnation.
-    pub(super) fn on_disconnected(&mut self, peer: NodeId) {
-        self.extract(|from, _| from == peer);
+    pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.messages.take(|from, _| *from == peer);
+    }
+}
+
+impl<S, T: Wire> Queue<S, T> {
+    fn is_full(&self) -> bool {
+        self.bytes >= MAX_BYTES
     }
 
-    fn extract(
-        &mut self,
-        is_due: impl Fn(NodeId, &ReplicaMessage) -> bool,
-    ) -> Vec<(NodeId, ReplicaMessage)> {
-        let due = self.messages.extract_if(.., |(from, message, _)| is_due(*from, message));
-        due.map(|(from, message, bytes)| {
-            self.message_bytes -= bytes;
-            (from, message)
+    fn push(&mut self, sender: S, item: T) {
+        let bytes = encoded_len(&item) + OVERHEAD;
+        self.bytes += bytes;
+        self.items.push((sender, item, bytes));
+    }
+
+    fn take(&mut self, is_due: impl Fn(&S, &T) -> bool) -> Vec<(S, T)> {
+        let due = self.items.extract_if(.., |(sender, item, _)| is_due(sender, item));
+        due.map(|(sender, item, bytes)| {
+            self.bytes -= bytes;
+            (sender, item)
         })
         .collect()
+    }
+}
+
+impl<S, T> Default for Queue<S, T> {
+    fn default() -> Self {
+        Self { items: Vec::new(), bytes: 0 }
     }
 }
 
@@ -149,7 +153,7 @@ fn is_page_loading(store: &Store, slots: &[Slot]) -> bool {
     for slot in slots.iter().filter(|_| store.has_values_on_disk()) {
         is_loading = is_loading.or(Some(store.is_loading(*slot)));
         bytes += store.get(*slot).map_or(0, |held| held.size());
-        if bytes >= super::transfer::MAX_BYTES {
+        if bytes >= PAGE_BYTES {
             break;
         }
     }

@@ -9,7 +9,7 @@ use rs2p_wire::RawValue;
 use crate::space::{Execution, Record};
 
 #[derive(Debug, Default)]
-pub(super) struct Results {
+pub(crate) struct Results {
     values: BTreeMap<Execution, RawValue>,
     /// The oldest first.
     order: VecDeque<Execution>,
@@ -17,12 +17,12 @@ pub(super) struct Results {
 }
 
 impl Results {
-    pub(super) fn get(&self, execution: &Execution) -> Option<&RawValue> {
+    pub(crate) fn get(&self, execution: &Execution) -> Option<&RawValue> {
         self.values.get(execution)
     }
 
     /// Keeps the value of a record, if the write that produced the record has returned it.
-    pub(super) fn note(&mut self, record: &Record) {
+    pub(crate) fn note(&mut self, record: &Record) {
         let Some((execution, value)) =
             record.writers.latest(record.version.counter).zip(record.value.as_ref())
         else {

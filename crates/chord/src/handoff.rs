@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::promises::Promises;
 use crate::context::Cx;
+use crate::replica::Replica;
+use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply, Window};
 use crate::space::{Range, Slot, ZERO};
-use crate::storage::{Store, Unloaded};
+use crate::storage::Unloaded;
 
 #[derive(Debug, Default)]
-pub(super) struct Handoff {
+pub(crate) struct Handoff {
     /// The rest of the ring in this pass, and the last slot that was offered.
     pass: Option<(Range, Option<Slot>)>,
     /// Offers in progress, each with the epoch that this node had granted for its slot.
@@ -24,31 +25,37 @@ pub(super) struct Handoff {
 
 impl Handoff {
     /// Begins a pass over all records, unless one is in progress.
-    pub(super) fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         if self.offers.is_empty() && self.pass.is_none() {
             (self.pass, self.window) = (Some((Range::WHOLE, None)), Window::default());
         }
     }
 
     /// For a leaving node. It has little time, and a range that is not ready must not delay the others.
-    pub(super) fn begin_with_full_window(&mut self) {
+    pub(crate) fn begin_with_full_window(&mut self) {
         self.begin();
         self.window.open();
     }
 
-    pub(super) fn can_offer(&self) -> bool {
+    fn can_offer(&self) -> bool {
         self.pass.is_some() && self.window.has_room(self.offers.len(), self.bytes)
     }
 
-    /// Offers records that are outside the `kept` ranges.
-    pub(super) fn offer(
+    /// Offers records that are outside the ranges of this node.
+    pub(crate) fn flush(
         &mut self,
         cx: &Cx<'_>,
+        peers: &Peers,
         calls: &mut Calls,
-        store: &Store,
-        promises: &Promises,
-        kept: &[Range],
+        replica: &mut Replica,
     ) {
+        if replica.take_regrouped() {
+            self.begin();
+        }
+        if !self.can_offer() || peers.members().next().is_none() {
+            return;
+        }
+        let (store, kept) = (replica.store(), replica.kept());
         while self.can_offer()
             && let Some((rest, after)) = self.pass.take()
         {
@@ -70,18 +77,16 @@ impl Handoff {
             let op = Op::Offer { slot, record };
             self.offers.insert(
                 calls.start(cx, Caller::Replica, op, TIMEOUT),
-                promises.at(slot.point()).epoch,
+                replica.granted_epoch(slot.point()),
             );
             self.pass = Some((rest, Some(slot)));
         }
     }
 
-    pub(super) fn on_completed(
+    pub(crate) fn on_completed(
         &mut self,
         cx: &mut Cx<'_>,
-        store: &mut Store,
-        promises: &Promises,
-        kept: &[Range],
+        replica: &mut Replica,
         call: &Completed,
     ) {
         let (Some(epoch), Op::Offer { slot, record }) =
@@ -94,13 +99,13 @@ impl Handoff {
         let is_accepted =
             matches!(call.result, Ok(Reply { answer: Answer::Accepted { is_replica: false }, .. }));
         // A claim may have made this node a replica since.
-        let is_misplaced = promises.at(slot.point()).epoch == epoch
-            && !kept.iter().any(|it| it.contains(slot.point()));
+        let is_misplaced = replica.granted_epoch(slot.point()) == epoch
+            && !replica.kept().iter().any(|it| it.contains(slot.point()));
         if is_accepted
             && is_misplaced
-            && store.get(*slot).is_some_and(|held| held.rank() == record.rank())
+            && replica.store().get(*slot).is_some_and(|held| held.rank() == record.rank())
         {
-            store.remove(*slot);
+            replica.discard(*slot);
             cx.counts.moved += 1;
         }
     }

@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 use rs2p_base::Time;
 
 use crate::context::Cx;
-use crate::space::{Range, Slot, Version};
-use crate::storage::Store;
+use crate::replica::Replica;
+use crate::space::{Slot, Version};
 
 #[derive(Debug, Default)]
-pub(super) struct Tombstones {
+pub(crate) struct Tombstones {
     heartbeats: u64,
     /// The last change of the store at some earlier heartbeats.
     marks: VecDeque<(u64, u64)>,
@@ -27,12 +27,8 @@ pub(super) struct Tombstones {
 
 impl Tombstones {
     /// Returns some tombstones in the owned range that are older than `tombstone_age`.
-    pub(super) fn on_heartbeat(
-        &mut self,
-        cx: &Cx<'_>,
-        store: &Store,
-        owned: Range,
-    ) -> Vec<(Slot, Version)> {
+    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>, replica: &Replica) -> Vec<(Slot, Version)> {
+        let (store, Some(lease)) = (replica.store(), replica.lease()) else { return Vec::new() };
         let (now, interval) = (cx.mesh.network_time(cx.now), cx.config.stabilise());
         let age = cx.config.tombstone_age.div_duration_f64(interval) as u64;
         if self.clock.is_none() {
@@ -56,7 +52,7 @@ impl Tombstones {
         for (change, slot) in old.take(MAX_SCANNED) {
             self.cursor = change;
             if let Some(held) = store.get(slot).filter(|it| it.is_tombstone())
-                && owned.contains(slot.point())
+                && lease.range.contains(slot.point())
                 && (change <= self.expired
                     || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age))
             {

@@ -1,0 +1,124 @@
+//! The disk of a replica: whether this run continues the promises of the last one, and the replies
+//! that wait until a change is saved.
+
+use std::collections::VecDeque;
+
+use rs2p_base::NodeId;
+
+use super::message::{Ack, Outbox, ReplicaMessage};
+use super::promises::Incarnation;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::event::ChordEvent;
+use crate::space::wire_struct;
+use crate::storage::Store;
+
+#[derive(Debug, Default)]
+pub(super) struct Disk {
+    /// As the store had it at the start, and as it has it now.
+    loaded: Option<Label>,
+    label: Option<Label>,
+    has_changed: bool,
+    /// Differs between a file and each of its backups.
+    pub(super) backup: u64,
+    /// The last change that is on the disk; `None` if replies do not wait for one.
+    saved: Option<u64>,
+    /// Replies that wait until a change is on the disk.
+    unsaved: VecDeque<(u64, NodeId, ReplicaMessage)>,
+}
+
+/// It is saved together with the promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Label {
+    /// `None` if the store can lack something that the node has sent.
+    disk: Option<u64>,
+    backup: u64,
+    forgotten: u64,
+}
+
+impl Disk {
+    /// Returns the highest epoch of which an earlier run has forgotten a promise.
+    pub(super) fn restore(&mut self, label: Label) -> u64 {
+        (self.loaded, self.label) = (Some(label), Some(label));
+        label.forgotten
+    }
+
+    /// The label, if it has changed since the last call or `all` is needed.
+    pub(super) fn take_changed(&mut self, all: bool) -> Option<Label> {
+        self.label.filter(|_| std::mem::take(&mut self.has_changed) || all)
+    }
+
+    /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
+    pub(super) fn incarnation(&self, cx: &Cx<'_>) -> Incarnation {
+        let is_current = |label: &Label| {
+            self.saved.is_some() && !cx.options.restored && label.backup == self.backup
+        };
+        let kept = self.loaded.filter(is_current).and_then(|label| label.disk);
+        Incarnation::new(kept.unwrap_or(cx.incarnation >> 32), cx.incarnation)
+    }
+
+    /// Keeps the label in step with the promises.
+    pub(super) fn update(&mut self, cx: &mut Cx<'_>, store: &mut Store, forgotten: u64) {
+        let disk = self.saved.map(|_| self.incarnation(cx).disk());
+        let label = Label { disk, backup: self.backup, forgotten };
+        if self.label.map_or(self.saved.is_some(), |it| it != label) {
+            (self.label, self.has_changed) = (Some(label), true);
+            self.request_save(cx, store);
+        }
+    }
+
+    /// Something has changed that is saved with the records, and no reply waits for it.
+    pub(super) fn request_save(&self, cx: &mut Cx<'_>, store: &mut Store) {
+        store.touch();
+        cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
+    }
+
+    /// From now on, replies wait for the disk, which has the changes up to `saved`.
+    pub(super) fn enable(&mut self, saved: u64) {
+        self.saved = Some(saved);
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        !self.unsaved.is_empty()
+    }
+
+    pub(super) fn reply_when_saved(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+        to: NodeId,
+        reply: ReplicaMessage,
+    ) {
+        if self.saved.is_none_or(|saved| saved >= store.head()) {
+            out.push_back((to, reply));
+        } else if self.unsaved.len() < MAX_UNSAVED {
+            cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
+            self.unsaved.push_back((store.head(), to, reply));
+        } else {
+            cx.counts.dropped += 1;
+        }
+    }
+
+    /// The changes up to `count` are on the disk. `None`: it fails, and the replies say so.
+    pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
+        self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
+        while let Some((_, to, mut reply)) =
+            self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
+        {
+            if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
+            {
+                *is_saved = count.is_some();
+            } else if count.is_none() && cx.config.partition == Partition::Consistency {
+                // After a restart, this node would not know the group that it has accepted.
+                continue;
+            }
+            out.push_back((to, reply));
+        }
+        cx.events.extend(self.is_awaited().then_some(ChordEvent::Unsaved));
+    }
+}
+
+wire_struct!(Label { disk, backup, forgotten });
+
+const MAX_UNSAVED: usize = 16_384;

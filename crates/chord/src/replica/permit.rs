@@ -1,0 +1,118 @@
+//! What a node may do while it may answer for a point. Other modules write and answer only in this way.
+
+use rs2p_base::NodeId;
+
+use super::intake::Intake;
+use super::owner::{Answers, Owner, Waiting};
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::limits;
+use crate::results::Results;
+use crate::route::{Answer, Route};
+use crate::space::{Lease, Permission, Record, Slot, Version};
+use crate::storage::Store;
+
+#[derive(Debug)]
+pub(crate) struct Permit<'a> {
+    pub(super) point: NodeId,
+    pub(super) permission: Permission,
+    pub(super) owner: &'a mut Owner,
+    pub(super) store: &'a mut Store,
+    pub(super) intake: &'a mut Intake,
+    pub(super) answers: &'a mut Answers,
+}
+
+impl Permit<'_> {
+    pub(crate) fn store(&self) -> &Store {
+        self.store
+    }
+
+    pub(crate) fn lease(&self) -> Lease {
+        self.owner.lease
+    }
+
+    pub(crate) fn results(&self) -> &Results {
+        &self.intake.results
+    }
+
+    /// The version after which a new key begins. Its mirrors can still have an earlier tombstone.
+    pub(crate) fn base_version(&self) -> Version {
+        Version { epoch: self.owner.lease.epoch, counter: self.owner.purged() }
+    }
+
+    pub(crate) fn has_replica(&self, id: NodeId) -> bool {
+        self.owner.group.contains(id)
+    }
+
+    /// Whether the replicas need no copy of a record.
+    pub(crate) fn is_single_copy(&self, slot: Slot, record: &Record) -> bool {
+        record.is_spare(slot) && !self.intake.has_legacy_peers
+    }
+
+    /// Stores a record if it wins, and replicates it.
+    pub(crate) fn absorb(
+        &mut self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        record: Record,
+    ) -> Result<(), Refusal> {
+        self.intake.absorb(cx, self.store, Some(self.owner), slot, record).map(drop)
+    }
+
+    /// As [`absorb`](Self::absorb), if all replicas have room for the record.
+    pub(crate) fn accept(
+        &mut self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        record: Record,
+    ) -> Result<(), Refusal> {
+        if (self.store.is_full(cx) || self.owner.is_any_replica_full())
+            && self.store.grows_by(slot, &record)
+        {
+            cx.refuse(&limits::FULL, None);
+            return Err(Refusal::Full);
+        }
+        self.absorb(cx, slot, record)
+    }
+
+    /// Sends a stored record to the replicas again.
+    pub(crate) fn replicate(&mut self, slot: Slot, record: Record) {
+        self.owner.replicate(slot, record);
+    }
+
+    /// Sends the next round, although no answer waits for it.
+    pub(crate) fn renew(&mut self) {
+        self.owner.renew();
+    }
+
+    /// Makes this node claim its range again.
+    pub(crate) fn request_epoch_above(&mut self, epoch: u64) {
+        self.store.note_epoch(epoch);
+        self.owner.is_outdated = true;
+    }
+
+    /// Sends an answer once the lease permits, and the replicas have the slot that it shows, or all slots.
+    pub(crate) fn answer(self, cx: &Cx<'_>, slot: Option<Slot>, route: Route, answer: Answer) {
+        let waiting = Waiting { point: self.point, route, answer };
+        self.owner.answer(cx.now, self.answers, self.permission, slot, waiting);
+    }
+
+    /// Answers a repeated attempt of a write that the record contains.
+    pub(crate) fn answer_again(
+        self,
+        cx: &Cx<'_>,
+        slot: Slot,
+        record: Record,
+        route: Route,
+        answer: Answer,
+    ) {
+        let waiting = Waiting { point: self.point, route, answer };
+        let Some(waiting) = self.owner.join_round(slot, waiting) else { return };
+        if cx.config.partition == Partition::Availability {
+            // Its round was complete also if no replica could save it.
+            self.owner.replicate(slot, record);
+        }
+        self.owner.answer(cx.now, self.answers, Permission::AfterRenewal, Some(slot), waiting);
+    }
+}

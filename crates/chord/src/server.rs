@@ -1,0 +1,182 @@
+//! Executes the operations that reach the owner of their point.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | `execute` | what operations do to records |
+//! | `owned` | lets locks and expiries decide on a record |
+//!
+//! Every write and answer passes through a [`Permit`], which replicates the one and delays the other.
+
+mod execute;
+mod owned;
+
+use std::borrow::Cow;
+
+use rs2p_base::NodeId;
+
+pub(crate) use self::owned::Owned;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::error::Refusal;
+use crate::replica::{Permit, Replica};
+use crate::ring::Peers;
+use crate::route::{Answer, Op, Route};
+use crate::space::{Record, Signed, Slot, Version, ceiling};
+
+/// When an answer may be sent.
+enum Outcome {
+    /// At once: it promises nothing about the replicas.
+    Now(Answer),
+    /// When the replicas have the slot that it shows, or all slots.
+    Replicated(Option<Slot>, Answer),
+    /// When the round of an earlier attempt is complete, which has produced this record.
+    Repeated(Slot, Record, Answer),
+}
+
+/// Executes an operation. Its answer follows in [`Replica::poll_answer`].
+pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route: Route, op: Op) {
+    if matches!(op, Op::Inquire { .. })
+        && let Some(answer) = replica.progress(&route)
+    {
+        return replica.reply(route, answer);
+    }
+    let (point, sender) = (op.point(), route.hops.first().copied());
+    if !replica.is_merging(peers)
+        && let Some(mut permit) = replica.permit(cx, point)
+        && let Some(outcome) = run(cx, &mut permit, sender, op)
+    {
+        cx.counts.served += 1;
+        match outcome {
+            Outcome::Now(answer) => replica.reply(route, answer),
+            Outcome::Replicated(slot, answer) => permit.answer(cx, slot, route, answer),
+            Outcome::Repeated(slot, record, answer) => {
+                permit.answer_again(cx, slot, record, route, answer)
+            }
+        }
+    } else {
+        replica.reject(route, point);
+    }
+}
+
+/// `None` if the client has to try again.
+fn run(
+    cx: &mut Cx<'_>,
+    permit: &mut Permit<'_>,
+    sender: Option<NodeId>,
+    op: Op,
+) -> Option<Outcome> {
+    let (store, lease) = (permit.store(), permit.lease());
+    let is_replica = sender.is_some_and(|id| permit.has_replica(id));
+    let (slot, answer) = match op {
+        Op::Find { .. }
+        | Op::Adopt { .. }
+        | Op::Flush { .. }
+        | Op::Lock { .. }
+        | Op::Watch { .. } => return None,
+        Op::Inquire { attempt, .. } => return Some(Outcome::Now(Answer::Missing { attempt })),
+        Op::Check { slot, .. } if store.get(slot).is_some_and(|it| !it.is_tombstone()) => {
+            return Some(Outcome::Now(Answer::Checked { has_value: true }));
+        }
+        Op::Check { slot, .. } => {
+            confirm(cx, permit, slot).ok()?;
+            (Some(slot), Answer::Checked { has_value: false })
+        }
+        Op::Get { slot, key } => {
+            confirm(cx, permit, slot).ok()?;
+            (Some(slot), execute::get(permit.store().load(slot).ok()?.as_deref(), key.as_deref()))
+        }
+        Op::Fetch { slot } => {
+            confirm(cx, permit, slot).ok()?;
+            let record = permit.store().load(slot).ok()?.map(Cow::into_owned);
+            (Some(slot), Answer::Record { record })
+        }
+        Op::List { from } => (None, execute::list(store, from, lease.range.to, &[], false)),
+        Op::Scan { from, prefix, counts } => {
+            (None, execute::list(store, from, lease.range.to, &prefix, counts))
+        }
+        Op::Write { slot, key, id, change } => {
+            let mut record = store.load(slot).ok()?.map(Cow::into_owned).unwrap_or_default();
+            let rank_before = store.get(slot).map(|held| held.rank());
+            let is_versioned = slot.is_home() && key.is_some();
+            record.key = record.key.or(key);
+            let (results, base) = (permit.results(), permit.base_version());
+            let mut answer =
+                execute::write(cx, results, base, is_versioned, &mut record, id, &change);
+            let is_written = matches!(answer, Answer::Written { .. });
+            if is_written && rank_before == Some(record.rank()) {
+                return Some(Outcome::Repeated(slot, record, answer));
+            }
+            if is_written && let Err(reason) = write(cx, permit, slot, record) {
+                answer = Answer::Refused { reason };
+            }
+            (Some(slot), answer)
+        }
+        Op::Offer { slot, record } if permit.is_single_copy(slot, &record) => {
+            let result = permit.accept(cx, slot, record);
+            return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));
+        }
+        // The owner may have it as a single copy, which `write` replicates.
+        Op::Offer { slot, record } if record.is_spare(slot) => {
+            (Some(slot), accepted(write(cx, permit, slot, record), is_replica))
+        }
+        Op::Offer { slot, record } => {
+            (Some(slot), accepted(permit.accept(cx, slot, record), is_replica))
+        }
+        Op::Supersede { .. } if is_replica => (None, Answer::Accepted { is_replica }),
+        Op::Supersede { epoch, .. } if epoch < lease.epoch => {
+            (None, Answer::Superseded { end: lease.range.to })
+        }
+        Op::Supersede { epoch, .. } if epoch > ceiling(cx.now) => {
+            cx.counts.refused += 1;
+            (None, Answer::Refused { reason: Refusal::Invalid })
+        }
+        Op::Supersede { epoch, .. } => {
+            permit.request_epoch_above(epoch);
+            return None;
+        }
+    };
+    Some(Outcome::Replicated(slot, answer))
+}
+
+/// With consistency, makes a record final before a read shows it: see [`execute::needs_epoch`].
+fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), Refusal> {
+    let epoch = permit.lease().epoch;
+    if cx.config.partition == Partition::Consistency
+        && slot.is_home()
+        && let Ok(Some(held)) = permit.store().load(slot)
+        && execute::needs_epoch(cx, epoch, &held)
+    {
+        let record = Record { version: Version { epoch, ..held.version }, ..held.into_owned() };
+        permit.absorb(cx, slot, record)?;
+    }
+    Ok(())
+}
+
+fn write(
+    cx: &mut Cx<'_>,
+    permit: &mut Permit<'_>,
+    slot: Slot,
+    record: Record,
+) -> Result<(), Refusal> {
+    let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
+    // The write has loaded it.
+    if let Ok(Some(held)) = permit.store().load(slot) {
+        if *held == record {
+            // A repeated attempt finds out which replicas have the write by now.
+            permit.replicate(slot, record);
+            return Ok(());
+        }
+        if sequence(&held).is_some()
+            && sequence(&held) >= sequence(&record)
+            && held.value != record.value
+        {
+            cx.counts.refused += 1;
+            return Err(Refusal::Invalid);
+        }
+    }
+    permit.accept(cx, slot, record)
+}
+
+fn accepted(result: Result<(), Refusal>, is_replica: bool) -> Answer {
+    result.map_or_else(|reason| Answer::Refused { reason }, |()| Answer::Accepted { is_replica })
+}
