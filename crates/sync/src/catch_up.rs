@@ -102,7 +102,7 @@ impl CatchUp {
     /// Tells the application when there is nothing left to wait for.
     pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
         self.is_complete = self.pending.is_empty()
-            && store.unreported.is_empty()
+            && !store.table.has_unreported()
             && (self.once || !cx.mesh().expects_peers());
         if self.is_complete && !self.is_told {
             let peers = cx.mesh().peer_count();

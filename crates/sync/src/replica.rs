@@ -249,7 +249,7 @@ impl Protocol for Replica {
         self.clock_repair.plan(cx, &mut self.store);
         self.writer().repeat_writes(cx);
         merges::plan(cx, &self.store);
-        if !self.store.unreported.is_empty() && cx.timer(Timer::Report).is_none() {
+        if self.store.table.has_unreported() && cx.timer(Timer::Report).is_none() {
             self.store.report_more(cx);
         }
         if self.legacy.has_peers()

@@ -2,7 +2,7 @@
 
 mod forgetting;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
@@ -60,8 +60,6 @@ pub(crate) struct Store {
     pub(crate) changed: Option<Vec<u64>>,
     /// Whether new values are reported later.
     pub(crate) defers_events: bool,
-    /// The positions of those values.
-    pub(crate) unreported: VecDeque<u64>,
     /// Why a write of another node was last rejected.
     pub(crate) rejection: Option<DifferenceCause>,
     /// Whether the restored file has only a part of the node's first fetch.
@@ -146,7 +144,6 @@ impl Store {
             withheld: Withheld::default(),
             changed: None,
             defers_events: false,
-            unreported: VecDeque::new(),
             rejection: None,
             is_partial: false,
             journal: Journal::default(),
@@ -354,12 +351,9 @@ impl Store {
             }
             None => None,
         };
-        match event {
-            Some(SyncEvent::Update { .. }) if self.defers_events => {
-                self.unreported.push_back(position(&key));
-            }
-            Some(event) => cx.emit(event),
-            None => {}
+        let is_deferred = self.defers_events && matches!(event, Some(SyncEvent::Update { .. }));
+        if let Some(event) = event.filter(|_| !is_deferred) {
+            cx.emit(event);
         }
         self.on_replacing(&key, held, &record);
         if let Some(changed) = &mut self.changed {
@@ -372,6 +366,9 @@ impl Store {
         }
         let (is_dead, expires) = (record.live().is_none(), expiry.is_some());
         self.table.insert(key.clone(), record);
+        if is_deferred {
+            self.table.report_later(&key);
+        }
         if !self.journal.try_note(&key) {
             self.table.defer(&key);
         }
@@ -385,14 +382,8 @@ impl Store {
     /// Emits some of the events that were deferred, and plans the next ones.
     pub(crate) fn report_more(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..EVENTS_AT_ONCE {
-            let Some(position) = self.unreported.pop_front() else {
-                self.unreported.shrink_to_fit();
-                return;
-            };
-            if let Some(key) = self.key_at(position)
-                && let Some(record) = self.table.get(&key)
-                && let Some(value) = record.live().cloned()
-            {
+            let Some((key, record)) = self.table.pop_unreported() else { return };
+            if let Some(value) = record.live().cloned() {
                 cx.emit(SyncEvent::Update { key: to_bytes(&key), value, meta: self.meta(&record) });
             }
         }

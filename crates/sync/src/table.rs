@@ -2,7 +2,9 @@
 //! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
 use std::cmp::Ordering;
+use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
+use std::ops::Range;
 
 use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
@@ -29,6 +31,8 @@ pub(crate) struct Table {
     expiring: Order,
     /// Records that the [journal](crate::journal) has deferred, by key.
     deferred: Order,
+    /// Records whose event is still to be emitted. Those of a first fetch form a single range.
+    unreported: VecDeque<Range<Id>>,
 }
 
 /// Records that have no value any more, by the second of their last write.
@@ -61,6 +65,7 @@ impl Table {
             expired: Graves::default(),
             expiring: Order::default(),
             deferred: Order::default(),
+            unreported: VecDeque::new(),
         }
     }
 
@@ -212,6 +217,32 @@ impl Table {
     pub(crate) fn pop_deferred(&mut self) -> Option<(Key, Record)> {
         let id = self.deferred.pop_first()?;
         Some((self.tree.slots.key(id).clone(), self.tree.slots.record(id)))
+    }
+
+    /// Marks the record of a key as one whose event is still to be emitted.
+    pub(crate) fn report_later(&mut self, key: &[u8]) {
+        let Some(id) = self.find(key) else { return };
+        match self.unreported.back_mut() {
+            Some(ids) if ids.end == id => ids.end += 1,
+            _ => self.unreported.push_back(id..id + 1),
+        }
+    }
+
+    pub(crate) fn has_unreported(&self) -> bool {
+        !self.unreported.is_empty()
+    }
+
+    /// Unmarks [unreported](Self::report_later) records up to the first that still has a value, and returns that one.
+    pub(crate) fn pop_unreported(&mut self) -> Option<(Key, Record)> {
+        let slots = &self.tree.slots;
+        while let Some(ids) = self.unreported.front_mut() {
+            if let Some(id) = ids.find(|id| slots.value(*id).is_some()) {
+                return Some((slots.key(id).clone(), slots.record(id)));
+            }
+            self.unreported.pop_front();
+        }
+        self.unreported.shrink_to_fit();
+        None
     }
 
     /// The key as the table has it: a copy that takes no memory.

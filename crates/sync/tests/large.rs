@@ -3,10 +3,13 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![expect(clippy::print_stdout, reason = "a child process reports to the test")]
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use rs2p_sync::{NetworkKey, SyncSocket};
+use rs2p_base::net::StreamConfig;
+use rs2p_mesh::{AnyEvent, NodeEvent};
+use rs2p_sync::{NetworkKey, Replica, SyncEvent, SyncSocket};
 
 fn new_key(folder: &Path) {
     let key = NetworkKey::generate().unwrap().with_signatures(false);
@@ -54,6 +57,33 @@ async fn a_fetch_that_is_saved_in_batches_is_whole_after_a_restart() {
     let prefix = format!("{:020}", 123);
     let page = two.keys_from(prefix.as_bytes(), Some(&items[12_397].0), 5).unwrap();
     assert_eq!(page, [items[12_398].0.clone(), items[12_399].0.clone()]);
+}
+
+#[tokio::test]
+async fn a_large_fetch_emits_one_event_for_each_key() {
+    const COUNT: usize = 7_000;
+    let folder = tempfile::tempdir().unwrap();
+    new_key(folder.path());
+    let one = start(folder.path(), "one", None).await;
+    fill(&one, COUNT).await;
+    let two = start(folder.path(), "two", None).await;
+    let updated = |event: &NodeEvent<AnyEvent>| match event {
+        NodeEvent::Protocol(event) => match event.of::<Replica>()? {
+            SyncEvent::Update { key, .. } => Some(key.clone()),
+            _ => None,
+        },
+        NodeEvent::Mesh(_) => None,
+    };
+    let config = StreamConfig { events: COUNT, ..StreamConfig::default() };
+    let mut events = two.mesh().node().subscribe(config, updated, |_| 0).unwrap();
+    two.connect(one.address().unwrap()).await.unwrap();
+    let mut keys = BTreeSet::new();
+    let all = async {
+        while keys.len() < COUNT {
+            assert!(keys.insert(events.recv().await.unwrap()));
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(120), all).await.unwrap();
 }
 
 #[cfg(target_os = "linux")]
