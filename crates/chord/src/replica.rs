@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
-//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `orphans` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans` |
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
@@ -17,6 +17,7 @@ mod claimant;
 mod copies;
 mod disk;
 mod intake;
+mod leases;
 mod message;
 mod orphans;
 mod owner;
@@ -307,6 +308,7 @@ impl Replica {
                 acceptor.prepare(cx, out, store, from);
             }
             ReplicaMessage::Records { number, records, count } => {
+                records.iter().for_each(|(slot, record)| store.repair(*slot, record));
                 let Some(range) = acceptor.transfers.requested_range((from, number)) else {
                     return;
                 };
@@ -351,6 +353,7 @@ impl Replica {
         let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
         let stalled = owner.as_mut().map(|owner| owner.on_tick(cx, peers, out, answers));
         claimant.on_tick(cx, &stalled.unwrap_or_default());
+        acceptor.leases.on_tick();
         let me = claimant.claim.is_some().then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
     }
@@ -410,7 +413,16 @@ impl Replica {
         if self.has_history() {
             self.acceptor.disk.update(cx, &mut self.store, self.acceptor.promises.forgotten);
         }
+        for slot in self.store.take_unreadable() {
+            // No transfer has the number 0.
+            let request = ReplicaMessage::FetchRecords { number: 0, slots: vec![slot] };
+            let (me, group) = (cx.id, self.acceptor.promises.at(slot.point()).committed.iter());
+            for id in group.flat_map(Group::ids).filter(|id| *id != me) {
+                cx.send(id, REPLICA, &request);
+            }
+        }
         if self.claimant.needs_ticks()
+            || self.acceptor.leases.needs_ticks()
             || !self.acceptor.transfers.is_empty()
             || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
         {

@@ -20,7 +20,7 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
-use crate::route::{Answer, Op, Route};
+use crate::route::{Answer, Change, Op, Route};
 use crate::space::{Record, Signed, Slot, Version, ceiling};
 
 /// When an answer may be sent.
@@ -95,7 +95,11 @@ fn run(
             (None, execute::list(store, from, lease.range.to, &prefix, counts))
         }
         Op::Write { slot, key, id, change } => {
-            let mut record = store.load(slot).ok()?.map(Cow::into_owned).unwrap_or_default();
+            let held = match change {
+                Change::Merge { .. } | Change::Swap { .. } => store.load(slot),
+                _ => store.load_to_replace(slot, id),
+            };
+            let mut record = held.ok()?.map(Cow::into_owned).unwrap_or_default();
             let rank_before = store.get(slot).map(|held| held.rank());
             let is_versioned = slot.is_home() && key.is_some();
             record.key = record.key.or(key);

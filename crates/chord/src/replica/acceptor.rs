@@ -8,10 +8,12 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use super::copies::Copies;
 use super::disk::Disk;
+use super::leases::Leases;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
 use super::transfer::Transfers;
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::{Range, ceiling};
@@ -23,6 +25,7 @@ pub(super) struct Acceptor {
     pub(super) copies: Copies,
     pub(super) transfers: Transfers,
     pub(super) disk: Disk,
+    pub(super) leases: Leases,
     /// Whether this node has left the ring, and not joined it again.
     pub(super) has_left: bool,
     /// When this node has granted claims that are not yet committed, by claimant.
@@ -74,6 +77,7 @@ impl Acceptor {
             forgotten: self.promises.forgotten,
             is_partial: self.copies.is_partial(range),
             has_left: self.has_left,
+            quiet: self.leases.quiet(range),
         }
     }
 
@@ -195,6 +199,9 @@ impl Acceptor {
             });
         };
         self.on_commit(cx, store, range, epoch);
+        if cx.config.partition == Partition::Availability && range.from != cx.id {
+            self.leases.on_round(range.from);
+        }
         for (slot, record) in
             batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {

@@ -13,6 +13,7 @@ use rand::Rng as _;
 use rs2p_base::{NodeId, VecMap};
 
 use super::acceptor::Acceptor;
+use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Incarnation};
 use super::quorum::{Reports, Trust};
@@ -345,11 +346,12 @@ impl Claim {
                 if self.terms.trust.is_some_and(lacks_quorum) {
                     return Some(Progress::Failed(Vec::new()));
                 }
-                let is_handed_over = !self.is_forced()
-                    && reports.parts(self.range).iter().all(|part| reports.has_owners(part));
-                // With consistency, an owner answers nothing without a round, whatever its lease says.
-                let may_read = cx.config.partition == Partition::Availability && !is_handed_over;
-                self.expiry = if may_read { LEASE_TICKS } else { 0 };
+                self.expiry = match cx.config.partition {
+                    // An owner answers nothing without a round, whatever its lease says.
+                    Partition::Consistency => 0,
+                    Partition::Availability if self.is_forced() => ticks_left(0),
+                    Partition::Availability => reports.lease_ticks(self.range),
+                };
                 self.begin(Step::Fetch);
             }
         }
@@ -448,5 +450,3 @@ const POSTPONEMENT: u32 = 6;
 const STEP_TIMEOUT: u32 = 24;
 const LONGEST_CLAIMED_STEP: u32 = 120;
 const LONGEST_STEP: u32 = 2_400;
-/// The first tick can come at once. The others last a quarter longer than a lease, for clock drift.
-const LEASE_TICKS: u32 = 6;

@@ -124,6 +124,8 @@ pub(crate) struct Report {
     pub(super) is_partial: bool,
     /// Whether it has left the ring on purpose.
     pub(super) has_left: bool,
+    /// See [`Leases::quiet`](super::leases::Leases::quiet).
+    pub(super) quiet: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -170,7 +172,7 @@ wire_enum!(ReplicaMessage {
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
 });
-wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left });
+wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
 wire_struct!(Batch { records, purged; after });
 wire_enum!(Ack {
     0 => Stored { end, is_saved, is_full },

@@ -9,6 +9,7 @@
 
 use rs2p_base::NodeId;
 
+use super::leases::{displaces, ticks_left};
 use super::message::Report;
 use super::promises::{Group, Incarnation, Promise};
 use crate::space::{Contact, Range, distance};
@@ -71,6 +72,19 @@ impl<'a> Reports<'a> {
         part.all(|group| {
             group.replicas.first().is_some_and(|it| self.of(it, Trust::Runs).is_some())
         })
+    }
+
+    /// The ticks until no owner that has not reported can have a lease in a claimed range.
+    pub(super) fn lease_ticks(&self, claimed: Range) -> u32 {
+        let of_group = |group: &&Group| {
+            let owner = group.replicas.first().filter(|it| self.of(it, Trust::Runs).is_none())?;
+            // A replica that has restarted does not know its last round.
+            let reports = group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs));
+            let is_known =
+                displaces(claimed, owner.0.id) && reports.clone().count() >= group.majority();
+            Some(ticks_left(reports.map(|it| it.quiet).min().filter(|_| is_known).unwrap_or(0)))
+        };
+        self.parts(claimed).iter().flat_map(|it| &it.groups).filter_map(of_group).max().unwrap_or(0)
     }
 
     /// Whether a replica has reported that should have the records of a part.
@@ -194,6 +208,7 @@ mod tests {
             forgotten: if matches!(fate, Forgot | Orphaned) { 5 } else { 4 },
             is_partial: false,
             has_left: false,
+            quiet: 0,
         };
         let reports: Vec<_> = nodes.iter().map(|(node, fate)| (id(*node), report(*fate))).collect();
         let reports = Reports(reports.iter().map(|(id, report)| (*id, report)).collect());

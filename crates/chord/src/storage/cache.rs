@@ -5,12 +5,15 @@ use std::mem;
 
 use rs2p_wire::RawValue;
 
+use crate::space::Slot;
+
 /// Why a value is not in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unloaded {
     /// The node flushes when a read has ended. Ask again then.
     Pending,
-    /// The disk has failed, or has returned other bytes. The next attempt follows after a heartbeat.
+    /// The disk has failed, or has returned other bytes. The next attempt follows after a heartbeat, unless
+    /// another node has supplied the value.
     Failed,
 }
 
@@ -26,19 +29,24 @@ pub(super) struct Cache {
     reading_bytes: usize,
     /// Those of them that the driver has not taken yet.
     wanted: Vec<u64>,
-    failed: BTreeSet<u64>,
+    /// The values whose last read has failed.
+    damaged: BTreeSet<u64>,
+    /// Those that have failed since the last heartbeat, and whether they were reported as `missed`.
+    failed: BTreeMap<u64, bool>,
+    missed: Vec<Slot>,
 }
 
 impl Cache {
     /// Requests a value that is missing, unless too many reads are in progress.
-    pub(super) fn get(&mut self, id: u64, length: usize) -> Result<RawValue, Unloaded> {
+    pub(super) fn get(&mut self, slot: Slot, id: u64, length: usize) -> Result<RawValue, Unloaded> {
         if let Some((value, used)) = self.values.get_mut(&id) {
             self.uses += 1;
             self.by_use.remove(&mem::replace(used, self.uses));
             self.by_use.insert(self.uses, id);
             return Ok(value.clone());
         }
-        if self.failed.contains(&id) {
+        if let Some(is_reported) = self.failed.get_mut(&id) {
+            self.missed.extend((!mem::replace(is_reported, true)).then_some(slot));
             return Err(Unloaded::Failed);
         }
         if self.reading.len() < MAX_READS
@@ -65,6 +73,7 @@ impl Cache {
 
     pub(super) fn remove(&mut self, id: u64) {
         self.failed.remove(&id);
+        self.damaged.remove(&id);
         if let Some((value, used)) = self.values.remove(&id) {
             self.by_use.remove(&used);
             self.bytes -= value.len() + OVERHEAD;
@@ -97,7 +106,16 @@ impl Cache {
     }
 
     pub(super) fn on_failed(&mut self, id: u64) {
-        self.failed.insert(id);
+        self.failed.insert(id, false);
+        self.damaged.insert(id);
+    }
+
+    pub(super) fn is_damaged(&self, id: u64) -> bool {
+        self.damaged.contains(&id)
+    }
+
+    pub(super) fn take_missed(&mut self) -> Vec<Slot> {
+        mem::take(&mut self.missed)
     }
 
     pub(super) fn forget_failures(&mut self) {

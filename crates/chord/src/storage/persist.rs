@@ -324,8 +324,8 @@ impl Store {
             cx.counts.failed_reads += 1;
             if cx.counts.failed_reads.is_power_of_two() {
                 tracing::error!(
-                    "a value cannot be read from the store: check the disk and restart the node, \
-                     which verifies its file"
+                    "a value cannot be read from the store: check the disk. The node asks the other \
+                     replicas for it; if none has it, set or delete its key"
                 );
             }
         }

@@ -12,7 +12,7 @@ use super::values::Values;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
-use crate::space::{Expiry, Range, Record, Slot};
+use crate::space::{Expiry, Lookup, Range, Record, Signed, Slot, WriteId};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
@@ -46,8 +46,41 @@ impl Store {
         let Some(large) = self.on_disk(entry) else {
             return Ok(Some(Cow::Borrowed(&entry.record)));
         };
-        let value = Some(self.values.get(large.id, large.length)?);
+        let value = Some(self.values.get(slot, large.id, large.length)?);
         Ok(Some(Cow::Owned(Record { value, ..entry.record.clone() })))
+    }
+
+    /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for one that cannot be
+    /// read, unless it is a repetition, which replicates the record again, or has to compare signed values.
+    pub(crate) fn load_to_replace(
+        &self,
+        slot: Slot,
+        id: WriteId,
+    ) -> Result<Option<Cow<'_, Record>>, Unloaded> {
+        let is_replaced = |record: &&Record| {
+            !matches!(record.writers.lookup(id), Lookup::Executed(_))
+                && !record.key.as_deref().is_some_and(Signed::is_key)
+        };
+        match (self.load(slot), self.get(slot).map(Held::indexed).filter(is_replaced)) {
+            (Err(Unloaded::Failed), Some(record)) => Ok(Some(Cow::Borrowed(record))),
+            (loaded, _) => loaded,
+        }
+    }
+
+    /// The slots whose values were needed and cannot be read, each once per heartbeat.
+    pub(crate) fn take_unreadable(&mut self) -> Vec<Slot> {
+        self.values.cache().take_missed()
+    }
+
+    /// Takes the value from another node's record, if it is the very one that cannot be read here.
+    pub(crate) fn repair(&mut self, slot: Slot, copy: &Record) {
+        let id = self.get(slot).and_then(|Held(entry)| Some(self.on_disk(entry)?.id));
+        if let (Some(id), Some(value)) = (id, &copy.value)
+            && self.values.repair(id, value, self.head + 1)
+        {
+            tracing::debug!("replaced an unreadable value with the copy of another replica");
+            self.touch();
+        }
     }
 
     /// Whether [`load`](Self::load) has to wait for the disk. Requests the value if so.

@@ -1,6 +1,6 @@
 //! Large values. The positions of a key share one copy, which stays in memory until it is saved.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::cache::{Cache, Unloaded};
 use super::format::{self, Digest};
 use super::persist::StorageChanges;
-use crate::space::Table;
+use crate::space::{Slot, Table};
 
 /// Values by their ids, which rise in the order of writing.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(super) struct Values {
     collected: u64,
     /// Those of them that no record uses any more.
     freed: Vec<u64>,
+    /// Those of them that it has to receive again.
+    repaired: BTreeSet<u64>,
     /// Behind a lock, so that reading a record needs no exclusive access to the store.
     cache: Mutex<Cache>,
 }
@@ -68,6 +70,7 @@ impl Values {
             && shared.users < Table::ALL.len()
         {
             shared.users += 1;
+            self.repair(id, &value, change);
             let pinned = self.pinned.get(&id).map(|(value, _)| value.clone());
             return (id, pinned.unwrap_or(value));
         }
@@ -78,6 +81,21 @@ impl Values {
         self.pinned_bytes += value.len();
         self.pinned.insert(self.last, (value.clone(), change));
         (self.last, value)
+    }
+
+    /// Replaces a value that cannot be read, if `copy` has its digest. Returns whether it did.
+    pub(super) fn repair(&mut self, id: u64, copy: &RawValue, change: u64) -> bool {
+        let is_same = |shared: &Shared| shared.digest == format::digest(copy);
+        if !self.cache().is_damaged(id)
+            || self.pinned.contains_key(&id)
+            || !self.all.get(&id).is_some_and(is_same)
+        {
+            return false;
+        }
+        self.pinned_bytes += copy.len();
+        self.pinned.insert(id, (copy.clone(), change));
+        self.repaired.insert(id);
+        true
     }
 
     /// Removes a user of a value, and the value with its last one.
@@ -116,10 +134,10 @@ impl Values {
         shared.length
     }
 
-    pub(super) fn get(&self, id: u64, length: usize) -> Result<RawValue, Unloaded> {
+    pub(super) fn get(&self, slot: Slot, id: u64, length: usize) -> Result<RawValue, Unloaded> {
         match self.pinned.get(&id) {
             Some((value, _)) => Ok(value.clone()),
-            None => self.cache().get(id, length),
+            None => self.cache().get(slot, id, length),
         }
     }
 
@@ -168,7 +186,10 @@ impl Values {
         changes.extend(
             mem::take(&mut self.freed).into_iter().map(|id| (format::value_name(id), None)),
         );
-        for (id, (value, _)) in self.pinned.range(if all { 0 } else { self.collected + 1 }..) {
+        let (repaired, first) =
+            (mem::take(&mut self.repaired), if all { 0 } else { self.collected + 1 });
+        let again = repaired.range(..first).filter_map(|id| self.pinned.get_key_value(id));
+        for (id, (value, _)) in again.chain(self.pinned.range(first..)) {
             let entry = self.all.get(id).map(|shared| format::value_entry(&shared.digest, value));
             changes.push((format::value_name(*id), entry));
         }

@@ -18,7 +18,7 @@ pub(crate) struct Net {
     reads: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, ReadError>>,
     writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
     left: BTreeMap<(NodeIndex, RequestId), usize>,
-    /// The events for new and deleted keys.
+    /// The events for new and deleted keys, and for places.
     pub(crate) events: Vec<(NodeIndex, ChordEvent)>,
     /// Disks of the nodes that have one.
     pub(crate) disks: BTreeMap<NodeIndex, Disk>,
@@ -78,9 +78,14 @@ impl Net {
     }
 
     pub(crate) fn join(&mut self, config: &ChordConfig) -> NodeIndex {
+        self.join_as(config, None)
+    }
+
+    pub(crate) fn join_as(&mut self, config: &ChordConfig, id: Option<NodeId>) -> NodeIndex {
         let chord = self.new_chord(config, &MemoryStorage::default());
         self.sim.add(|init| {
-            let mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+            mesh_init.id = id.unwrap_or(mesh_init.id);
             ChordNode::new(mesh_init, chord)
         })
     }
@@ -197,6 +202,7 @@ impl Net {
                 }
                 ChordEvent::Add { .. }
                 | ChordEvent::Delete { .. }
+                | ChordEvent::Place { .. }
                 | ChordEvent::Unsubscribed { .. } => {
                     self.events.push((node, event));
                 }

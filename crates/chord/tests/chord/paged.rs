@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use rand::RngExt as _;
+use rs2p_base::NodeId;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordOptions, MemoryStorage, Partition, Refusal, Storage as _, Table, Value,
+    Chord, ChordConfig, ChordEvent, ChordOptions, MemoryStorage, Partition, Refusal, Storage as _,
+    Table, Value,
 };
-use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_simnet::{Crash, NodeIndex, stream};
 
 use crate::network::{Net, SECOND, both_modes};
 
@@ -127,23 +131,131 @@ fn a_slow_read_delays_only_the_operations_that_need_its_value() {
     assert_eq!(net.chord(node).status().counts.disk_reads, 1);
 }
 
+/// The entry of the only large value on a disk, and a copy in which one bit differs.
+fn large_entry(net: &Net, node: NodeIndex) -> (Bytes, Vec<u8>, Vec<u8>) {
+    let (name, whole) =
+        net.disks[&node].saved.records().unwrap().into_iter().find(|it| it.1.len() > SIZE).unwrap();
+    let mut damaged = whole.clone();
+    damaged[SIZE / 2] ^= 1;
+    (name, whole, damaged)
+}
+
+fn overwrite(net: &mut Net, node: NodeIndex, name: &Bytes, entry: Option<Vec<u8>>) {
+    net.disks.get_mut(&node).unwrap().saved.write(vec![(name.clone(), entry)]).unwrap();
+}
+
+fn damage(net: &mut Net, node: NodeIndex) {
+    let (name, _, damaged) = large_entry(net, node);
+    overwrite(net, node, &name, Some(damaged));
+}
+
 #[test]
 fn a_missing_or_damaged_value_is_an_error_until_the_disk_returns_it() {
     let (mut net, members) = ring(1, &consistent());
     let node = members[0];
     net.set(node, "key", value(1, SIZE)).unwrap();
-    let (name, whole) =
-        net.disks[&node].saved.records().unwrap().into_iter().find(|it| it.1.len() > SIZE).unwrap();
-    let mut damaged = whole.clone();
-    damaged[SIZE / 2] ^= 1;
+    let (name, whole, damaged) = large_entry(&net, node);
     for entry in [None, Some(damaged)] {
-        net.disks.get_mut(&node).unwrap().saved.write(vec![(name.clone(), entry)]).unwrap();
+        overwrite(&mut net, node, &name, entry);
         assert!(net.get(node, "key").is_err());
-        assert!(net.change(node, |chord, cx| chord.del(cx, "key")).is_err());
+        assert!(net.change(node, |chord, cx| chord.apply_delta(cx, "key", Vec::new())).is_err());
     }
     assert!((2..20).contains(&net.chord(node).status().counts.failed_reads));
-    net.disks.get_mut(&node).unwrap().saved.write(vec![(name, Some(whole))]).unwrap();
+    overwrite(&mut net, node, &name, Some(whole));
     assert!(net.get(node, "key") == Ok(Some(value(1, SIZE))));
+}
+
+#[test]
+fn a_member_replaces_an_unreadable_value_with_the_copy_of_the_last_replica() {
+    for config in both_modes() {
+        let (mut net, _) = ring(3, &config);
+        let members = net.ring_from("key");
+        net.set(members[0], "key", value(1, SIZE)).unwrap();
+        net.run_for(15 * SECOND);
+        let (name, whole, _) = large_entry(&net, members[0]);
+        overwrite(&mut net, members[0], &name, None);
+        damage(&mut net, members[1]);
+        let begin = net.sim.elapsed();
+        assert!(net.get(members[2], "key") == Ok(Some(value(1, SIZE))));
+        assert!(net.sim.elapsed() - begin < SECOND);
+        net.run_for(SECOND);
+        for node in members {
+            assert!(large_entry(&net, node).1 == whole, "{node}");
+            assert!(!net.chord(node).awaits_disk());
+        }
+    }
+}
+
+#[test]
+fn a_value_that_no_replica_can_read_can_be_set_and_deleted() {
+    for config in both_modes() {
+        let (mut net, members) = ring(3, &config);
+        let node = members[0];
+        net.set(node, "key", value(1, SIZE)).unwrap();
+        // The first one equals the damaged value, and so shares its entry.
+        for new in [Some(value(1, SIZE)), Some(value(2, SIZE)), None] {
+            net.run_for(15 * SECOND);
+            members.iter().for_each(|member| damage(&mut net, *member));
+            assert!(net.get(node, "key").is_err());
+            match new.clone() {
+                Some(new) => net.set(node, "key", new).unwrap(),
+                None => drop(net.change(node, |chord, cx| chord.del(cx, "key")).unwrap()),
+            }
+            net.run_for(SECOND);
+            assert!(net.get(node, "key") == Ok(new));
+        }
+    }
+}
+
+/// A member that takes the place which the first one offers, as `ChordBuilder` does.
+fn join_at_offered_place(net: &mut Net, config: &ChordConfig, first: NodeIndex) {
+    let visitor = net.join(&ChordConfig { joins: false, ..config.clone() });
+    net.run_for(2 * SECOND);
+    let peer = net.sim.machine(first).unwrap().id();
+    net.call(visitor, |chord, cx| chord.ask_for_place(cx, peer)).unwrap();
+    let range = loop {
+        net.run_for(SECOND / 10);
+        if let Some((_, ChordEvent::Place { range, .. })) = net.events.pop() {
+            break range;
+        }
+        assert!(net.sim.elapsed() < 600 * SECOND, "no place");
+    };
+    net.sim.crash(visitor, Crash::Process);
+    let mut rng = stream(net.sim.seed(), "ids", net.ring().len() as u64);
+    let mut ids = std::iter::repeat_with(|| NodeId::from_words(rng.random()));
+    net.join_as(config, ids.find(|id| range.contains(*id)));
+    net.wait_for_ring();
+}
+
+#[test]
+fn the_fullest_of_8_or_16_members_stores_at_most_half_more_than_the_mean() {
+    for (seed, config) in (0..).zip(both_modes()) {
+        let mut net = Net::new(seed);
+        net.paged = Some(ChordOptions::default());
+        let first = net.join(&config);
+        net.wait_for_ring();
+        for size in [8, 16] {
+            while net.ring().len() < size {
+                join_at_offered_place(&mut net, &config, first);
+            }
+            net.run_for(10 * SECOND);
+            // The second ring has to move these records.
+            for batch in (0..20).filter(|_| size == 8) {
+                let set = |number: usize| {
+                    let (key, value) = (format!("{batch}/{number}"), value(number, 1_000));
+                    net.call(first, |chord, cx| chord.set(cx, key, &value)).unwrap().unwrap()
+                };
+                for request in (0..25).map(set).collect::<Vec<_>>() {
+                    net.written(first, request).unwrap();
+                }
+            }
+            net.run_for(30 * SECOND);
+            let bytes: Vec<_> = net.ring().iter().map(|node| saved_bytes(&net, *node)).collect();
+            let (most, all) = (*bytes.iter().max().unwrap(), bytes.iter().sum::<usize>());
+            println!("{:?}, {size}: {:.2}", config.partition, (most * size) as f64 / all as f64);
+            assert!(all > 3 * 500_000 && 2 * most * size <= 3 * all, "{bytes:?}");
+        }
+    }
 }
 
 #[test]

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Table};
+use rs2p_chord::{ChordConfig, Lease, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 
 use crate::majorities::{consistency, ring};
-use crate::network::{Net, SECOND};
+use crate::network::{Net, SECOND, both_modes};
 
 fn local() -> Network {
     Network { latency: Latency::uniform(SECOND / 1_000, SECOND / 200), ..Network::default() }
@@ -52,15 +52,46 @@ fn a_takeover_neither_lists_nor_copies_the_range_before_it_serves() {
 }
 
 #[test]
-fn any_member_has_a_reply_within_two_seconds_of_a_freeze() {
-    for (seed, (nodes, client)) in (0..).zip([(3, 1), (3, 2), (5, 1), (5, 3), (5, 4), (8, 5)]) {
-        let (mut net, ring) = ring(nodes, seed, local(), &consistency());
-        net.run_for(SECOND);
-        net.sim.pause(ring[0]);
-        let time = time_to_write(&mut net, ring[client]);
-        assert!(time < 2 * SECOND, "seed {seed}: {time:?}");
-        net.sim.resume(ring[0]);
-        assert_eq!(net.get(ring[0], "key 0"), Ok(Some(7.into())));
+fn any_member_has_a_reply_within_two_seconds_of_a_freeze_or_a_crash() {
+    let cases = [(3, 1), (3, 2), (5, 1), (5, 3), (5, 4), (8, 5)];
+    for config in both_modes() {
+        for crash in [None, Some(Crash::Process), Some(Crash::Host)] {
+            for (seed, (nodes, client)) in (0..).zip(cases) {
+                let (mut net, ring) = ring(nodes, seed, local(), &config);
+                net.run_for(SECOND + seed as u32 * SECOND / 20);
+                // The owner has a whole lease.
+                net.set(ring[0], "key 0", 6).unwrap();
+                match crash {
+                    Some(crash) => net.sim.crash(ring[0], crash),
+                    None => assert!(net.sim.pause(ring[0])),
+                }
+                let time = time_to_write(&mut net, ring[client]);
+                println!("{:?}, {crash:?}, {nodes} members: {time:?}", config.partition);
+                assert!(time < 2 * SECOND, "seed {seed}: {time:?}");
+                if crash.is_none() {
+                    net.sim.resume(ring[0]);
+                    assert_eq!(net.get(ring[0], "key 0"), Ok(Some(7.into())));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
+    for seed in 0..6 {
+        let (mut net, ring) = ring(3, seed, local(), &ChordConfig::default());
+        net.run_for(SECOND + seed as u32 * SECOND / 20);
+        let begin = net.sim.elapsed();
+        net.set(ring[0], "key 0", 6).unwrap();
+        // The others notice this at once, and cannot tell it from links that were reset.
+        net.sim.crash(ring[0], Crash::Process);
+        for node in &ring[1..] {
+            net.sim.set_clock(*node, net.sim.clock_of(*node) + 5 * SECOND);
+        }
+        net.set(ring[1], "key 0", 7).unwrap();
+        let time = net.sim.elapsed() - begin;
+        assert!(time > Lease::DURATION, "seed {seed}: {time:?}");
     }
 }
 
