@@ -94,7 +94,9 @@ pub use net::file::ProtocolFile;
 #[cfg(feature = "plain")]
 pub use net::handle::Handle;
 #[cfg(feature = "plain")]
-pub use net::lock_guard::{HeldLock, LockGuard};
+pub use net::lock_guard::LockGuard;
+#[cfg(feature = "plain")]
+pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "plain")]
 pub use net::saving::SaveError;
 #[cfg(feature = "plain")]

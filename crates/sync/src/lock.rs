@@ -1,22 +1,15 @@
-//! Locks on sockets: translates the state of a request into a [`LockGuard`].
+//! Locks on sockets.
 
-use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
+use rs2p_base::RequestId;
 use rs2p_base::net::Stopped;
-use rs2p_base::{RequestId, Time};
-use rs2p_mesh::{HeldLock, LockGuard, MeshError};
+use rs2p_mesh::{Context, Handle, LockGuard, LockPhase, LockProtocol, MeshError};
 use thiserror::Error;
-use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::lock_state::{LockRefusal, LockState};
 use crate::replica::Replica;
-use crate::socket::{SyncError, SyncSocket};
-
-/// How long `LockGuard::release` waits for peers that do not answer.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::socket::{Saved, SyncError, SyncSocket};
 
 impl SyncSocket {
     /// Waits until this node has the lock of a key, and holds it until the guard is dropped. The lock is granted when
@@ -96,111 +89,38 @@ impl SyncSocket {
             MeshError::Stopped(stopped) => LockError::Stopped(stopped),
             error => LockError::NotJoined(error),
         })?;
-        loop {
-            let id = self.sync.with(|sync, cx| sync.lock(cx, key, lease, wait))??;
-            let request = Request { socket: self.clone(), id };
-            let token = match self.next_lock_state(id, &LockState::Waiting).await? {
-                LockState::Held { token, .. } => token,
-                LockState::Busy => return Ok(None),
-                LockState::Refused(refusal) => return Err(refusal.into()),
-                _ => continue,
-            };
-            // Otherwise the lock was lost while this task was suspended, before any caller used it.
-            if let Some((state, deadline, change)) = self.confirmation(id) {
-                self.saved(change).wait().await?;
-                let (sender, deadline) = watch::channel(deadline);
-                tokio::spawn(self.clone().follow_lock(id, state, sender));
-                let guard = LockGuard::new(Bytes::copy_from_slice(key), token, deadline, request);
-                if guard.is_held() {
-                    return Ok(Some(guard));
-                }
-            }
-        }
-    }
-
-    /// Passes new deadlines to a guard, until the lock has ended.
-    async fn follow_lock(self, id: RequestId, mut known: LockState, guard: watch::Sender<Instant>) {
-        while self.next_lock_state(id, &known).await.is_ok()
-            && let Some((state, deadline, change)) = self.confirmation(id)
-        {
-            // A deadline counts once a restarted node would respect it. A failed disk does not end the lock.
-            let _ = self.saved(change).wait().await;
-            if monotonic_now() >= *guard.borrow() {
-                return;
-            }
-            guard.send_replace(deadline);
-            known = state;
-        }
-    }
-
-    async fn next_lock_state(
-        &self,
-        id: RequestId,
-        known: &LockState,
-    ) -> Result<LockState, Stopped> {
-        self.wait_for(|sync| Some(sync.lock_state(id)).filter(|state| state != known)).await
-    }
-
-    /// The state of a lock that is held, its deadline, and the number of changes that include its lease.
-    fn confirmation(&self, id: RequestId) -> Option<(LockState, Instant, u64)> {
-        // Read before the node's clock, so that a pause in between makes the deadline earlier.
-        let before = monotonic_now();
-        let confirmed = self.sync.with(|sync, cx| {
-            let state = sync.lock_state(id);
-            let left = time_left(&state, cx.now())?;
-            Some((state, before + left, sync.change_count()))
-        });
-        confirmed.ok().flatten()
+        self.sync.acquire_lock(key, |sync, cx| Ok(sync.lock(cx, key, lease, wait)?)).await
     }
 }
 
-/// A request in the state machine. Dropping it leaves the queue, or releases the lock.
-struct Request {
-    socket: SyncSocket,
-    id: RequestId,
-}
+impl LockProtocol for Replica {
+    type Error = LockError;
 
-impl HeldLock for Request {
-    fn is_held(&self) -> bool {
-        let left = self.socket.sync.with(|sync, cx| time_left(&sync.lock_state(self.id), cx.now()));
-        matches!(left, Ok(Some(_)))
-    }
+    const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-    fn release(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let (socket, id) = (self.socket.clone(), self.id);
-        drop(self);
-        Box::pin(async move {
-            // If the release does not reach the peers or the disk, the lease runs out.
-            let _ =
-                timeout(RELEASE_TIMEOUT, socket.next_lock_state(id, &LockState::Releasing)).await;
-            if let Ok(change) = socket.sync.read(Replica::change_count) {
-                let _ = socket.saved(change).wait().await;
-            }
+    fn lock_phase(&self, request: RequestId) -> Result<LockPhase, LockError> {
+        Ok(match self.lock_state(request) {
+            LockState::Waiting => LockPhase::Waiting,
+            LockState::Held { token, until } => LockPhase::Held { token, until },
+            LockState::Busy => LockPhase::Busy,
+            LockState::Refused(refusal) => return Err(refusal.into()),
+            LockState::Releasing => LockPhase::Releasing,
+            LockState::Lost | LockState::Ended => LockPhase::Ended,
         })
     }
 
-    fn abandon(self: Box<Self>) {
-        let _ = self.socket.sync.with(|sync, cx| sync.abandon_lock(cx, self.id));
+    fn release_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.unlock(cx, request);
     }
-}
 
-impl Drop for Request {
-    fn drop(&mut self) {
-        // A node that has stopped keeps the lock until its lease ends.
-        let _ = self.socket.sync.with(|sync, cx| sync.unlock(cx, self.id));
+    fn abandon_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.abandon_lock(cx, request);
     }
-}
 
-fn time_left(state: &LockState, now: Time) -> Option<Duration> {
-    match state {
-        LockState::Held { until, .. } if *until > now => Some(until.since(now)),
-        _ => None,
+    async fn leases_saved(node: &Handle<Self>) -> Result<(), LockError> {
+        let saved = Saved::new(node, node.read(Self::change_count)?);
+        Ok(saved.wait().await?)
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
-fn monotonic_now() -> Instant {
-    Instant::now()
 }
 
 /// Why a lock was not taken.

@@ -494,11 +494,7 @@ impl SyncSocket {
 
     /// The first `count` changes, on their way to the disk.
     pub(crate) fn saved(&self, count: u64) -> Saved {
-        Saved {
-            #[cfg(feature = "net")]
-            file: self.sync.file(),
-            count,
-        }
+        Saved::new(&self.sync, count)
     }
 
     /// Makes a write, and tells how many changes there were by then.
@@ -535,6 +531,15 @@ pub struct Saved {
 }
 
 impl Saved {
+    #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "only a store waits"))]
+    pub(crate) fn new(node: &Handle<Replica>, count: u64) -> Self {
+        Self {
+            #[cfg(feature = "net")]
+            file: node.file(),
+            count,
+        }
+    }
+
     /// Waits until the write is on the disk; a node without a file has nothing to wait for. Cancel
     /// safe: the write is saved nevertheless.
     ///

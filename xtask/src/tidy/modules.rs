@@ -37,7 +37,7 @@ const MESH: Layers = &[
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["lan", "saving"],
+    &["lan", "locking", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],

@@ -1,20 +1,13 @@
-//! Locks on sockets: translates the state of a request into a [`LockGuard`].
+//! Locks on sockets.
 
-use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
 use rs2p_base::RequestId;
-use rs2p_base::net::Stopped;
-use rs2p_mesh::{HeldLock, LockGuard};
-use tokio::sync::watch;
-use tokio::time::timeout;
+use rs2p_mesh::{Context, LockGuard, LockPhase, LockProtocol};
 
 use crate::lock_state::LockState;
 use crate::net::socket::{ChordError, ChordSocket};
-
-/// How long `LockGuard::release` waits for an owner that does not answer. The node keeps trying afterwards.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+use crate::node::Chord;
 
 impl ChordSocket {
     /// Waits until this node has the lock of a key, and holds it until the guard is dropped. Waiters are served in the
@@ -87,87 +80,31 @@ impl ChordSocket {
         lease: Duration,
         wait: Option<Duration>,
     ) -> Result<Option<LockGuard>, ChordError> {
-        loop {
-            let id = self.chord.with(|chord, cx| chord.lock(cx, key, lease, wait))??;
-            let request = Request { socket: self.clone(), id };
-            let token = match self.next_lock_state(id, &LockState::Waiting).await? {
-                LockState::Held { token, .. } => token,
-                LockState::Busy => return Ok(None),
-                LockState::Failed(error) => return Err(error.into()),
-                _ => continue,
-            };
-            // Otherwise the lock was lost while this task was suspended, before any caller used it.
-            if let Some((state, deadline)) = self.lock_deadline(id) {
-                let (sender, deadline) = watch::channel(deadline);
-                self.mesh().node().runtime().spawn(self.clone().follow_lock(id, state, sender));
-                let key = Bytes::copy_from_slice(key);
-                return Ok(Some(LockGuard::new(key, token, deadline, request)));
-            }
-        }
-    }
-
-    /// Passes new deadlines to a guard, until the lock has ended.
-    async fn follow_lock(self, id: RequestId, mut known: LockState, guard: watch::Sender<Instant>) {
-        while self.next_lock_state(id, &known).await.is_ok()
-            && let Some((state, deadline)) = self.lock_deadline(id)
-            && monotonic_now() < *guard.borrow()
-        {
-            guard.send_replace(deadline);
-            known = state;
-        }
-    }
-
-    async fn next_lock_state(
-        &self,
-        id: RequestId,
-        known: &LockState,
-    ) -> Result<LockState, Stopped> {
-        self.wait_for(|chord| Some(chord.lock_state(id)).filter(|state| state != known)).await
-    }
-
-    /// The state of a lock that is held, and its deadline.
-    fn lock_deadline(&self, id: RequestId) -> Option<(LockState, Instant)> {
-        // Read before the node's clock, so that a pause in between makes the deadline earlier.
-        let before = monotonic_now();
-        let (state, now) = self.chord.with(|chord, cx| (chord.lock_state(id), cx.now())).ok()?;
-        let LockState::Held { until, .. } = state else { return None };
-        (now < until).then(|| (state, before + until.since(now)))
+        self.chord.acquire_lock(key, |chord, cx| Ok(chord.lock(cx, key, lease, wait)?)).await
     }
 }
 
-/// A request in the state machine. Dropping it leaves the queue, or releases the lock.
-struct Request {
-    socket: ChordSocket,
-    id: RequestId,
-}
+impl LockProtocol for Chord {
+    type Error = ChordError;
 
-impl HeldLock for Request {
-    fn is_held(&self) -> bool {
-        self.socket.lock_deadline(self.id).is_some()
-    }
+    const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-    fn release(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let (socket, id) = (self.socket.clone(), self.id);
-        drop(self);
-        Box::pin(async move {
-            let ended = socket.next_lock_state(id, &LockState::Releasing);
-            let _ = timeout(RELEASE_TIMEOUT, ended).await;
+    fn lock_phase(&self, request: RequestId) -> Result<LockPhase, ChordError> {
+        Ok(match self.lock_state(request) {
+            LockState::Waiting => LockPhase::Waiting,
+            LockState::Held { token, until } => LockPhase::Held { token, until },
+            LockState::Busy => LockPhase::Busy,
+            LockState::Failed(error) => return Err(error.into()),
+            LockState::Releasing => LockPhase::Releasing,
+            LockState::Lost | LockState::Ended => LockPhase::Ended,
         })
     }
 
-    fn abandon(self: Box<Self>) {
-        let _ = self.socket.chord.with(|chord, cx| chord.abandon_lock(cx, self.id));
+    fn release_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.unlock(cx, request);
     }
-}
 
-impl Drop for Request {
-    fn drop(&mut self) {
-        // A node that has stopped keeps the lock until its lease ends.
-        let _ = self.socket.chord.with(|chord, cx| chord.unlock(cx, self.id));
+    fn abandon_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
+        self.abandon_lock(cx, request);
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
-fn monotonic_now() -> Instant {
-    Instant::now()
 }

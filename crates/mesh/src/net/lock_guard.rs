@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::timeout_at;
 
 /// What a protocol does for the [`LockGuard`] of one of its locks.
-pub trait HeldLock: Send + Sync + 'static {
+pub(crate) trait HeldLock: Send + Sync + 'static {
     /// Whether the node still has the lock, as far as it knows.
     fn is_held(&self) -> bool;
 
@@ -31,10 +31,9 @@ pub struct LockGuard {
 }
 
 impl LockGuard {
-    /// For protocols that grant locks. The protocol sends each new [deadline](Self::deadline) before the previous one
+    /// The protocol sends each new [deadline](Self::deadline) before the previous one
     /// has passed, and drops the sender when the lock is lost.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         key: Bytes,
         token: u64,
         deadline: watch::Receiver<Instant>,

@@ -11,6 +11,7 @@ pub(crate) mod inbox;
 #[cfg(feature = "lan")]
 pub(crate) mod lan;
 pub(crate) mod lock_guard;
+pub(crate) mod locking;
 #[cfg(feature = "store")]
 mod part;
 mod pending;

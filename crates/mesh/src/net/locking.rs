@@ -1,0 +1,164 @@
+//! Translates a protocol's request for a lock into a [`LockGuard`].
+
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use rs2p_base::net::Stopped;
+use rs2p_base::{RequestId, Time};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::net::handle::Handle;
+use crate::net::lock_guard::{HeldLock, LockGuard};
+use crate::protocol::{Context, Protocol};
+
+/// A protocol that grants locks: see [`Handle::acquire_lock`].
+pub trait LockProtocol: Protocol {
+    /// Why a lock was not taken.
+    type Error: From<Stopped> + Send;
+
+    /// How long [`LockGuard::release`] waits for nodes that do not answer.
+    const RELEASE_TIMEOUT: Duration;
+
+    /// The state of a request.
+    ///
+    /// # Errors
+    /// The request has failed.
+    fn lock_phase(&self, request: RequestId) -> Result<LockPhase, Self::Error>;
+
+    /// Leaves the queue, or releases the lock. It can be called again for a request that has ended.
+    fn release_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId);
+
+    /// Stops renewing the lease, without ending it.
+    fn abandon_request(&mut self, cx: &mut Context<'_, Self>, request: RequestId);
+
+    /// Waits until the node would respect its current leases after a restart.
+    fn leases_saved(_node: &Handle<Self>) -> impl Future<Output = Result<(), Self::Error>> + Send {
+        std::future::ready(Ok(()))
+    }
+}
+
+/// The state of a request for a lock, in any protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LockPhase {
+    /// It is not decided yet.
+    Waiting,
+    /// It has the lock.
+    Held {
+        /// The fencing token.
+        token: u64,
+        /// Until when the lease is confirmed, by the clock of the node.
+        until: Time,
+    },
+    /// Other requests have had the lock for as long as this one may wait.
+    Busy,
+    /// Its release is not confirmed yet.
+    Releasing,
+    /// It has lost or released the lock.
+    Ended,
+}
+
+impl<P: LockProtocol> Handle<P> {
+    /// Makes a request with `begin`, and waits for its lock; `None` if that is [busy](LockPhase::Busy). Cancel safe:
+    /// the request leaves the queue.
+    ///
+    /// # Errors
+    /// The request has failed, or the node has stopped.
+    pub async fn acquire_lock(
+        &self,
+        key: &[u8],
+        begin: impl Fn(&mut P, &mut Context<'_, P>) -> Result<RequestId, P::Error>,
+    ) -> Result<Option<LockGuard>, P::Error> {
+        loop {
+            let id = self.with(&begin)??;
+            let request = Request { node: self.clone(), id };
+            let token = match self.next_phase(id, LockPhase::Waiting).await? {
+                LockPhase::Held { token, .. } => token,
+                LockPhase::Busy => return Ok(None),
+                _ => continue,
+            };
+            // Otherwise the lock was lost while this task was suspended, before any caller used it.
+            if let Some((phase, deadline)) = self.lock_deadline(id) {
+                P::leases_saved(self).await?;
+                let (sender, deadline) = watch::channel(deadline);
+                self.mesh().node().runtime().spawn(self.clone().follow_lock(id, phase, sender));
+                let guard = LockGuard::new(Bytes::copy_from_slice(key), token, deadline, request);
+                if guard.is_held() {
+                    return Ok(Some(guard));
+                }
+            }
+        }
+    }
+
+    /// Passes new deadlines to a guard, until the lock has ended.
+    async fn follow_lock(self, id: RequestId, mut known: LockPhase, guard: watch::Sender<Instant>) {
+        while self.next_phase(id, known).await.is_ok()
+            && let Some((phase, deadline)) = self.lock_deadline(id)
+        {
+            // A deadline counts once a restarted node would respect it. A failed disk does not end the lock.
+            let _ = P::leases_saved(&self).await;
+            if monotonic_now() >= *guard.borrow() {
+                return;
+            }
+            guard.send_replace(deadline);
+            known = phase;
+        }
+    }
+
+    async fn next_phase(&self, id: RequestId, known: LockPhase) -> Result<LockPhase, P::Error> {
+        self.wait_for(|protocol| match protocol.lock_phase(id) {
+            Ok(phase) if phase == known => None,
+            changed => Some(changed),
+        })
+        .await?
+    }
+
+    /// The phase of a lock that is held, and its deadline.
+    fn lock_deadline(&self, id: RequestId) -> Option<(LockPhase, Instant)> {
+        // Read before the node's clock, so that a pause in between makes the deadline earlier.
+        let before = monotonic_now();
+        let (phase, now) = self.with(|protocol, cx| (protocol.lock_phase(id), cx.now())).ok()?;
+        let Ok(phase @ LockPhase::Held { until, .. }) = phase else { return None };
+        (now < until).then(|| (phase, before + until.since(now)))
+    }
+}
+
+/// A request in the state machine. Dropping it leaves the queue, or releases the lock.
+struct Request<P: LockProtocol> {
+    node: Handle<P>,
+    id: RequestId,
+}
+
+impl<P: LockProtocol> HeldLock for Request<P> {
+    fn is_held(&self) -> bool {
+        self.node.lock_deadline(self.id).is_some()
+    }
+
+    fn release(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        let (node, id) = (self.node.clone(), self.id);
+        drop(self);
+        Box::pin(async move {
+            // If the release does not reach the other nodes or the disk, the lease runs out.
+            let _ = timeout(P::RELEASE_TIMEOUT, node.next_phase(id, LockPhase::Releasing)).await;
+            let _ = P::leases_saved(&node).await;
+        })
+    }
+
+    fn abandon(self: Box<Self>) {
+        let _ = self.node.with(|protocol, cx| protocol.abandon_request(cx, self.id));
+    }
+}
+
+impl<P: LockProtocol> Drop for Request<P> {
+    fn drop(&mut self) {
+        // A node that has stopped keeps the lock until its lease ends.
+        let _ = self.node.with(|protocol, cx| protocol.release_request(cx, self.id));
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
+fn monotonic_now() -> Instant {
+    Instant::now()
+}
