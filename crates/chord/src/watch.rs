@@ -1,7 +1,7 @@
 //! Watches, and the events for new and deleted keys (`docs/protocol/chord.md#watches`).
 //!
 //! A subscriber pulls: it has one request at each owner, which answers when it has a change. An owner
-//! that nobody asks keeps no journal, and one that is asked slowly waits for nobody.
+//! without subscribers keeps no journal, and a slow subscriber does not delay it.
 //!
 //! | module | responsibility |
 //! | --- | --- |
@@ -43,7 +43,7 @@ pub struct KeySubscription {
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     watches: BTreeMap<RequestId, Subscription>,
-    /// One for all who want to know of new and deleted keys.
+    /// Shared by all subscribers of new and deleted keys.
     keys: Option<(Weak<()>, Subscription)>,
 }
 

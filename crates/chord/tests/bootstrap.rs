@@ -128,7 +128,7 @@ async fn many_that_have_left_are_taken_away_and_those_that_are_there_stay() {
 }
 
 #[tokio::test]
-async fn a_node_that_nobody_can_dial_finds_others_and_writes_nothing() {
+async fn a_node_that_cannot_be_dialled_finds_others_and_writes_nothing() {
     let (seed, one) = (seed().await, node().await);
     let bootstrap = Bootstrap::new([seed.address().unwrap()]);
     let _first = bootstrap.enlist(&one).await.unwrap();
@@ -159,8 +159,8 @@ fn stranger(number: u16) -> Value {
     Value::Binary(NodeId::from_bytes(id).to_string().into_bytes())
 }
 
-/// An address that swallows all packets, as those of machines that are off do: nobody accepts
-/// connections, and as many wait as may.
+/// An address that swallows all packets, as those of machines that are off do: it accepts no
+/// connection, and its backlog is full.
 async fn hole() -> (SocketAddr, impl Sized) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();

@@ -85,7 +85,7 @@ async fn a_guard_excludes_until_it_is_dropped_released_or_its_node_stops() {
 
 #[cfg(feature = "serde")]
 #[tokio::test]
-async fn a_typed_watch_sees_a_value_expire_that_nobody_reads() {
+async fn a_typed_watch_sees_an_unread_value_expire() {
     let [member, client] = pair().await;
     let ports = client.typed::<u16>("ports/");
     ports.set("web", &80).await.unwrap();

@@ -19,7 +19,7 @@ pub(super) struct Scan {
 /// What a pass offers, in addition to the records for lost ranges.
 #[derive(Debug, Default)]
 struct Wanted {
-    /// The largest range of this node since the request. A later owner of a part may not know of it.
+    /// The largest range of this node since the request. A later owner of a part may have missed it.
     range: Option<Range>,
     /// All mirrors of the homes in these ranges.
     homes: Vec<Range>,

@@ -11,7 +11,7 @@ use crate::status::NotServing;
 #[derive(Debug, Default)]
 pub(super) struct Creation {
     election: Election,
-    /// For how long the node has listened. A node that is paused hears nothing, so it counts ticks.
+    /// For how long the node has listened. A paused node receives nothing, so it counts ticks.
     ticks: u32,
     /// The seeds that have answered that they have no ring.
     tally: Tally,
@@ -42,7 +42,7 @@ impl Creation {
         let me = cx.id;
         let has_listened = wants_to_join && self.ticks >= LISTENING;
         let hello = |id| peers.without_ring().find(|(peer, _)| *peer == id).map(|(_, it)| it);
-        // A node that misses its own seeds cannot tell others that there is no ring.
+        // A node that cannot reach its own seeds must not report that there is no ring.
         let is_ready =
             has_listened && redials.tally(|id| id == me || hello(id).is_some()).is_majority();
         self.tally = redials.tally(|id| id == me || hello(id).is_some_and(|it| it.is_ready));

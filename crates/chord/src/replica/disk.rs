@@ -100,7 +100,7 @@ impl Disk {
         }
     }
 
-    /// The changes up to `count` are on the disk. `None`: it fails, and the replies say so.
+    /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
         while let Some((_, to, mut reply)) =

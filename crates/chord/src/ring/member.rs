@@ -213,7 +213,7 @@ impl Member {
         if let Some(Step::Ask(nearer)) = ring.on_view(from, &view)
             && let Some(contact) = self.contacts.get(&nearer)
         {
-            // It is asked once it is a peer and says that it is a member.
+            // It is asked once it is a peer and reports that it is a member.
             peers.want(cx, contact);
             peers.expect_reply(cx, nearer);
             self.reset_backoff(cx);

@@ -112,7 +112,7 @@ fn first_value(
 /// Whether a record has to move into the owner's epoch before an answer relies on it.
 ///
 /// It may come from a write that an earlier owner did not complete. An owner in between may have left
-/// another such write on a node that was not heard, which would win later (D. Ongaro and J. Ousterhout,
+/// another such write on a node that did not report, which would win later (D. Ongaro and J. Ousterhout,
 /// "In search of an understandable consensus algorithm", 2014, figure 8).
 pub(super) fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
     (1..epoch.saturating_sub(1)).contains(&record.version.epoch)

@@ -59,7 +59,7 @@ fn members_leave_one_after_the_other_and_the_last_but_one_loses_nothing() {
             net.run_for(5 * SECOND);
             assert!(net.is_one_ring(), "{} members, seed {seed}", members.len());
         }
-        // The last one has nobody to give it to, and keeps it for when it joins again.
+        // The last one has no member to hand it to, and keeps it for when it joins again.
         let (_, last) = members[0];
         assert_eq!(net.unjoin(last), [300, 60][seed as usize % 2]);
         net.call(last, Chord::join).unwrap().unwrap();
@@ -69,7 +69,7 @@ fn members_leave_one_after_the_other_and_the_last_but_one_loses_nothing() {
 }
 
 #[test]
-fn leaving_ends_within_half_a_minute_when_nobody_answers() {
+fn leaving_ends_within_half_a_minute_when_no_member_answers() {
     let mut net = Net::settled(3, 11, &config());
     net.fill(20);
     let members = net.members();
@@ -204,7 +204,7 @@ fn tombstones_expire_and_their_keys_stay_deleted() {
     assert!(net.sim.nodes().all(|it| net.sim.machine(it).unwrap().records().count() == 0));
 }
 
-/// Starts a ring of its own at the first of so many nodes that know nobody else.
+/// Starts a ring of its own at the first of so many nodes without other peers.
 fn ring_of(net: &mut Net, nodes: usize) -> Vec<NodeIndex> {
     let mut ring: Vec<NodeIndex> = Vec::new();
     for _ in 0..nodes {

@@ -29,7 +29,7 @@ fn copies_with_value(net: &Net, key: &str) -> usize {
 }
 
 #[test]
-fn the_owner_deletes_a_value_on_time_although_nobody_reads_it() {
+fn the_owner_deletes_a_value_on_time_without_a_read() {
     for config in both_modes() {
         let mut net = Net::settled(4, 1, &config);
         let client = net.ring_from("session")[3];
