@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::node::Node;
+use crate::node::{Node, reserved_address};
 
 #[test]
 fn a_member_reports_its_neighbours_and_its_lease() {
@@ -139,6 +139,21 @@ fn a_node_with_connect_waits_until_another_node_creates_the_ring() {
     assert!(status.contains("waits for a ring"), "{status}");
     let _creator = Node::start_chord(&["--connect", &node.address, "--create"]);
     node.await_replicas(2);
+}
+
+#[test]
+fn three_members_with_the_same_seeds_create_one_consistent_ring() {
+    let addresses = [(); 3].map(|()| reserved_address().to_string());
+    let seeds = addresses.join(",");
+    // On three machines, the address would be the same as well.
+    let mut members = addresses.map(|address| {
+        Node::start_chord(&["--partition=consistency", "--connect", &seeds, "--listen", &address])
+    });
+    members.iter_mut().for_each(|member| member.await_replicas(3));
+    let rings = members.each_mut().map(|it| it.ask("status")["chord"]["ring_id"].clone());
+    assert!(rings[0].is_string() && rings.iter().all(|ring| *ring == rings[0]), "{rings:?}");
+    assert_eq!(members[0].ask("set colour green")["reply"], "set");
+    assert_eq!(members[2].ask("get colour")["value"], "green");
 }
 
 #[test]
