@@ -35,10 +35,13 @@ use crate::replica::{Notice, REPLICA, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op};
 use crate::space::{Range, Signed, Slot};
+use crate::storage::MIRRORS;
 
 #[derive(Debug, Default)]
 pub(crate) struct Mirrors {
     has_legacy_peers: bool,
+    /// Whether the option was off during the last lease, in this run or an earlier one.
+    were_off: bool,
     offers: Offers,
     /// Ranges that have lost all replicas.
     lost: Losses<8_192>,
@@ -67,6 +70,11 @@ impl Mode {
 }
 
 impl Mirrors {
+    /// Takes back what an earlier run has saved as [`MIRRORS`].
+    pub(crate) fn restore(&mut self, were_off: bool) {
+        self.were_off = were_off;
+    }
+
     /// Whether this node has sent all records that it knows to be missing in other slots.
     pub(crate) fn are_complete(&self) -> bool {
         !self.scan.is_due() && (self.filling.is_none() || self.offers.is_complete())
@@ -104,7 +112,10 @@ impl Mirrors {
                     self.scan.request();
                 }
             }
-            LossMessage::Vacated { losses } if self.mode(cx) != Mode::Off => {
+            // A member without mirrors relays it, because others can have them.
+            LossMessage::Vacated { losses }
+                if self.has_legacy_peers || cx.config.partition == Partition::Availability =>
+            {
                 self.scan.add_vacated(self.vacated.insert(cx, losses));
             }
             _ => {}
@@ -124,7 +135,7 @@ impl Mirrors {
                 replica.discard(slot);
                 cx.counts.moved += 1;
             }
-            self.offers.on_completed(cx, &call, is_misplaced);
+            self.offers.on_completed(cx, replica.store(), &call, is_misplaced);
         } else if let Some((home, record)) =
             self.recoveries.on_completed(call.number, call.result.ok().map(|reply| reply.answer))
         {
@@ -176,7 +187,7 @@ impl Mirrors {
             self.on_mode_changed(cx, replica, has_legacy_peers);
         }
         while let Some(notice) = replica.poll_notice() {
-            self.on_notice(cx, notice);
+            self.on_notice(cx, replica, notice);
         }
         owned(replica).into_iter().for_each(|range| self.scan.include(range));
         self.offers.flush(cx, calls, replica.store());
@@ -186,7 +197,7 @@ impl Mirrors {
         }
     }
 
-    fn on_notice(&mut self, cx: &mut Cx<'_>, notice: Notice) {
+    fn on_notice(&mut self, cx: &mut Cx<'_>, replica: &mut Replica, notice: Notice) {
         match notice {
             // Mirrors that a legacy peer has written stay in every mode, until they are replaced.
             Notice::Written { home, key, replaces_legacy } => {
@@ -194,7 +205,16 @@ impl Mirrors {
                     home.siblings(&key).for_each(|mirror| self.offers.push(mirror, home));
                 }
             }
-            Notice::Leased { inherited, lost } => {
+            Notice::Leased { mut inherited, lost } => {
+                if let Some(range) = owned(replica).filter(|_| self.were_off == cx.options.mirrors)
+                {
+                    self.were_off = !cx.options.mirrors;
+                    replica.store_mut().set_state(MIRRORS, &self.were_off);
+                    // The member that has served this range meanwhile may not have had mirrors either.
+                    if cx.options.mirrors {
+                        inherited = vec![range];
+                    }
+                }
                 if !self.lost.is_empty() {
                     self.scan.request();
                 }

@@ -19,7 +19,7 @@ mod values;
 pub(crate) use self::cache::Unloaded;
 #[cfg(feature = "net")]
 pub(crate) use self::format::VALUES;
-pub(crate) use self::format::{DISK, GROUPS, RING, encoded_len};
+pub(crate) use self::format::{DISK, GROUPS, MIRRORS, RING, encoded_len};
 pub(crate) use self::held::Held;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 pub(crate) use self::persist::{ReadEntry, find_state};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
-use crate::space::Slot;
+use crate::space::{Rank, Slot};
 use crate::storage::{Store, Unloaded};
 
 /// Slots that need a record, and the slot of this node that has it.
@@ -42,12 +42,9 @@ impl Offers {
         self.queue.len() < MAX_QUEUED
     }
 
-    /// A slot needs the record that this node has in `source`. That of a home is the latest.
+    /// A slot needs the record that this node has in `source`.
     pub(super) fn push(&mut self, slot: Slot, source: Slot) {
-        let queued = self.queue.entry(slot).or_insert(source);
-        if source.is_home() {
-            *queued = source;
-        }
+        enqueue(&mut self.queue, slot, source);
     }
 
     /// As [`push`](Self::push), ahead of the queue.
@@ -63,12 +60,12 @@ impl Offers {
             let record = match store.load(source) {
                 Ok(Some(record)) => record.into_owned(),
                 Ok(None) => {
-                    self.on_done(slot);
+                    self.on_done(store, slot, None);
                     continue;
                 }
                 Err(Unloaded::Pending) => return self.push_front(slot, source),
                 Err(Unloaded::Failed) => {
-                    self.refused[1].insert(slot, source);
+                    enqueue(&mut self.refused[1], slot, source);
                     continue;
                 }
             };
@@ -79,7 +76,13 @@ impl Offers {
     }
 
     /// `is_misplaced`: this node has a copy in the slot, which it wants to drop.
-    pub(super) fn on_completed(&mut self, cx: &Cx<'_>, call: &Completed, is_misplaced: bool) {
+    pub(super) fn on_completed(
+        &mut self,
+        cx: &Cx<'_>,
+        store: &Store,
+        call: &Completed,
+        is_misplaced: bool,
+    ) {
         let (Some(source), Op::Offer { slot, record }) =
             (self.running.remove(&call.number), &call.op)
         else {
@@ -93,15 +96,13 @@ impl Offers {
         match call.result.as_ref().map(|reply| &reply.answer) {
             // An owner can assume legacy peers for a little longer than its replicas.
             Ok(Answer::Accepted { is_replica }) if !(*is_replica && is_misplaced) => {
-                self.on_done(*slot)
+                self.on_done(store, *slot, Some(record.rank()))
             }
             Ok(Answer::Refused { reason: Refusal::Invalid | Refusal::TooLarge }) => {
-                self.on_done(*slot)
+                self.on_done(store, *slot, Some(record.rank()))
             }
             // A full, faulty or absent owner must not hold back the offers to others.
-            _ => {
-                self.refused[1].insert(*slot, source);
-            }
+            _ => enqueue(&mut self.refused[1], *slot, source),
         }
     }
 
@@ -122,9 +123,13 @@ impl Offers {
         self.queue.remove_entry(&slot)
     }
 
-    /// A slot needs no further offer. If that was a repetition, others will probably succeed too.
-    fn on_done(&mut self, slot: Slot) {
-        if self.refused[1].remove(&slot).is_some() {
+    /// A slot needs no further offer up to this rank. If that was a repetition, others will probably
+    /// succeed too.
+    fn on_done(&mut self, store: &Store, slot: Slot, rank: Option<Rank>) {
+        // Offers for one slot can overlap, and that of a later record can have failed.
+        let is_covered = |source: &Slot| store.get(*source).map(|held| held.rank()) <= rank;
+        if self.refused[1].get(&slot).is_some_and(is_covered) {
+            self.refused[1].remove(&slot);
             self.retry_refused();
         }
     }
@@ -133,8 +138,16 @@ impl Offers {
         for _ in 0..RETRIES {
             let Some((slot, source)) = self.refused[0].pop_first() else { return };
             self.push(slot, source);
-            self.refused[1].insert(slot, source);
+            enqueue(&mut self.refused[1], slot, source);
         }
+    }
+}
+
+/// Of two sources, a home has the later record.
+fn enqueue(queue: &mut Queue, slot: Slot, source: Slot) {
+    let queued = queue.entry(slot).or_insert(source);
+    if source.is_home() {
+        *queued = source;
     }
 }
 

@@ -6,7 +6,7 @@ use rs2p_mesh::Context;
 use super::lifecycle::Saved;
 use super::{Chord, Node};
 use crate::space::{Range, Record, Slot, Table};
-use crate::storage::{RING, ReadEntry, RestoreError, StorageChanges, Store, find_state};
+use crate::storage::{MIRRORS, RING, ReadEntry, RestoreError, StorageChanges, Store, find_state};
 
 /// The records of this node, and their storage.
 impl Chord {
@@ -45,7 +45,9 @@ impl Chord {
         let other_settings = |_| RestoreError { name: Bytes::from_static(RING) };
         let saved: Option<Saved> = find_state(&entries, RING)?;
         saved.iter().try_for_each(|it| self.node.lifecycle.check(it)).map_err(other_settings)?;
+        let were_off = find_state(&entries, MIRRORS)?;
         self.node.replica.restore(&entries)?;
+        were_off.into_iter().for_each(|it| self.node.mirrors.restore(it));
         if saved.is_some() || self.node.replica.has_history() {
             self.node.lifecycle.resume(saved);
         }

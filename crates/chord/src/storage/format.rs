@@ -24,8 +24,10 @@ pub(crate) const GROUPS: &[u8] = b"groups";
 pub(crate) const DISK: &[u8] = b"disk";
 /// The name of the entry with the settings of the ring, and the addresses of the neighbours.
 pub(crate) const RING: &[u8] = b"ring";
+/// The name of the entry that shows whether the option `mirrors` was off.
+pub(crate) const MIRRORS: &[u8] = b"mirrors";
 /// The names for [`Store::set_state`](super::Store::set_state).
-const STATES: &[&[u8]] = &[RING, GROUPS, DISK];
+const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS];
 /// The first byte of the names of large values.
 pub(crate) const VALUES: u8 = 0x10;
 const ROWS: u8 = 0x11;

@@ -75,24 +75,46 @@ fn with_consistency_a_value_has_its_replicas_and_no_mirrors() {
     expect_copies(&net, 3, 0);
 }
 
-#[test]
-fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
+fn filled_without_mirrors(seed: u64) -> Net {
     let mut options = ChordOptions::default();
     options.mirrors = false;
+    let mut net = Net::new(seed);
+    for _ in 0..4 {
+        net.sim.add(|init| {
+            let mesh = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+            ChordNode::new(mesh, Chord::with_options(ChordConfig::default(), options.clone()))
+        });
+    }
+    net.wait_for_ring();
+    net.run_for(15 * SECOND);
+    net.write_all(net.ring()[0], KEYS, 0);
+    net.run_for(SECOND);
+    expect_copies(&net, 3, 0);
+    net
+}
+
+#[test]
+fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
     for seed in 0..12 {
-        let mut net = Net::new(seed);
-        for _ in 0..4 {
-            net.sim.add(|init| {
-                let mesh = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
-                ChordNode::new(mesh, Chord::with_options(ChordConfig::default(), options.clone()))
-            });
-        }
-        net.wait_for_ring();
-        net.run_for(15 * SECOND);
-        net.write_all(net.ring()[0], KEYS, 0);
-        net.run_for(SECOND);
-        expect_copies(&net, 3, 0);
+        let mut net = filled_without_mirrors(seed);
         restart_all(&mut net, &ChordConfig::default());
+        expect_copies(&net, 3, 1);
+    }
+}
+
+#[test]
+fn members_that_turn_mirrors_on_one_after_the_other_write_all_of_them() {
+    for seed in 0..4 {
+        let mut net = filled_without_mirrors(seed);
+        // The range of each member is taken over by one without mirrors, except for the last.
+        for node in net.ring().into_iter().rev() {
+            let disk = net.snapshot(node);
+            net.sim.crash(node, Crash::Process);
+            net.run_for(10 * SECOND);
+            net.restart(node, &ChordConfig::default(), &disk);
+            net.run_for(20 * SECOND);
+        }
+        net.run_for(20 * SECOND);
         expect_copies(&net, 3, 1);
     }
 }
@@ -230,4 +252,31 @@ fn mirrors_that_were_full_catch_up_and_cost_little_until_then() {
         assert_eq!(pair.serve(15, &list![9, false]), mirrors);
         assert_eq!(pair.serve(15, &list![9, false]), 0);
     }
+}
+
+#[test]
+fn a_refused_offer_is_repeated_although_an_earlier_one_is_accepted_after_it() {
+    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [200]);
+    let is_own = |table: Table, key: &str| {
+        (id(100)..id(200)).contains(&table.position(key.as_bytes()).point())
+    };
+    let is_suitable = |key: &String| {
+        is_own(Table::HOME, key) && Table::ALL.iter().filter(|it| !is_own(**it, key)).count() == 1
+    };
+    let key = (0..).map(|number| format!("key {number}")).find(is_suitable).unwrap();
+    let next_offer = |bench: &mut Bench| {
+        let offer = (0..300).find_map(|_| {
+            bench.agree(peer);
+            bench.run_for(SECOND / 20);
+            bench.requests(peer, 4).pop()
+        });
+        offer.expect("no offer")
+    };
+    let [earlier, later] = [1, 2].map(|value| {
+        bench.set(&key, value);
+        next_offer(&mut bench)
+    });
+    bench.reply(peer, &later, list![7, list![0]]);
+    bench.reply(peer, &earlier, list![9, false]);
+    assert_eq!(next_offer(&mut bench)[2], later[2]);
 }
