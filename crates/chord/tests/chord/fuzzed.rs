@@ -3,16 +3,24 @@
 //! The fuzz target `chord` runs this body. So do the tests here, over the committed seeds and over
 //! random input. Peers also reply to the node's messages, so that claims and transfers get far.
 
+// The fuzz crate includes this file by its path, which moves the directory of its modules.
+#[cfg(test)]
+#[path = "fuzzed/tests.rs"]
+mod tests;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rs2p_base::{LinkId, RequestId};
-use rs2p_chord::{Chord, ChordConfig, ChordCounts, ChordEvent, Partition, Slot, Table};
+use rs2p_chord::{
+    Chord, ChordConfig, ChordCounts, ChordEvent, LockState, Partition, Slot, Table, WriteOptions,
+};
+use rs2p_mesh::WatchEvent;
 use rs2p_wire::{SubFlag, Value};
 
 use super::bench::{
-    Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, agreement, binary, contact, encoded, id, list,
-    record, route, slot,
+    Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, agreement, binary, contact, encoded, home, id,
+    list, record, route, slot,
 };
 
 /// Runs the steps in `input`, and panics if an invariant breaks. The first byte selects options.
@@ -43,6 +51,9 @@ struct Run {
     /// The messages of the node to which each member has not replied, with their sub-flags.
     inboxes: [VecDeque<(u64, Value)>; 2],
     operations: BTreeSet<RequestId>,
+    /// With their prefixes.
+    watches: VecDeque<(RequestId, String)>,
+    locks: Vec<RequestId>,
 }
 
 /// The arguments of an action.
@@ -81,12 +92,22 @@ impl Run {
         let members = MEMBERS.map(|number| bench.client(number));
         members.into_iter().for_each(|peer| bench.stores(peer, options & 8 == 0));
         let legacy = [Kind::Py2p, Kind::Js2p].map(|kind| bench.join(kind));
-        Self { bench, members, legacy, inboxes: Default::default(), operations: BTreeSet::new() }
+        Self {
+            bench,
+            members,
+            legacy,
+            inboxes: Default::default(),
+            operations: BTreeSet::new(),
+            watches: VecDeque::new(),
+            locks: Vec::new(),
+        }
     }
 
     fn step(&mut self, action: u8, step: &Step) {
         let (bench, member) = (&mut self.bench, self.members[step.peer]);
         match (action, step.kind % 8) {
+            (0 | 1, 4 | 5) if step.kind % 16 >= 8 => self.watch(step),
+            (0 | 1, 6 | 7) if step.kind % 16 >= 8 => self.lock(step),
             (0 | 1, _) => self.operate(step),
             (2, _) => bench.run_for(Duration::from_millis(20 * u64::from(step.extra))),
             (3, 0) => self.operations.extend([bench.call(Chord::unjoin)]),
@@ -127,7 +148,7 @@ impl Run {
 
     fn operate(&mut self, step: &Step) {
         let (key, value) = (step.name(), step.value());
-        self.operations.extend(self.bench.call(|chord, cx| match step.kind % 8 {
+        self.operations.extend(self.bench.call(|chord, cx| match step.kind % 16 {
             0 => chord.set(cx, &key, &value).ok(),
             1 => chord.get(cx, &key).ok(),
             2 => chord.del(cx, &key).ok(),
@@ -135,8 +156,48 @@ impl Run {
             4 => chord.apply_delta(cx, &key, vec![(2.into(), 3.into())]).ok(),
             5 => chord.compare_and_set(cx, &key, None, Some(&value)).ok(),
             6 => chord.explain(cx, &key).ok(),
-            _ => chord.list(cx, Some(id(step.key))).ok(),
+            7 => chord.list(cx, Some(id(step.key))).ok(),
+            8 => chord.list_prefix(cx, step.prefix(), None).ok(),
+            9 => chord.count(cx, step.prefix(), Some(id(step.key))).ok(),
+            10 => chord.entry(cx, &key).ok(),
+            _ => {
+                chord.set_with(cx, &key, &value, WriteOptions::new().expire_after(step.time())).ok()
+            }
         }));
+    }
+
+    /// Begins a watch, or reads the events of the oldest one.
+    fn watch(&mut self, step: &Step) {
+        if step.kind.is_multiple_of(2) && self.watches.len() < WATCHES {
+            let watch = self.bench.call(|chord, cx| match step.is_set(0) {
+                true => chord.watch(cx, step.prefix()),
+                false => chord.watch_changes(cx, step.prefix()),
+            });
+            self.watches.push_back((watch.unwrap(), step.prefix()));
+        } else if let Some((watch, prefix)) = self.watches.pop_front() {
+            for event in self.bench.call(|chord, cx| chord.take_watched(cx, watch)) {
+                if let WatchEvent::Current(change, _) | WatchEvent::Changed(change, _) = event {
+                    assert!(change.key.starts_with(prefix.as_bytes()));
+                }
+            }
+            if step.is_set(0) {
+                self.bench.call(|chord, _| chord.unwatch(watch));
+            } else {
+                self.watches.push_back((watch, prefix));
+            }
+        }
+    }
+
+    /// Requests a lock, or ends an earlier request, perhaps for the second time.
+    fn lock(&mut self, step: &Step) {
+        if step.kind.is_multiple_of(2) {
+            let wait = step.is_set(0).then(|| step.time());
+            let lock = self.bench.call(|chord, cx| chord.lock(cx, step.name(), step.time(), wait));
+            self.locks.extend(lock);
+        } else if let Some(&lock) = self.locks.iter().cycle().nth(step.key.into()) {
+            let end = if step.is_set(0) { Chord::unlock } else { Chord::abandon_lock };
+            self.bench.call(|chord, cx| end(chord, cx, lock));
+        }
     }
 
     /// A member replies to the oldest message in its inbox.
@@ -170,7 +231,8 @@ impl Run {
     }
 
     fn finish(self) -> ChordCounts {
-        let Self { mut bench, members, legacy, mut operations, .. } = self;
+        let Self { mut bench, members, legacy, mut operations, locks, .. } = self;
+        locks.iter().for_each(|lock| bench.call(|chord, cx| chord.unlock(cx, *lock)));
         for peer in members.into_iter().chain(legacy) {
             assert!(!bench.is_closed(peer), "no message costs a link");
             bench.leave(peer);
@@ -182,6 +244,8 @@ impl Run {
         for event in bench.take_events() {
             if let ChordEvent::Read { request, .. }
             | ChordEvent::Written { request, .. }
+            | ChordEvent::Entry { request, .. }
+            | ChordEvent::Counted { request, .. }
             | ChordEvent::Listed { request, .. }
             | ChordEvent::Explained { request, .. }
             | ChordEvent::Left { request: Some(request), .. } = event
@@ -190,6 +254,7 @@ impl Run {
             }
         }
         assert!(operations.is_empty(), "{operations:?} never ended");
+        locks.iter().for_each(|lock| assert_eq!(bench.chord().lock_state(*lock), LockState::Ended));
         let changes = bench.call(|chord, _| chord.take_changes());
         let saved = changes.into_iter().filter_map(|(name, entry)| Some((name, entry?)));
         let restarted = Bench::with_records(
@@ -214,8 +279,7 @@ impl Step {
             23 => {
                 (REPLY, list![route(number, &[id(200), id(100), me]), NIL, self.answer(self.key)])
             }
-            30 => (REQUEST, list![route(number, &[me]), to, self.op(9)]),
-            31 => (REQUEST, list![route(number, &[me]), to, self.op(10)]),
+            kind @ 30.. => (REQUEST, list![route(number, &[me]), to, self.op(kind - 21)]),
             27 => (RING, list![3, self.neighbours()]),
             kind => (RING, list![kind - 24, self.is_set(0)]),
         }
@@ -241,12 +305,31 @@ impl Step {
             7 => write(list![2, value]),
             8 => write(list![3, NIL, value]),
             9 => list![6, point, contact(self.key)],
-            _ => list![7, self.slot(), list![1, self.extra]],
+            10 => list![7, self.slot(), list![1, self.extra]],
+            11 => {
+                let cursor = if self.is_set(0) { list![self.extra, self.key] } else { NIL };
+                let from = if self.is_set(1) { point } else { NIL };
+                let (wants_values, may_wait) = (self.is_set(2), self.is_set(5));
+                list![10, list![self.range(), self.prefix(), cursor, from, wants_values, may_wait]]
+            }
+            12 => list![14, point, self.prefix(), self.is_set(0)],
+            13 => {
+                let turn = if self.is_set(2) { self.key.into() } else { NIL };
+                let step = match self.extra % 4 {
+                    kind @ (1 | 2) => list![kind],
+                    kind => list![0, self.time().as_millis() as u64, turn, kind == 0],
+                };
+                let slot = home(&format!("rs2p:lock/{}", self.name()));
+                list![15, slot, self.name(), list![1, self.key / 64], step]
+            }
+            14 => write(list![4, value, self.time().as_millis() as u64, self.is_set(1)]),
+            15 => list![28, point, self.extra],
+            _ => list![29, self.slot(), self.name()],
         }
     }
 
     fn answer(&self, kind: u8) -> Value {
-        match kind % 13 {
+        match kind % 20 {
             0 => list![0, self.neighbours()],
             1 => list![1, encoded(self.value())],
             4 => list![4, self.end()],
@@ -258,8 +341,29 @@ impl Step {
             10 => list![10, self.record()],
             11 => list![9, true],
             12 => list![12, self.end()],
+            13 => list![13, self.changes()],
+            14 if self.is_set(0) => list![28, self.is_set(1)],
+            14 => list![29, self.extra / 2 % 4],
+            15 if self.is_set(0) => list![35],
+            15 => list![34, self.is_set(1)],
+            16 => list![16, encoded(self.value()), self.extra],
+            17 => list![17, self.extra, self.end()],
+            18 | 19 => match self.extra % 5 {
+                kind @ (0 | 1) => list![18, list![kind, self.key]],
+                4 => list![18, list![4, list![1, self.key]]],
+                kind => list![18, list![kind]],
+            },
             kind => list![kind],
         }
+    }
+
+    /// The answer to a watch.
+    fn changes(&self) -> Value {
+        let rank = list![NIL, list![self.extra, self.key], 0];
+        let value = if self.is_set(1) { encoded(self.value()) } else { NIL };
+        let entry = list![self.name(), rank.clone(), self.is_set(4), self.is_set(5), true, value];
+        let page = if self.is_set(2) { NIL } else { list![list![list![self.name(), rank]], NIL] };
+        list![self.end(), self.extra, list![1, self.key], self.is_set(0), list![entry], page]
     }
 
     fn replica_message(&self, kind: u8) -> Value {
@@ -317,9 +421,13 @@ impl Step {
         let me = MEMBERS[self.peer];
         Some(match (flag, message[0].as_u64()) {
             (REQUEST, _) => {
-                let fitting = [0, 1, 5, 8, 9, 10, 9, 9, 11, 12]
-                    .get(message[2][0].as_u64()? as usize)
-                    .copied();
+                let fitting = match message[2][0].as_u64()? {
+                    14 => Some(if message[2][3] == true.into() { 17 } else { 8 }),
+                    15 => Some(18),
+                    28 => Some(14),
+                    29 => Some(15),
+                    op => [0, 1, 5, 8, 9, 10, 9, 9, 11, 12, 13].get(op as usize).copied(),
+                };
                 let answer = self.answer(fitting.filter(|_| !self.is_set(6)).unwrap_or(self.key));
                 let route = route(message[0][0].as_u64()?, &[id(100), id(me)]);
                 (REPLY, list![route, contact(me)[1].clone(), answer])
@@ -372,6 +480,14 @@ impl Step {
             15 => "rs2p:signed/ada/name".to_owned(),
             number => number.to_string(),
         }
+    }
+
+    fn prefix(&self) -> String {
+        self.name()[..usize::from(self.is_set(7))].to_owned()
+    }
+
+    fn time(&self) -> Duration {
+        Duration::from_millis(40 * u64::from(self.extra))
     }
 
     fn table(&self) -> Table {
@@ -452,53 +568,11 @@ fn garble(value: &mut Value, how: u8, path: &[u8]) {
 
 /// The numbers of the rs2p peers. That of the node is 100.
 const MEMBERS: [u8; 2] = [50, 200];
-const MESSAGES: u8 = 32;
+const MESSAGES: u8 = 38;
 const STEPS: usize = 200;
 /// Small limits, so that they are reached.
 const RECORDS: usize = 15;
 const BYTES: usize = 500;
 const LARGEST: usize = 128;
 const OPERATIONS: usize = 20;
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use rand::rngs::Xoshiro256PlusPlus;
-    use rand::{Rng as _, SeedableRng as _};
-
-    use super::*;
-
-    #[test]
-    fn the_seeds_break_nothing() {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/chord");
-        let seeds = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-        assert!(seeds.map(|path| chord(&std::fs::read(path).unwrap()).served).sum::<u64>() > 0);
-    }
-
-    #[test]
-    fn random_steps_break_nothing_and_reach_claims_transfers_and_limits() {
-        let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
-        let mut runs = Vec::new();
-        for length in 0..150 {
-            let mut input = vec![0; 8 * length];
-            rng.fill_bytes(&mut input);
-            runs.push(chord(&input));
-        }
-        assert!(runs.iter().any(|it| it.leases > 3) && runs.iter().any(|it| it.forced > 0));
-        assert!(runs.iter().any(|it| it.transferred > 0) && runs.iter().any(|it| it.moved > 0));
-        assert!(runs.iter().any(|it| it.refused > 0) && runs.iter().any(|it| it.routed > 0));
-    }
-
-    #[test]
-    fn undamaged_messages_are_well_formed() {
-        let mut run = Run::new(0);
-        for kind in 0..MESSAGES {
-            for key in 0..12 {
-                let step = Step { peer: 0, kind, key, extra: 25 * (key % 11) + 2, damage: None };
-                [15, 9, 6].into_iter().for_each(|action| run.step(action, &step));
-                assert_eq!(run.bench.counts().malformed, 0, "kind {kind}, key {key}");
-            }
-        }
-    }
-}
+const WATCHES: usize = 4;
