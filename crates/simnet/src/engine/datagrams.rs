@@ -29,7 +29,7 @@ impl<M: Machine> Sim<M> {
         };
         let sender = &mut self.nodes[from.0 as usize];
         let mut draws = sender.draws;
-        let verdict = self.rules.judge(from, to, &mut draws);
+        let verdict = self.rules.judge(self.now, from, to, &mut draws);
         let network = self.network.datagrams;
         let datagram = self.rules.judge_datagram(from, to, network, &mut draws);
         let is_lost = verdict.blocked || verdict.breaks || datagram.is_lost;

@@ -219,8 +219,8 @@ impl<M: Machine> Sim<M> {
             return;
         }
         let mut draws = self.nodes[from.0 as usize].draws;
-        let there = self.rules.judge(from, to, &mut draws);
-        let back = self.rules.judge(to, from, &mut draws);
+        let there = self.rules.judge(self.now, from, to, &mut draws);
+        let back = self.rules.judge(self.now, to, from, &mut draws);
         self.nodes[from.0 as usize].draws = draws;
         let is_gone = !self.is_up(to) && self.nodes[to.0 as usize].crash == Crash::Host;
         if there.blocked || back.blocked || there.breaks || is_gone {
@@ -274,7 +274,7 @@ impl<M: Machine> Sim<M> {
             return self.lose([lost], LossReason::LinkReset);
         }
         let weight = frame.size();
-        let verdict = self.rules.judge(from, to, &mut end.draws);
+        let verdict = self.rules.judge(self.now, from, to, &mut end.draws);
         if verdict.breaks {
             let lost = Undelivered { from, to, digest: frame.digest() };
             self.break_link(link, verdict.fault);
@@ -434,7 +434,7 @@ impl<M: Machine> Sim<M> {
             if !end.has_room(weight, self.network.buffer) {
                 break;
             }
-            let verdict = self.rules.judge(end.node, end.peer, &mut end.draws);
+            let verdict = self.rules.judge(self.now, end.node, end.peer, &mut end.draws);
             if verdict.breaks {
                 self.break_link(link, verdict.fault);
                 break;

@@ -105,6 +105,8 @@ struct Standing {
     hits: u64,
     /// The number of the fault that set it up.
     fault: Option<usize>,
+    /// When that fault ends.
+    until: u64,
 }
 
 /// What the rules say of one thing on its way.
@@ -150,6 +152,10 @@ impl DatagramVerdict {
     }
 }
 
+/// Microseconds for which a heavy-tailed delay can outlast its fault. Scenarios demand recovery within a
+/// minute, which a link that is still stalled would prevent.
+const TAIL_AFTER_END: u64 = 10_000_000;
+
 /// A heavy-tailed time: see [`Effect::Tail`]. The distribution of Lomax with an exponent of 4/3, which
 /// needs square roots only: they are the same on each computer, powers may not be.
 fn tail(median: u64, draws: &mut Draws) -> u64 {
@@ -166,8 +172,12 @@ impl Rules {
     pub(crate) fn add(&mut self, rule: Rule, fault: Option<usize>) -> RuleId {
         let id = RuleId(self.next);
         self.next += 1;
-        self.standing.push(Standing { id, rule, hits: 0, fault });
+        self.standing.push(Standing { id, rule, hits: 0, fault, until: u64::MAX });
         id
+    }
+
+    pub(crate) fn plan_end(&mut self, id: RuleId, until: u64) {
+        self.standing.iter_mut().filter(|it| it.id == id).for_each(|it| it.until = until);
     }
 
     /// How often it has had an effect.
@@ -188,17 +198,23 @@ impl Rules {
 
     /// What becomes of something that is sent.
     #[inline]
-    pub(crate) fn judge(&mut self, from: NodeIndex, to: NodeIndex, draws: &mut Draws) -> Verdict {
-        if self.standing.is_empty() { Verdict::FREE } else { self.weigh(from, to, draws) }
+    pub(crate) fn judge(
+        &mut self,
+        now: u64,
+        from: NodeIndex,
+        to: NodeIndex,
+        draws: &mut Draws,
+    ) -> Verdict {
+        if self.standing.is_empty() { Verdict::FREE } else { self.weigh(now, from, to, draws) }
     }
 
-    fn weigh(&mut self, from: NodeIndex, to: NodeIndex, draws: &mut Draws) -> Verdict {
+    fn weigh(&mut self, now: u64, from: NodeIndex, to: NodeIndex, draws: &mut Draws) -> Verdict {
         let mut verdict = Verdict::FREE;
         let spared = |set: &NodeSet| set.contains(from) && set.contains(to);
         if self.spared.as_ref().is_some_and(spared) {
             return verdict;
         }
-        for Standing { rule, hits, fault, .. } in &mut self.standing {
+        for Standing { rule, hits, fault, until, .. } in &mut self.standing {
             if !rule.from.contains(from) || !rule.to.contains(to) {
                 continue;
             }
@@ -207,7 +223,10 @@ impl Rules {
                 Effect::Delay(by) => verdict.delay += micros(by),
                 Effect::Bandwidth(bytes) => verdict.bandwidth = verdict.bandwidth.min(bytes),
                 Effect::Break(share) if draws.chance(share) => verdict.breaks = true,
-                Effect::Tail(median) => verdict.delay += tail(micros(median), draws),
+                Effect::Tail(median) => {
+                    let longest = until.saturating_sub(now).saturating_add(TAIL_AFTER_END);
+                    verdict.delay += tail(micros(median), draws).min(longest);
+                }
                 Effect::Break(_) | Effect::Datagrams(_) => continue,
             }
             *hits += 1;
@@ -320,7 +339,20 @@ mod tests {
         // What the network does to all is no effect of the rule.
         assert_eq!(lost(node(1), node(0), all), 0);
         assert!((900..1_100).contains(&rules.hits(rule)));
-        assert_eq!(rules.judge(node(0), node(1), &mut draws), Verdict::FREE);
+        assert_eq!(rules.judge(0, node(0), node(1), &mut draws), Verdict::FREE);
+    }
+
+    #[test]
+    fn a_heavy_tail_ends_soon_after_its_fault() {
+        let (mut rules, mut draws) = (Rules::default(), Draws::new(1, "test", 0));
+        let effect = Effect::Tail(Duration::from_secs(5));
+        let rule = rules.add(Rule { from: NodeSet::all(), to: NodeSet::all(), effect }, None);
+        let mut longest = |rules: &mut Rules| {
+            (0..1_000).map(|_| rules.judge(1_000_000, node(0), node(1), &mut draws).delay).max()
+        };
+        assert_eq!(longest(&mut rules), Some(60_000_000));
+        rules.plan_end(rule, 3_000_000);
+        assert_eq!(longest(&mut rules), Some(12_000_000));
     }
 
     #[test]
@@ -333,13 +365,13 @@ mod tests {
         let slow = Effect::Delay(Duration::from_micros(5));
         let slow = Rule { from: NodeSet::all(), to: NodeSet::all(), effect: slow };
         let two = rules.add(slow, Some(4));
-        let verdict = rules.judge(node(0), node(1), &mut draws);
+        let verdict = rules.judge(0, node(0), node(1), &mut draws);
         assert_eq!(verdict, Verdict { blocked: true, delay: 5, fault: Some(3), ..Verdict::FREE });
-        let back = rules.judge(node(1), node(0), &mut draws);
+        let back = rules.judge(0, node(1), node(0), &mut draws);
         assert_eq!(back, Verdict { delay: 5, ..Verdict::FREE });
         assert_eq!((rules.hits(one), rules.hits(two)), (1, 2));
         rules.spare(Some([node(0), node(1)].into_iter().collect()));
-        assert_eq!(rules.judge(node(0), node(1), &mut draws), Verdict::FREE);
+        assert_eq!(rules.judge(0, node(0), node(1), &mut draws), Verdict::FREE);
         assert!(!rules.is_blocked(node(0), node(1)) && rules.is_blocked(node(0), node(2)));
         assert_eq!((rules.remove(one), rules.remove(one)), (1, 0));
     }

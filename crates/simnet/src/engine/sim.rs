@@ -415,6 +415,11 @@ impl<M: Machine> Sim<M> {
         self.rules.add(rule, self.fault)
     }
 
+    /// The fault of a rule will end at this time, in microseconds.
+    pub(crate) fn plan_end_of_rule(&mut self, rule: RuleId, until: u64) {
+        self.rules.plan_end(rule, until);
+    }
+
     /// Removes a rule, releases the data that it blocked, and returns how often it had an effect.
     pub fn remove_rule(&mut self, rule: RuleId) -> u64 {
         let hits = self.rules.remove(rule);

@@ -99,7 +99,9 @@ impl<L: Trial> Scene<'_, L> {
 
     /// Sets up a rule that ends with the fault.
     pub(crate) fn add_rule(&mut self, from: NodeSet, to: NodeSet, effect: Effect) {
-        self.state.rules.push(self.world.sim.add_rule(Rule { from, to, effect }));
+        let rule = self.world.sim.add_rule(Rule { from, to, effect });
+        self.world.sim.plan_end_of_rule(rule, self.planned.until.unwrap_or(u64::MAX));
+        self.state.rules.push(rule);
     }
 
     /// Sets up a rule for everything that the affected nodes send.
