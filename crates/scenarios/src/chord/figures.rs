@@ -17,6 +17,7 @@ figures! {
     "lost", Result, "keys", "Keys whose current value no node has";
     "keys", Result, "keys", "Keys with a value, not written for 10 s";
     "destroyed", Result, "share", "Keys whose copies have all failed at once";
+    "destroyed_chance", Result, "share", "Probability that this failure destroys so many keys or more";
     "copies", Result, "nodes", "Replicas of a key, mean";
     "copies_min", Result, "nodes", "Replicas of a key, minimum";
     "mirrors", Result, "mirrors", "Current mirrors of a key, mean";

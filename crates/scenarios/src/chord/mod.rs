@@ -2,6 +2,7 @@
 
 mod byzantine;
 mod circle;
+mod destruction;
 mod evidence;
 mod figures;
 mod focus;
@@ -94,8 +95,8 @@ pub struct ChordLayer {
     bytes_before: u64,
     /// The records of each node, at the last measurement.
     load: Samples,
-    /// The share of the keys that a mass failure has destroyed.
-    destroyed: Option<f64>,
+    /// The figures of a mass failure.
+    destroyed: Option<[(&'static str, f64); 2]>,
     findings: Findings,
 }
 
@@ -408,7 +409,7 @@ impl Trial for ChordLayer {
         let mut figures = self.operations.figures(self.circle.len() as f64);
         figures.insert("in_order", self.in_order(world));
         figures.insert("lost", verdict.lost.len() as f64);
-        figures.extend(self.destroyed.map(|share| ("destroyed", share)));
+        figures.extend(self.destroyed.into_iter().flatten());
         figures.extend(self.current_watches(world).map(|share| ("watched", share)));
         figures.insert("keys", verdict.keys as f64);
         let phase_since = self.operations.phase.since;

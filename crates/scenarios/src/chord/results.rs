@@ -1,11 +1,14 @@
 //! Judges the results that nodes report to their users, and the records that they hold.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use rs2p_base::RequestId;
 use rs2p_chord::{ChordEvent, LockState, Path, Table, WriteError};
 use rs2p_simnet::{NodeIndex, World};
 use rs2p_wire::Value;
 
+use super::destruction::Destruction;
 use super::history::Outcome;
 use super::node::Node;
 use super::truth::Key;
@@ -144,17 +147,29 @@ impl ChordLayer {
         }
     }
 
-    /// Excuses the keys of which a failure of many nodes has left no current copy, as soon as it happens.
-    /// A key that is lost later counts.
+    /// Excuses the keys that a failure of many nodes has destroyed, as soon as it happens. A key counts as
+    /// lost if a survivor should have had it, or if it is lost later.
     pub(super) fn excuse_destroyed(&mut self, world: &World<Node>) {
         if self.destroyed.is_some() || world.sim.nodes().all(|node| world.sim.is_up(node)) {
             return;
         }
-        let verdict = verdict::judge(world, &self.operations.truth, &mut self.load);
-        let keys = self.operations.truth.keys().count().max(1);
-        self.destroyed = Some(verdict.lost.len() as f64 / keys as f64);
-        for (key, _) in verdict.lost {
-            self.operations.excuse(key, world.sim.elapsed());
+        let members = self.ids.iter().zip(world.sim.nodes());
+        let members = members.map(|(id, node)| (*id, !world.sim.is_up(node))).collect();
+        let destruction = Destruction::new(members, self.config.replicas);
+        let (now, truth) = (world.sim.elapsed(), &self.operations.truth);
+        let is_recent = |key: &Key| !truth.is_quiet_since(*key, now.saturating_sub(MIRRORED));
+        let mut destroyed = verdict::judge(world, truth, &mut self.load).lost;
+        destroyed.retain(|(key, _)| destruction.destroys(&key.name(), is_recent(key)));
+        let (keys, recent) = (truth.keys().count(), truth.keys().filter(is_recent).count());
+        self.destroyed = Some([
+            ("destroyed", destroyed.len() as f64 / keys.max(1) as f64),
+            ("destroyed_chance", destruction.chance(destroyed.len(), keys - recent, recent)),
+        ]);
+        for (key, _) in destroyed {
+            self.operations.excuse(key, now);
         }
     }
 }
+
+/// The mirrors of a key must have a write this long after it began.
+const MIRRORED: Duration = Duration::from_secs(2);
