@@ -85,6 +85,7 @@ impl Claimant {
         // A range that has lost its owner must not wait for a copy of another one.
         let is_current = |it: &Claim| !it.range.exceeds(range) && !range.exceeds(it.assigned);
         let is_recovering = self.recovery.is_active();
+        self.claim.take_if(|_| self.planner.should_yield(peers));
         self.claim =
             self.claim.take().filter(|it| it.has_claimed() || is_current(it)).or_else(|| {
                 self.planner

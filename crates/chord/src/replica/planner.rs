@@ -23,6 +23,9 @@ pub(super) struct Planner {
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
+    /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
+    forced: u32,
+    missing: Vec<NodeId>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last probe has found.
@@ -30,6 +33,11 @@ pub(super) struct Planner {
 }
 
 impl Planner {
+    /// Whether the claim in progress is forced, and one of the replicas that it lacks has returned.
+    pub(super) fn should_yield(&self, peers: &Peers) -> bool {
+        self.missing.iter().any(|id| peers.reach(*id) == Reach::Live)
+    }
+
     pub(super) fn is_pausing(&self) -> bool {
         self.pause > 0
     }
@@ -93,6 +101,7 @@ impl Planner {
             return None;
         }
         self.attempts = self.attempts.saturating_add(1);
+        self.missing.clear();
         let width = if self.blocked.is_some() { WIDE_PROBE } else { 0 };
         let mut further: Vec<_> = peers.members_before(cx.id).take(width).collect();
         if self.blocked.is_some() && cx.config.replicas() == 1 {
@@ -167,6 +176,14 @@ impl Planner {
         if trust.is_none() {
             tracing::warn!("taking over a range without a majority of its replicas");
             cx.counts.forced += 1;
+            self.forced = self.forced.saturating_add(1);
+            // A replica that comes and goes must not keep the range out of service.
+            if self.forced <= YIELDING_CLAIMS {
+                let former = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
+                let is_missing =
+                    |id: &NodeId| !all.contains(*id) && peers.reach(*id) != Reach::Live;
+                self.missing = former.filter(is_missing).collect();
+            }
         }
         let is_served = |part| {
             all.has_owners(part) && (owner.is_some() || self.owner_of(part.range.from).is_some())
@@ -287,5 +304,7 @@ const DEAD_REPLICA: u32 = 8;
 const SLOW_REPLICA: u32 = 120;
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
+/// Forced claims in a row that a returning replica can end.
+const YIELDING_CLAIMS: u32 = 3;
 /// Peers that are asked when the nearest ones yield no quorum.
 const WIDE_PROBE: usize = 8;

@@ -228,3 +228,22 @@ fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
     assert!(net.is_one_ring());
     assert_eq!(leases(&net), before);
 }
+
+#[test]
+fn replicas_that_return_during_a_forced_claim_are_asked_before_the_range_is_served() {
+    for seed in 0..3 {
+        let config = ChordConfig::default();
+        let mut net = Net::settled(4, seed, &config);
+        let ring = net.ring();
+        net.write_all(ring[0], 60, 0);
+        let disks: Vec<_> = ring[1..].iter().map(|node| (*node, net.snapshot(*node))).collect();
+        ring[1..].iter().for_each(|node| net.sim.crash(*node, Crash::Host));
+        let is_forced = (0..600).any(|_| {
+            net.run_for(SECOND / 10);
+            net.chord(ring[0]).status().counts.forced > 0
+        });
+        assert!(is_forced, "seed {seed}");
+        disks.iter().for_each(|(node, disk)| net.restart(*node, &config, disk));
+        net.read_all(&[ring[0]], 60, 0);
+    }
+}
