@@ -1,6 +1,9 @@
 //! The operations on each key, and whether they are linearizable: each appears to take effect at one
 //! moment between its call and its result (Herlihy and Wing, 1990). Only what users see is used.
 
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod long;
 mod register;
 #[cfg(test)]
 mod tests;

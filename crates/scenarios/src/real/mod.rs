@@ -4,6 +4,9 @@
 //! streams. A layer implements [`RealLayer`]: the command of `rs2p` that runs its nodes, and the
 //! [`Users`], who send commands and judge answers and events.
 
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod cluster;
 mod fleet;
 mod hurry;
 mod interrupts;
@@ -28,6 +31,9 @@ use serde_json::Value;
 use thiserror::Error;
 use toml::Table;
 
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+pub(crate) use cluster::Cluster;
 pub(crate) use fleet::Fleet;
 pub use interrupts::Interrupts;
 pub use runner::RealRunner;
