@@ -19,6 +19,7 @@ mod recoveries;
 mod scan;
 mod sweep;
 
+use std::borrow::Cow;
 use std::mem;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ use crate::context::{Cx, Timer};
 use crate::replica::{Notice, REPLICA, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Calls, Completed, Op};
-use crate::space::{Range, Signed, Slot};
+use crate::space::{Range, Signed, Slot, lock_key};
 use crate::storage::MIRRORS;
 
 #[derive(Debug, Default)]
@@ -89,14 +90,19 @@ impl Mirrors {
         op: &Op,
     ) -> bool {
         let is_owned = |slot: &Slot| owned(replica).is_some_and(|it| it.contains(slot.point()));
-        if let Op::Get { slot, key: Some(key) }
-        | Op::Check { slot, key: Some(key) }
-        | Op::Write { slot, key: Some(key), .. } = op
+        let accessed = match op {
+            Op::Get { slot, key } | Op::Check { slot, key } | Op::Write { slot, key, .. } => {
+                key.as_ref().map(|key| (slot, Cow::Borrowed(key)))
+            }
+            Op::Lock { slot, name, .. } => Some((slot, Cow::Owned(lock_key(name)))),
+            _ => None,
+        };
+        if let Some((slot, key)) = &accessed
             && slot.is_home()
             && self.lost.contains(slot.point())
             && is_owned(slot)
             && self.mode(cx).has_mirrors(key)
-            && self.recoveries.is_running(cx, calls, *slot, key)
+            && self.recoveries.is_running(cx, calls, **slot, key)
         {
             return true;
         }

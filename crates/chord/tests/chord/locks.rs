@@ -149,6 +149,28 @@ fn a_new_owner_frees_the_lock_of_a_dead_holder_unasked() {
 }
 
 #[test]
+fn a_holder_keeps_its_lock_while_mirrors_restore_its_record() {
+    for seed in 0..2 {
+        let mut net = Net::settled(12, seed, &both_modes()[0]);
+        let ring = net.ring_from(RECORD);
+        let holder = net.call(ring[6], |chord, cx| chord.lock(cx, "job", 6 * LEASE, None));
+        let holder = (ring[6], holder.unwrap().unwrap());
+        wait(&mut net, holder, &[]);
+        let (first, rival) = (token(&net, holder).unwrap(), lock(&mut net, ring[7], None));
+        net.run_for(2 * SECOND);
+        ring[..3].iter().for_each(|node| net.sim.crash(*node, Crash::Process));
+        for _ in 0..300 {
+            net.run_for(SECOND / 10);
+            let tokens = (token(&net, holder), token(&net, rival));
+            assert_eq!(tokens, (Some(first), None), "seed {seed}");
+        }
+        unlock(&mut net, holder);
+        wait(&mut net, rival, &[]);
+        assert!(token(&net, rival) > Some(first), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_clock_that_jumps_ahead_ends_no_lease() {
     let (mut net, ring) = ring(3, 8);
     let (holder, first) = hold(&mut net, ring[1]);
