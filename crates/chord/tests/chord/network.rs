@@ -385,7 +385,7 @@ impl Net {
         self.written(node, request)
     }
 
-    /// Leaves, and gives the number of records that nobody has taken.
+    /// Leaves, and returns the number of records that no member has taken.
     pub(crate) fn unjoin(&mut self, node: NodeIndex) -> usize {
         let request = self.call(node, Chord::unjoin).unwrap();
         for _ in 0..4_000 {
