@@ -182,6 +182,8 @@ mod tests {
         assert_eq!(node.get("carol").await.unwrap(), Some("555 0103".into()));
     }
 
+    use std::collections::BTreeMap;
+
     use rs2p::chord::{Chord, ChordConfig, ChordNode, Table};
     use rs2p::mesh::{MeshInit, NodeEvent};
     use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
@@ -206,34 +208,37 @@ mod tests {
         }
         sim.run_for(Duration::from_secs(10));
 
-        for node in sim.nodes().skip(1).step_by(3).collect::<Vec<_>>() {
-            sim.crash(node, Crash::Host);
-        }
-        // All seven copies of a key are among the crashed nodes once in 2,000 times.
-        let up: Vec<_> = sim.nodes().filter(|node| sim.is_up(*node)).collect();
-        let has_copy = |number: &u64| {
+        // A key has three replicas and four mirrors. It is gone only if all seven crash.
+        let crashed: Vec<_> = sim.nodes().skip(1).step_by(3).collect();
+        let survives = |number: &u64| {
             let key = format!("key {number}");
-            let mut nodes = up.iter().filter_map(|node| sim.machine(*node));
-            nodes.any(|node| Table::ALL.iter().any(|table| node.record(*table, &key).is_some()))
+            let copies = sim.nodes().flat_map(|node| Table::ALL.map(|table| (node, table)));
+            let copies: Vec<_> = copies
+                .filter(|(node, table)| sim.machine(*node).unwrap().record(*table, &key).is_some())
+                .collect();
+            assert_eq!(copies.len(), 7, "{key}");
+            copies.iter().any(|(node, _)| !crashed.contains(node))
         };
-        let survivors: Vec<_> = (0..100).filter(has_copy).collect();
-        assert!(survivors.len() >= 99);
+        let survivors: Vec<_> = (0..100).filter(survives).collect();
+        crashed.iter().for_each(|node| sim.crash(*node, Crash::Host));
+
         let limit = Duration::from_secs(30);
-        for number in &survivors {
+        let mut expected = BTreeMap::new();
+        for number in 0..100 {
             let key = format!("key {number}");
             let get = |node: &mut ChordNode, now| {
                 node.with(now, |chord, cx| chord.get_within(cx, key, limit))
             };
-            sim.call(client, get).unwrap().unwrap();
+            let request = sim.call(client, get).unwrap().unwrap();
+            expected.insert(request, Ok(survivors.contains(&number).then(|| number.into())));
         }
-        let mut found = 0;
+        let mut results = BTreeMap::new();
         let end = sim.elapsed() + limit;
         while let Some((_, event)) = sim.next_event(end) {
-            if let NodeEvent::Protocol(ChordEvent::Read { result, .. }) = event {
-                assert!(result.unwrap().is_some());
-                found += 1;
+            if let NodeEvent::Protocol(ChordEvent::Read { request, result }) = event {
+                results.insert(request, result);
             }
         }
-        assert_eq!(found, survivors.len());
+        assert_eq!(results, expected);
     }
 }
