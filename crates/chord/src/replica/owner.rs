@@ -52,6 +52,8 @@ struct Round {
     batch: Batch,
     bytes: usize,
     waiting: Vec<Waiting>,
+    /// Where the lease ended when the first of them was determined.
+    lease_end: Option<NodeId>,
     /// Otherwise it waits for the next write or heartbeat.
     is_urgent: bool,
     /// When it was first sent, and the ticks since then.
@@ -167,12 +169,14 @@ impl Owner {
             }
         } else {
             self.pending.insert(request_of(&waiting.route));
+            let lease_end = self.lease.range.to;
             // Other answers share their bytes with a record.
             let round = self.open_round(match &waiting.answer {
                 Answer::Listed { keys, .. } => size_of_val(&keys[..]),
                 Answer::Changes { changes } => changes.size(),
                 _ => 0,
             });
+            round.lease_end.get_or_insert(lease_end);
             round.is_urgent = true;
             round.waiting.push(waiting);
         }
@@ -332,10 +336,17 @@ impl Owner {
             self.lease.until = round.sent + Lease::DURATION;
             self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let saved = round.saved.count_ones();
+            let has_shrunk = round.lease_end != Some(self.lease.range.to);
             for Waiting { point, route, mut answer } in round.waiting {
                 self.pending.remove(&request_of(&route));
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
+                    // They show a range, and the round is not valid for all of it.
+                    Answer::Listed { .. } | Answer::Counted { .. } | Answer::Changes { .. }
+                        if has_shrunk =>
+                    {
+                        answer = Answer::NotReady
+                    }
                     Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
                         answer = Answer::Refused { reason: Refusal::Unsaved };
                     }

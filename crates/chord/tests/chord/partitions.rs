@@ -2,7 +2,9 @@
 
 use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
 use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::Value;
 
+use crate::bench::{Bench, NIL, REPLICA, binary, id, list};
 use crate::network::{Net, SECOND, both_modes};
 
 fn consistency() -> ChordConfig {
@@ -245,5 +247,26 @@ fn replicas_that_return_during_a_forced_claim_are_asked_before_the_range_is_serv
         assert!(is_forced, "seed {seed}");
         disks.iter().for_each(|(node, disk)| net.restart(*node, &config, disk));
         net.read_all(&[ring[0]], 60, 0);
+    }
+}
+
+#[test]
+fn an_owner_shows_no_range_of_which_a_replica_has_promised_a_part_to_another_node() {
+    let (from, to) = (binary(id(100)), binary(id(200)));
+    let watch = list![10, list![list![from.clone(), to], "", NIL, NIL, true, false]];
+    let scan = |counts: bool| list![14, from.clone(), "", counts];
+    for (op, answer) in [(watch, 13), (scan(false), 8), (scan(true), 17)] {
+        // The replica stores the round for the whole range, or only for its first half.
+        for (end, expected) in [(200, answer), (150, 3)] {
+            let (mut bench, [replica]) = Bench::in_ring(consistency(), [200]);
+            let client = bench.client(50);
+            assert_eq!(bench.ask(client, op.clone()), NIL);
+            bench.run_for(SECOND / 20);
+            for round in bench.take(replica, REPLICA).iter().filter(|it| it[0] == 7.into()) {
+                let stored = list![0, binary(id(end)), true, false];
+                bench.send(replica, REPLICA, list![8, round[1].clone(), round[3].clone(), stored]);
+            }
+            assert_eq!(bench.answer(client)[0], Value::from(expected), "{op}");
+        }
     }
 }
