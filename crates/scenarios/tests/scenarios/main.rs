@@ -473,7 +473,7 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("lying-list", "mesh/flood", 40, 1),
     ("future-lease", "sync/leases", 6, 1),
     ("lost-tombstone", "sync/tombstones", 5, 1),
-    ("odd-ties", "sync/leases", 6, 3),
+    ("odd-ties", "sync/leases", 14, 1),
     ("unasked-locks", "sync/locks", 4, 1),
     ("late-writes", "sync/byzantine", 4, 4),
     ("trusting-peer", "sync/byzantine", 4, 7),
