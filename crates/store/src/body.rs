@@ -3,8 +3,8 @@
 use std::fs::File;
 use std::io;
 use std::ops::Bound;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
@@ -22,6 +22,8 @@ pub(crate) struct Body {
     has_grown: AtomicBool,
     /// The length of the file is not on the disk yet.
     owes_sync: AtomicBool,
+    /// The database's header as of the last sync, if it has been written since.
+    synced_header: Mutex<Option<[u8; DATABASE_HEADER]>>,
     #[cfg(test)]
     disk: Arc<faulty::Disk>,
 }
@@ -41,6 +43,7 @@ impl Body {
             skips_syncs: false,
             has_grown: AtomicBool::new(false),
             owes_sync: AtomicBool::new(false),
+            synced_header: Mutex::default(),
             #[cfg(test)]
             disk,
         }
@@ -57,14 +60,42 @@ impl Body {
         if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
     }
 
+    /// After a failed sync, the system can show pages that it will never write. The commit would pass
+    /// the checks of the next opening, and later ones would build on it. So it is taken back.
     fn sync(&self) -> Result<(), BackendError> {
+        let synced_header = self.synced_header().take();
+        let synced = self.sync_file();
+        if synced.is_ok() {
+            self.owes_sync.store(false, Ordering::Release);
+        } else if let (Some(header), Ok(())) = (synced_header, self.check_access())
+            && let Err(error) = self.file.write(START, &header)
+        {
+            tracing::error!(%error, "a failed write to the store cannot be taken back");
+        }
+        synced
+    }
+
+    fn sync_file(&self) -> Result<(), BackendError> {
         #[cfg(test)]
         self.disk.before_sync()?;
-        if !self.skips_syncs {
-            self.file.sync_data()?;
+        if self.skips_syncs { Ok(()) } else { self.file.sync_data() }
+    }
+
+    fn before_header(&self) -> Result<(), BackendError> {
+        if self.owes_sync.load(Ordering::Acquire) {
+            self.sync()?;
         }
-        self.owes_sync.store(false, Ordering::Release);
+        let mut synced_header = self.synced_header();
+        if synced_header.is_none() && !self.skips_syncs {
+            let mut header = [0; DATABASE_HEADER];
+            self.read(0, &mut header)?;
+            *synced_header = Some(header);
+        }
         Ok(())
+    }
+
+    fn synced_header(&self) -> MutexGuard<'_, Option<[u8; DATABASE_HEADER]>> {
+        self.synced_header.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -102,8 +133,8 @@ impl StorageBackend for Body {
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.has_grown.store(false, Ordering::Release);
-        if offset == 0 && self.owes_sync.load(Ordering::Acquire) {
-            self.sync()?;
+        if offset == 0 {
+            self.before_header()?;
         }
         #[cfg(test)]
         self.disk.before_write(behind_the_header(offset)?)?;
@@ -146,6 +177,8 @@ fn behind_the_header(offset: u64) -> Result<u64, io::Error> {
     offset.checked_add(START).ok_or_else(|| io::ErrorKind::InvalidInput.into())
 }
 
+/// The size of the database's header, which names the latest commit.
+pub(crate) const DATABASE_HEADER: usize = 320;
 const START: u64 = HEADER_BYTES as u64;
 
 #[cfg(test)]

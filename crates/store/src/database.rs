@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::{Builder, CompactionMode, ReadableDatabase as _, StorageBackend as _, WriteTransaction};
 
+use crate::body::{Body, DATABASE_HEADER};
 use crate::changes::Changes;
 use crate::file::StoreFile;
 use crate::layout::{self, Layout, Snapshot};
@@ -14,6 +15,8 @@ use crate::layout::{self, Layout, Snapshot};
 pub(crate) struct Database {
     /// `None` only while it is closed.
     inner: Option<redb::Database>,
+    /// For [`seal`](Self::seal).
+    body: Body,
     layout: Layout,
     region: u64,
 }
@@ -33,7 +36,7 @@ impl Database {
         file.body()?.write(REGION_PAGES as u64, &pages.to_le_bytes())?;
 
         let inner = Some(builder().create_with_backend(file.body()?)?);
-        let database = Self { inner, layout: Layout::Packed, region };
+        let database = Self { inner, body: file.body()?, layout: Layout::Packed, region };
         database.commit(|transaction| match original {
             Some(original) => original.read(|original| layout::copy(original, transaction)),
             None => Layout::Packed.write(transaction, &Changes::new()),
@@ -47,7 +50,7 @@ impl Database {
     /// been written then.
     pub(crate) fn open(file: &StoreFile, layout: Layout) -> Result<Self, redb::Error> {
         let body = file.body()?;
-        let mut header = [0; HEADER];
+        let mut header = [0; DATABASE_HEADER];
         body.read(0, &mut header)?;
         // redb reports a newer format as damage. It stores the number twice: damage changes one.
         let [format, again] = FORMATS.map(|at| header[at]);
@@ -59,7 +62,7 @@ impl Database {
         }
         let pages = u32::from_le_bytes(std::array::from_fn(|at| header[REGION_PAGES + at]));
         let inner = Some(builder().create_with_backend(body)?);
-        let database = Self { inner, layout, region: u64::from(pages) * PAGE };
+        let database = Self { inner, body: file.body()?, layout, region: u64::from(pages) * PAGE };
         database.read(|_| Ok(()))?;
         Ok(database)
     }
@@ -117,12 +120,26 @@ impl Database {
         &self,
         write: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
     ) -> Result<(), redb::Error> {
-        let mut transaction = self.inner()?.begin_write()?;
-        // With one phase, a damaged latest commit looks like one that never ended: opening would
-        // undo it silently, though it was acknowledged.
-        transaction.set_two_phase_commit(true);
+        let transaction = self.inner()?.begin_write()?;
         write(&transaction)?;
-        Ok(transaction.commit()?)
+        transaction.commit()?;
+        // The commit is durable in any case.
+        if let Err(error) = self.seal() {
+            tracing::debug!(%error, "the latest commit cannot be marked as complete");
+        }
+        Ok(())
+    }
+
+    /// Marks the latest commit as complete, after its sync.
+    ///
+    /// A damaged commit looks like one that never ended, so opening would undo it silently. redb's
+    /// two-phase commit prevents that with a second sync, and with a flag of its documented file
+    /// format that states that the commit is on the disk. This sets the same flag without waiting:
+    /// it survives a kill at once, and a power cut when the system has written it.
+    fn seal(&self) -> Result<(), redb::Error> {
+        let mut flags = [0];
+        self.body.read(FLAGS, &mut flags)?;
+        Ok(self.body.write(FLAGS, &[flags[0] | TWO_PHASE_COMMIT])?)
     }
 
     fn inner(&self) -> Result<&redb::Database, redb::Error> {
@@ -165,10 +182,11 @@ fn builder() -> Builder {
 
 /// The file format of redb.
 pub(crate) const FORMAT: u8 = 3;
-/// The size of redb's header, and where it has its format and the number of pages in a region.
-const HEADER: usize = 320;
+/// Where redb's header has its flags, its format and the number of pages in a region.
+const FLAGS: u64 = 9;
 const FORMATS: [usize; 2] = [64, 192];
 const REGION_PAGES: usize = 20;
+const TWO_PHASE_COMMIT: u8 = 4;
 const PAGE: u64 = 4096;
 /// What the database may keep in memory. Users keep what they need themselves.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;

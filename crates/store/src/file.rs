@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 #[cfg(test)]
 use crate::body::faulty::Disk;
-use crate::body::{Body, Lock};
+use crate::body::{Body, DATABASE_HEADER, Lock};
 use crate::error::StoreError;
 use crate::header::HEADER_BYTES;
 
@@ -92,19 +92,24 @@ impl StoreFile {
         self.is_cut_off.store(true, Ordering::Release);
     }
 
-    /// What changes with each write: the page that says what the file is for, and that of the database
+    /// What changes with each write: the page that says what the file is for, and the database's header
     /// with the latest transactions. Whoever else writes into the file changes it.
     pub(crate) fn fingerprint(&self) -> io::Result<Vec<u8>> {
-        Ok(self.beginning(2 * HEADER_BYTES)?.1)
+        self.first_bytes(HEADER_BYTES + DATABASE_HEADER)
     }
 
     /// Its length, and as much of its beginning as there is of `most` bytes.
     pub(crate) fn beginning(&self, most: usize) -> io::Result<(u64, Vec<u8>)> {
+        let beginning = self.first_bytes(most)?;
+        Ok((self.len()?, beginning))
+    }
+
+    fn first_bytes(&self, most: usize) -> io::Result<Vec<u8>> {
         let mut beginning = Vec::with_capacity(most);
         let mut file = &self.file;
         file.seek(SeekFrom::Start(0))?;
         file.take(most as u64).read_to_end(&mut beginning)?;
-        Ok((self.file.metadata()?.len(), beginning))
+        Ok(beginning)
     }
 
     /// Removes all that is in the file.

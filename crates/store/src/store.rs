@@ -64,7 +64,8 @@ impl Store {
     ///
     /// Opening verifies all live data, which takes time proportional to the file's size. One bit
     /// cannot be verified: after a crash, the one that selects the later of two commits. If only
-    /// that bit is damaged, the last write is lost without an error.
+    /// that bit is damaged, the last write is lost without an error. So is a write that is damaged
+    /// itself, if the power fails within seconds after it.
     ///
     /// A file of an earlier format is migrated: a copy is written as `PATH.partial`, and replaces the
     /// file when it is on the disk. Without room for the copy, the file is used as it is.
@@ -210,7 +211,7 @@ impl Store {
     }
 
     /// Applies the changes in one transaction, which is durable when this returns. It syncs the
-    /// disk twice; a [`Writer`](crate::Writer) shares that cost among many callers.
+    /// disk once; a [`Writer`](crate::Writer) shares that cost among many callers.
     ///
     /// # Errors
     ///

@@ -172,8 +172,11 @@ impl Writer {
         }
         state.waiting.append(changes);
         state.submitted += 1;
+        let number = state.submitted;
+        // The thread would wake only to wait for the lock.
+        drop(state);
         self.shared.work.notify_all();
-        Ok(state.submitted)
+        Ok(number)
     }
 
     /// The latest submitted value of `key`, whether or not it is durable.
@@ -211,7 +214,10 @@ impl Writer {
         let mut progress = self.shared.progress.subscribe();
         let attempts = progress.borrow().attempts;
         self.shared.state().is_awaited = true;
-        self.shared.work.notify_all();
+        // Only the pause after a failure ends for this.
+        if progress.borrow().problem.is_some() {
+            self.shared.work.notify_all();
+        }
         let is_known = |progress: &Progress| {
             let failed = progress.attempts > attempts && progress.problem.is_some();
             progress.saved >= number || failed || progress.is_closed

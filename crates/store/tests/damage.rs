@@ -154,6 +154,21 @@ fn pages_of_zeros_or_of_other_places_are_found() {
     assert!(found > 20, "only {found} were found");
 }
 
+#[test]
+fn damage_to_the_last_write_before_a_kill_is_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a");
+    let store = Store::open(&path, "test 1").unwrap();
+    store.write(Changes::new().put("key", "first value")).unwrap();
+    store.write(Changes::new().put("key", "last value")).unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    drop(store);
+    let at = bytes.windows(10).position(|it| it == b"last value").unwrap();
+    bytes[at] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    assert!(matches!(Store::open(&path, "test 1"), Err(StoreError::Damaged { .. })));
+}
+
 fn flip(sample: &Sample, bit: usize) -> bool {
     let mut bytes = sample.bytes.clone();
     bytes[bit / 8] ^= 1 << (bit % 8);

@@ -21,6 +21,8 @@ struct State {
     panics: bool,
     stands_still: bool,
     stood_still: u64,
+    syncs: u64,
+    fails_next_sync: bool,
     /// So many operations succeed before one fails.
     fails_after: Option<usize>,
     recording: Option<(PathBuf, Vec<Image>)>,
@@ -92,6 +94,15 @@ impl Disk {
         self.state.lock().unwrap().fails_after.take().is_none()
     }
 
+    /// The pages of the next sync stay readable, but it reports an error.
+    pub(crate) fn fail_next_sync(&self) {
+        self.state.lock().unwrap().fails_next_sync = true;
+    }
+
+    pub(crate) fn syncs(&self) -> u64 {
+        self.state.lock().unwrap().syncs
+    }
+
     pub(crate) fn before_operation(&self) -> io::Result<()> {
         let mut state = self.state.lock().unwrap();
         if let Some((directory, images)) = &mut state.recording {
@@ -118,6 +129,10 @@ impl Disk {
     pub(super) fn before_sync(&self) -> io::Result<()> {
         self.before_operation()?;
         let mut state = self.state.lock().unwrap();
+        state.syncs += 1;
+        if std::mem::take(&mut state.fails_next_sync) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         if state.stands_still {
             state.stood_still += 1;
             self.changed.notify_all();

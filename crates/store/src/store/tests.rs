@@ -111,6 +111,50 @@ fn a_kill_at_any_step_of_a_retry_after_a_full_disk_loses_nothing() {
 }
 
 #[test]
+fn a_power_cut_during_a_write_leaves_all_of_it_or_nothing() {
+    let bench = Bench::new();
+    let store = bench.filled();
+    let (before, old) = (state(&store), fs::read(&bench.path).unwrap());
+    let images = bench.record(|| store.write(&values(5..8, 4500)).unwrap());
+    let after = state(&store);
+    // What the sync has to write. Only the seal follows it.
+    let new = images[images.len() - 2].values().next().unwrap();
+    let page = |number: usize| number * 4096..(number + 1) * 4096;
+    let changed = (0..new.len() / 4096).filter(|it| old.get(page(*it)) != new.get(page(*it)));
+    let changed: Vec<_> = changed.collect();
+    assert!(changed.len() > 5, "{changed:?}");
+    let reopened = |lost: &dyn Fn(usize) -> bool| {
+        let mut bytes = new.clone();
+        for number in changed.iter().copied().filter(|it| lost(*it)) {
+            bytes[page(number)].copy_from_slice(old.get(page(number)).unwrap_or(&[0; 4096]));
+        }
+        state(&restore(&[("a".into(), bytes)].into()).open())
+    };
+    assert!(reopened(&|_| false) == after, "an acknowledged write needs no seal");
+    for number in changed.iter().copied() {
+        assert!([&before, &after].contains(&&reopened(&|it| it == number)), "without {number}");
+        assert!(reopened(&|it| it != number) == before, "with {number} alone");
+    }
+}
+
+#[test]
+fn a_write_syncs_once_and_is_taken_back_if_that_fails() {
+    let bench = Bench::new();
+    let store = bench.filled();
+    store.write(&values(0..1, 1)).unwrap();
+    let syncs = bench.disk.syncs();
+    store.write(&values(0..1, 2)).unwrap();
+    assert_eq!(bench.disk.syncs(), syncs + 1);
+
+    let before = state(&store);
+    bench.disk.fail_next_sync();
+    store.write(&values(0..1, 3)).unwrap_err();
+    assert!(state(&store) == before);
+    store.write(&values(0..1, 3)).unwrap();
+    assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; 3]));
+}
+
+#[test]
 fn a_test_for_room_does_not_touch_the_file() {
     let bench = Bench::new();
     let store = bench.filled();
