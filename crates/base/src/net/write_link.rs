@@ -96,7 +96,8 @@ impl Outbound {
             let is_alone = gathered.is_empty() && batch.is_empty();
             if *gather && bytes.len() < CHUNK && !is_alone {
                 if gathered.capacity() == 0 {
-                    gathered.reserve(CHUNK);
+                    let rest = batch.iter().map(|it| it.frame.weight()).sum::<usize>();
+                    gathered.reserve(CHUNK.min(bytes.len() + rest));
                 }
                 gathered.extend_from_slice(bytes);
                 sent.add(next);

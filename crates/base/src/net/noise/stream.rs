@@ -106,7 +106,9 @@ impl AsyncRead for Decrypt {
             if let Some(record) = this.next_record()? {
                 let length = record.len() - TAG;
                 if length <= out.remaining() {
-                    let length = this.decrypt(&record, out.initialize_unfilled())?;
+                    // With room for the tag as well, the cipher needs no buffer of its own.
+                    let room = record.len().min(out.remaining());
+                    let length = this.decrypt(&record, out.initialize_unfilled_to(room))?;
                     out.advance(length);
                     if length > 0 {
                         return Poll::Ready(Ok(()));
