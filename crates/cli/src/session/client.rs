@@ -383,6 +383,9 @@ impl Client {
         let mut answer = std::pin::pin!(answer);
         loop {
             tokio::select! {
+                // An answer that is ready saves polling the others.
+                biased;
+                answer = &mut answer => return ControlFlow::Continue(answer),
                 end = ended(&mut self.kind, &self.host, &self.printer) => {
                     if end != End::Signal(Signal::Interrupt) || !matches!(self.kind, Kind::Terminal(_)) {
                         return ControlFlow::Break(end);
@@ -397,7 +400,6 @@ impl Client {
                 Some(output) = self.answers.next() => {
                     self.printer.print(output).await;
                 }
-                answer = &mut answer => return ControlFlow::Continue(answer),
             }
         }
     }

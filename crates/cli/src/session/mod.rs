@@ -31,6 +31,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use rs2p_base::{Endpoint, NetworkKey};
+use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use crate::control;
@@ -116,10 +117,7 @@ type StartLayer<'a> =
 
 fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failure> {
     let options = settings.node;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(Failure::failed)?;
+    let runtime = runtime(settings.kind).map_err(Failure::failed)?;
     let result = runtime.block_on(async {
         // Before the editor, which hangs its own handler in front of ours while it reads.
         let signals = Signals::new().map_err(Failure::failed)?;
@@ -151,6 +149,15 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
     // Look-ups of names that are still under way would hold up the end.
     runtime.shutdown_background();
     result
+}
+
+/// Nearly all work of a `chord` node needs the lock of its state machine, and its disk has other
+/// threads. Further workers would only wake each other, and send their messages one by one.
+fn runtime(kind: &str) -> std::io::Result<Runtime> {
+    let is_serial = kind == "chord" && std::env::var_os("TOKIO_WORKER_THREADS").is_none();
+    let mut builder =
+        if is_serial { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    builder.enable_all().build()
 }
 
 /// Answers the commands of another process until it has no more.
