@@ -10,12 +10,12 @@ mod exchange;
 mod fetch;
 mod fetching;
 mod history;
+mod staged;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::{PeerInfo, Received};
-use rs2p_wire::Message;
 
 use crate::catch_up::CatchUp;
 use crate::context::{Cx, Timer, clock, limits};
@@ -29,6 +29,7 @@ use exchange::Exchange;
 use fetch::QUIET;
 pub(crate) use history::Outcome;
 use history::PAUSE;
+use staged::Staged;
 
 /// The comparisons with all rs2p peers.
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(crate) struct Comparisons {
 /// Messages with records, to be applied in one step.
 #[derive(Debug)]
 pub(crate) struct Fetched {
-    pub(crate) messages: Vec<Message>,
+    pub(crate) messages: Staged,
     /// Whether they complete a fetch.
     pub(crate) is_last: bool,
 }

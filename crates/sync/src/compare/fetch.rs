@@ -6,6 +6,7 @@ use rs2p_base::Time;
 use rs2p_wire::{Limits, Message};
 
 use super::history::Outcome;
+use super::staged::Staged;
 use crate::catch_up::TIMEOUT;
 use crate::config::SyncConfig;
 use crate::merkle::{FAN_OUT, Hash, Part, Tree};
@@ -26,7 +27,7 @@ pub(super) struct Fetch {
     described: usize,
     /// Whether parts were left out, because there were too many.
     pub(super) is_partial: bool,
-    staged: Vec<Message>,
+    staged: Staged,
     staged_bytes: usize,
     /// Bytes of all messages with records.
     pub(super) received: usize,
@@ -43,7 +44,7 @@ impl Fetch {
             parts: vec![Part::ALL],
             described: 0,
             is_partial: false,
-            staged: Vec::new(),
+            staged: Staged::default(),
             staged_bytes: 0,
             received: 0,
             outcome: Outcome::default(),
@@ -94,14 +95,14 @@ impl Fetch {
         let bytes = message.body().len() + AROUND_MESSAGE;
         self.staged_bytes += bytes;
         self.received += bytes;
-        self.staged.push(message.clone().detach());
+        self.staged.push(message);
     }
 
     pub(super) fn staged_bytes(&self) -> usize {
         self.staged_bytes
     }
 
-    pub(super) fn take_staged(&mut self) -> Vec<Message> {
+    pub(super) fn take_staged(&mut self) -> Staged {
         self.staged_bytes = 0;
         std::mem::take(&mut self.staged)
     }

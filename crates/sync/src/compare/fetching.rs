@@ -8,6 +8,7 @@ use rs2p_wire::Message;
 use super::exchange::Exchange;
 use super::fetch::{Fetch, QUIET, max_staged, question};
 use super::history::{Outcome, PAUSE};
+use super::staged::Staged;
 use super::{Comparisons, Fetched, Occasion};
 use crate::catch_up::TIMEOUT;
 use crate::context::{Cx, Timer, has_bulk_room, limits};
@@ -122,7 +123,7 @@ impl Comparisons {
                 return None;
             }
             // The answer to a question about single keys.
-            return Some(Fetched { messages: vec![message.clone()], is_last: false });
+            return Some(Fetched { messages: Staged::of(message), is_last: false });
         };
         fetch.heard = cx.now();
         fetch.stage(message);

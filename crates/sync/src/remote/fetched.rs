@@ -25,15 +25,14 @@ impl Remote<'_> {
         }
     }
 
-    fn apply(&mut self, cx: &mut Cx<'_>, peer: NodeId, Fetched { messages, is_last }: Fetched) {
+    fn apply(&mut self, cx: &mut Cx<'_>, peer: NodeId, Fetched { mut messages, is_last }: Fetched) {
         // Tombstones among the records can move the horizon. That says nothing about the others.
         let horizon = self.store.horizon.clone();
         let (mut taken, unsigned) = (0, self.store.counts.unsigned);
         self.store.rejection = None;
         // Only a first fetch can be undone after a crash, so only that one is saved in batches.
         self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
-        // Each message is freed when the table has its records.
-        for message in messages {
+        while let Some(message) = messages.pop() {
             self.store.defers_events = taken >= EVENTS_AT_ONCE;
             match self.take_records(cx, &message, peer, Some(&horizon)) {
                 Some(count) => taken += count,
