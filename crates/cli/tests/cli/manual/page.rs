@@ -16,15 +16,12 @@ pub(super) enum Place {
     Shell,
     /// The prompt of the node that was started last.
     Prompt,
-    /// The `command` of this service in a compose file.
-    Service(String),
 }
 
 /// The commands below each heading.
 pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
     let mut sections: Vec<Vec<Step>> = vec![Vec::new()];
     let mut language = None;
-    let mut service = "";
     let mut lines = page.lines().zip(1..);
     while let Some((text, line)) = lines.next() {
         if let Some(name) = text.trim_start().strip_prefix("```") {
@@ -68,20 +65,7 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
                     add(Place::Shell, command);
                 }
             }
-            "dockerfile" => {
-                if let Some(words) = text.strip_prefix("HEALTHCHECK CMD ") {
-                    let words: Vec<String> = serde_json::from_str(words).unwrap();
-                    add(Place::Shell, &words.join(" "));
-                }
-            }
-            "yaml" => {
-                if let Some(arguments) = text.strip_prefix("    command: ") {
-                    add(Place::Service(service.to_owned()), &format!("rs2p {arguments}"));
-                } else if let Some(name) = text.strip_suffix(':') {
-                    service = name.trim();
-                }
-            }
-            "json" | "python" | "rust" | "rust,ignore" | "toml" => {}
+            "dockerfile" | "json" | "python" | "rust" | "rust,ignore" | "toml" | "yaml" => {}
             other => panic!("line {line}: cannot find the commands in a block of `{other}`"),
         }
     }

@@ -1,6 +1,5 @@
 //! Runs the commands of one section, and provides the files and nodes that the section assumes.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
@@ -23,7 +22,9 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("rs2p recover ", "needs a ring that has lost members; `stores::procedures` runs it"),
     ("sudo chown ", "needs a second user"),
     ("/var/lib/rs2p", "copies files of the service; `stores::procedures` tests the procedure"),
-    ("docker compose up", "needs Docker; the commands of the services are run"),
+    ("docker ", "needs Docker; `cargo xtask ci deploy` runs the commands in the containers"),
+    ("kubectl ", "needs a cluster; `cargo xtask ci deploy` runs the commands in the pods"),
+    ("(umask ", "creates a token; `cargo xtask ci deploy` runs it"),
     ("--transport iroh", "needs the feature `nat` and a relay; `cargo xtask nat` tests it"),
 ];
 
@@ -35,12 +36,9 @@ const REPLACED: &[(&str, &str)] = &[
     ("sudo rs2p ", "rs2p "),
     ("/etc/rs2p/", ""),
     ("%d/key", KEY),
-    ("/run/secrets/key", KEY),
     ("seed.example.org", "10.0.0.7"),
     ("node.example.org", "10.0.0.7"),
     ("one:", "10.0.0.11:"),
-    ("two:", "10.0.0.12:"),
-    ("three:", "10.0.0.13:"),
 ];
 
 const KEY: &str = "friends.key";
@@ -48,8 +46,6 @@ const KEY: &str = "friends.key";
 pub(super) struct Section {
     /// The nodes of the reader's machine. They end before their directory is removed.
     nodes: Vec<Node>,
-    /// The containers of a compose file, each with a directory of its own.
-    services: BTreeMap<String, (Node, Rc<TempDir>)>,
     home: Rc<TempDir>,
     /// The link of the latest `share`.
     magnet: String,
@@ -71,8 +67,7 @@ impl Section {
             fs::write(&path, content).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
         }
-        let services = BTreeMap::new();
-        Self { nodes: Vec::new(), services, home, magnet: String::new(), has_colour: false }
+        Self { nodes: Vec::new(), home, magnet: String::new(), has_colour: false }
     }
 
     /// Returns whether the command was run.
@@ -93,12 +88,8 @@ impl Section {
         }
         match (&step.place, &words[..]) {
             (Place::Prompt, _) => self.prompt(&command, step.fails),
-            (Place::Service(name), _) => self.start_service(name, &command),
             (_, ["rs2p", "sync" | "chord" | "kad" | "mesh" | "seed", ..]) => {
                 self.start(&words[1..])
-            }
-            (_, ["docker", "compose", "exec", name, rest @ ..]) => {
-                shell(&self.services[*name].1, &rest.join(" "), step.fails);
             }
             (_, ["rs2p", "network" | "inspect", ..]) => shell(&self.home, &command, step.fails),
             (_, ["rs2p", "watch", prefix, ..]) => self.watch(&command, prefix),
@@ -128,15 +119,6 @@ impl Section {
             self.nodes.retain(|node| node.address.rsplit(':').next() != port);
         }
         self.nodes.push(start(&self.home, args));
-    }
-
-    fn start_service(&mut self, name: &str, command: &str) {
-        let directory = Rc::new(TempDir::new().unwrap());
-        fs::copy(self.home.path().join(KEY), directory.path().join(KEY)).unwrap();
-        // All addresses of a container are its own address.
-        let command = command.replace("0.0.0.0:", &replaced(&format!("{name}:")));
-        let node = start(&directory, &command.split_whitespace().skip(1).collect::<Vec<_>>());
-        self.services.insert(name.to_owned(), (node, directory));
     }
 
     /// Starts the nodes that a command addresses, unless the section has done so. Returns those
