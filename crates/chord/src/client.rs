@@ -310,7 +310,9 @@ fn write_result(
             })
         }
         (Ok(Answer::Written { .. }), Some(Change::Merge { .. })) => Err(WriteError::NoMap),
-        (Ok(Answer::Written { .. }), Some(Change::Swap { .. })) if !is_pop => {
+        (Ok(Answer::Written { .. }), Some(Change::Swap { .. } | Change::Replace { .. }))
+            if !is_pop =>
+        {
             Err(WriteError::Conflict)
         }
         (Ok(Answer::Written { .. }), Some(Change::Swap { .. } | Change::Delete))
@@ -332,7 +334,10 @@ fn signed(op: &Op) -> Option<(Bytes, Option<RawValue>)> {
         Op::Get { key: Some(key), .. } => (key, None),
         Op::Write {
             key: Some(key),
-            change: Change::Set { value } | Change::Swap { value: Some(value), .. },
+            change:
+                Change::Set { value }
+                | Change::Swap { value: Some(value), .. }
+                | Change::Replace { value, .. },
             ..
         } => (key, Some(value)),
         _ => return None,

@@ -160,7 +160,10 @@ impl Legacy {
                 true
             }
             // Legacy peers would keep the value for ever.
-            Op::Write { change: Change::SetExpiring { .. }, .. } => false,
+            Op::Write {
+                change: Change::SetExpiring { .. } | Change::Replace { millis: Some(_), .. },
+                ..
+            } => false,
             op => self.direct.start(cx, &mut self.links, route, op),
         }
     }

@@ -96,7 +96,9 @@ fn run(
         }
         Op::Write { slot, key, id, change } => {
             let held = match change {
-                Change::Merge { .. } | Change::Swap { .. } => store.load(slot),
+                Change::Merge { .. } | Change::Swap { .. } | Change::Replace { .. } => {
+                    store.load(slot)
+                }
                 _ => store.load_to_replace(slot, id),
             };
             let mut record = held.ok()?.map(Cow::into_owned).unwrap_or_default();

@@ -285,6 +285,9 @@ fn cost(op: &Op) -> usize {
         Op::Write { change: Change::Swap { expected, value }, .. } => {
             expected.iter().chain(value).map(RawValue::len).sum()
         }
+        Op::Write { change: Change::Replace { expected, value, .. }, .. } => {
+            expected.iter().chain([value]).map(RawValue::len).sum()
+        }
         _ => 0,
     };
     REQUEST_COST + key + values

@@ -68,6 +68,27 @@ impl ChordSocket {
         self.write(|chord, cx| chord.set_with(cx, key, &value, options)).await
     }
 
+    /// As [`compare_and_set`](Self::compare_and_set), but the value expires as `options` say, and not when the
+    /// value that it replaces would have.
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub async fn compare_and_set_with(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<Value>,
+        value: impl Into<Value>,
+        options: WriteOptions,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
+        let (expected, value) = (expected.as_ref(), value.into());
+        let written =
+            self.write(|chord, cx| chord.compare_and_set_with(cx, key, expected, &value, options));
+        match written.await {
+            Err(ChordError::Write(WriteError::Conflict)) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
     /// The value of a key. If it has none, sets it to `default` and returns that. Concurrent calls all return the
     /// value of the first. If the future is dropped, the key may be set all the same.
     ///

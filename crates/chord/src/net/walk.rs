@@ -30,6 +30,28 @@ impl ChordSocket {
         Keys { socket, prefix, ready: VecDeque::new(), next: Next::Start, listing: JoinSet::new() }
     }
 
+    /// Up to `limit` keys that begin with `prefix` and follow the key `after` in the order of the ring: for
+    /// callers that cannot keep a [`keys_with`](Self::keys_with) iteration between their requests. `after` need
+    /// not exist any more. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first owner that does not answer.
+    pub async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, ChordError> {
+        let next = after.map_or(Next::Start, |key| Next::At(Slot::of(Table::HOME, key).point()));
+        let (mut keys, mut page) = (Keys { next, ..self.keys_with(prefix) }, Vec::new());
+        while page.len() < limit
+            && let Some(key) = keys.next().await.transpose()?
+        {
+            page.extend(Some(key).filter(|key| Some(&key[..]) != after));
+        }
+        Ok(page)
+    }
+
     /// As [`keys_with`](Self::keys_with), with their values, in no order.
     #[must_use]
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {

@@ -139,13 +139,9 @@ impl Chord {
         value: &Value,
         options: WriteOptions,
     ) -> Result<RequestId, WriteError> {
-        let (time, is_relative) = match options.expiry {
-            None => return self.set(cx, key, value),
-            Some(_) if Signed::is_key(key.as_ref()) => return Err(Refusal::Invalid.into()),
-            Some(When::After(ttl)) => (Time::default() + ttl, true),
-            Some(When::At(time)) => (time, false),
+        let (Some(millis), is_relative) = expiry(key.as_ref(), options)? else {
+            return self.set(cx, key, value);
         };
-        let millis = time.as_millis();
         self.write(cx, key.as_ref(), |cx| {
             Ok(Change::SetExpiring { value: encode(cx, value)?, millis, is_relative })
         })
@@ -207,6 +203,26 @@ impl Chord {
             let [expected, value] =
                 [expected, value].map(|it| it.map(|it| encode(cx, it)).transpose());
             Ok(Change::Swap { expected: expected?, value: value? })
+        })
+    }
+
+    /// As [`set_with`](Self::set_with), if the value of the key is `expected`; `None` stands for an absent
+    /// key. Ends with [`WriteError::Conflict`] otherwise.
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub fn compare_and_set_with(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        expected: Option<&Value>,
+        value: &Value,
+        options: WriteOptions,
+    ) -> Result<RequestId, WriteError> {
+        let (millis, is_relative) = expiry(key.as_ref(), options)?;
+        self.write(cx, key.as_ref(), |cx| {
+            let expected = expected.map(|it| encode(cx, it)).transpose()?;
+            Ok(Change::Replace { expected, value: encode(cx, value)?, millis, is_relative })
         })
     }
 
@@ -273,4 +289,14 @@ fn encode_any(cx: &Cx<'_>, value: &Value) -> Result<RawValue, WriteError> {
         Ok(raw) if raw.len() <= limit => Ok(raw),
         other => Err(WriteError::Value { size: other.map_or(0, |raw| raw.len()), limit }),
     }
+}
+
+/// The expiry of a write in milliseconds, and whether they count from its execution.
+fn expiry(key: &[u8], options: WriteOptions) -> Result<(Option<u64>, bool), WriteError> {
+    Ok(match options.expiry {
+        None => (None, false),
+        Some(_) if Signed::is_key(key) => return Err(Refusal::Invalid.into()),
+        Some(When::After(ttl)) => (Some((Time::default() + ttl).as_millis()), true),
+        Some(When::At(time)) => (Some(time.as_millis()), false),
+    })
 }

@@ -12,20 +12,27 @@ use crate::space::Expiry;
 impl Change {
     /// Whether it fails on an absent key.
     pub(super) fn needs_value(&self) -> bool {
-        matches!(self, Self::Delete | Self::Swap { expected: Some(_), .. })
+        matches!(
+            self,
+            Self::Delete
+                | Self::Swap { expected: Some(_), .. }
+                | Self::Replace { expected: Some(_), .. }
+        )
     }
 
     /// Changes a value. Returns `false`, and leaves it, if the condition of the change does not hold.
     pub(crate) fn apply(&self, held: &mut Option<RawValue>, limits: &Limits) -> bool {
         let canonical =
             |value: &Option<RawValue>| value.as_ref().map(|it| RawValue::canonical(&it.element()));
+        let is_held = |expected: &Option<RawValue>| {
+            *expected == *held || canonical(expected) == canonical(held)
+        };
         let new = match self {
             Self::Set { value } | Self::SetExpiring { value, .. } => Some(Some(value.clone())),
             Self::Delete => held.is_some().then_some(None),
             Self::Merge { delta } => merge(held.as_ref(), delta, limits).map(Some),
-            Self::Swap { expected, value } => {
-                (expected == held || canonical(expected) == canonical(held)).then(|| value.clone())
-            }
+            Self::Swap { expected, value } => is_held(expected).then(|| value.clone()),
+            Self::Replace { expected, value, .. } => is_held(expected).then(|| Some(value.clone())),
         };
         new.map(|new| *held = new).is_some()
     }
@@ -33,9 +40,13 @@ impl Change {
     /// The expiry of a record to which it has been applied, and which `held` this one.
     pub(crate) fn expiry(&self, cx: &Cx<'_>, held: Option<Expiry>) -> Option<Expiry> {
         match *self {
-            Self::Set { .. } | Self::Delete | Self::Swap { value: None, .. } => None,
+            Self::Set { .. }
+            | Self::Delete
+            | Self::Swap { value: None, .. }
+            | Self::Replace { millis: None, .. } => None,
             Self::Merge { .. } | Self::Swap { .. } => held,
-            Self::SetExpiring { millis, is_relative, .. } => {
+            Self::SetExpiring { millis, is_relative, .. }
+            | Self::Replace { millis: Some(millis), is_relative, .. } => {
                 let start = if is_relative { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
                 Some(Expiry::at(Time::from_millis(start.saturating_add(millis))))
             }

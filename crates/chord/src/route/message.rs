@@ -142,6 +142,13 @@ pub(crate) enum Change {
         millis: u64,
         is_relative: bool,
     },
+    /// As `Swap`, but the value has the expiry of `SetExpiring`, or none.
+    Replace {
+        expected: Option<RawValue>,
+        value: RawValue,
+        millis: Option<u64>,
+        is_relative: bool,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -307,6 +314,7 @@ wire_enum!(Change {
     2 => Merge { delta },
     3 => Swap { expected, value },
     4 => SetExpiring { value, millis, is_relative },
+    5 => Replace { expected, value, millis, is_relative },
 });
 wire_enum!(Answer {
     0 => Found { neighbours },

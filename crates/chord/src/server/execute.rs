@@ -34,7 +34,9 @@ pub(super) fn write(
     change: &Change,
 ) -> Answer {
     // These are decoded, which takes many times their size.
-    if let Change::Merge { delta: operand } | Change::Swap { expected: Some(operand), .. } = change
+    if let Change::Merge { delta: operand }
+    | Change::Swap { expected: Some(operand), .. }
+    | Change::Replace { expected: Some(operand), .. } = change
         && operand.len() > cx.config.max_value
     {
         return Answer::Refused { reason: Refusal::TooLarge };
@@ -81,7 +83,8 @@ pub(super) fn write(
                 record.tie = record.tie.saturating_add(1);
             }
             let value = match (change, is_applied) {
-                (Change::Merge { .. }, true) | (Change::Swap { .. }, false) => record.value.clone(),
+                (Change::Merge { .. }, true)
+                | (Change::Swap { .. } | Change::Replace { .. }, false) => record.value.clone(),
                 _ => None,
             };
             let execution = Execution::new(id, record.version, is_applied, value.is_some());
