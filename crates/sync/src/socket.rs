@@ -1,5 +1,6 @@
 //! The async handle to a node of a replicated dictionary.
 
+mod conditional;
 mod error;
 mod leases;
 mod ready;

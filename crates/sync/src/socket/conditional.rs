@@ -1,0 +1,47 @@
+//! Writes that depend on the current value.
+
+use rs2p_wire::Value;
+
+use super::{SyncError, SyncSocket};
+use crate::options::WriteOptions;
+
+impl SyncSocket {
+    /// As [`set_with`](Self::set_with), if `condition` accepts the key's value on this node, which is `None` for an
+    /// absent key. Returns whether the key was set. `condition` runs while the node is locked, and can run again.
+    ///
+    /// No other write of this node comes between the check and the write. Writes of other nodes can be under
+    /// way: two nodes can then both succeed, and the replicas converge to one of the values.
+    ///
+    /// ```
+    /// # use rs2p_sync::{SyncSocket, WriteOptions};
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = SyncSocket::builder().start().await?;
+    /// node.set("version", 1).await?;
+    /// let is_first = |value: Option<&rs2p_wire::Value>| value == Some(&1.into());
+    /// assert!(node.set_if("version", 2, WriteOptions::new(), is_first).await?);
+    /// assert!(!node.set_if("version", 3, WriteOptions::new(), is_first).await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn set_if(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        options: WriteOptions,
+        mut condition: impl FnMut(Option<&Value>) -> bool,
+    ) -> Result<bool, SyncError> {
+        let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
+        self.write(|sync, cx| {
+            let holds = condition(sync.get(key).as_ref());
+            if holds {
+                sync.writer().write_value(cx, key, &value, &options)?;
+            }
+            Ok(holds)
+        })
+        .await
+    }
+}
