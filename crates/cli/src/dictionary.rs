@@ -1,5 +1,7 @@
 //! The commands on keys and values, the same for each layer that holds a dictionary.
 
+mod condition;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,6 +12,8 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::session::{Call, CommandError, CommandSpec, Completes, ErrorKind, Output, Style};
 use crate::{json, key, words};
+
+pub(crate) use condition::{Condition, etag};
 
 /// What a command gives.
 pub(crate) type Answer = Result<Output, CommandError>;
@@ -22,12 +26,28 @@ type Done<T> = Result<T, CommandError>;
 /// The number of nodes that have acknowledged a write, if the layer waits for them.
 pub(crate) type Replicas = Option<usize>;
 
+/// The outcome of a conditional write.
+pub(crate) enum Conditional {
+    Written(Replicas),
+    /// The condition does not hold for this value, or absent key.
+    Rejected(Option<Value>),
+}
+
 /// A dictionary of some layer.
 #[async_trait]
 pub(crate) trait Dictionary: Sync {
     async fn get(&self, key: &[u8]) -> Done<Option<Value>>;
 
     async fn set(&self, key: &[u8], value: Value) -> Done<Replicas>;
+
+    /// Sets a key, or deletes it with nil, if a condition holds. `options` are those of `set`.
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: Condition<'_>,
+        value: Value,
+        options: &[String],
+    ) -> Done<Conditional>;
 
     /// Sets many keys. An error says which of them are set.
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Done<Replicas>;
@@ -47,6 +67,14 @@ pub(crate) trait Dictionary: Sync {
 
     /// The keys that begin with a prefix, in order.
     async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>>;
+
+    /// Up to `limit` keys that begin with a prefix and follow a key, in an order of the layer's choice.
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Done<Vec<Bytes>>;
 
     /// The number of keys.
     async fn count(&self) -> Done<usize>;
@@ -82,7 +110,20 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         "merge an object into the object that is the value",
         (2, Some(2)),
     ),
+    on_key(
+        SET_IF,
+        "set_if KEY ETAGS VALUE [OPTION ...]",
+        "a conditional write, for programs",
+        (3, Some(6)),
+    ),
+    on_key(LS_PAGE, "ls_page PREFIX COUNT [AFTER]", "a page of keys, for programs", (2, Some(3))),
 ];
+
+pub(crate) const SET_IF: &str = "set_if";
+pub(crate) const LS_PAGE: &str = "ls_page";
+
+/// Keys of a page.
+const MAX_PAGE: usize = 10_000;
 
 /// A command without arguments.
 pub(crate) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
@@ -103,7 +144,10 @@ pub(crate) const fn on_key(
 pub(crate) async fn run(dictionary: &dyn Dictionary, call: Call<'_>) -> Option<Answer> {
     Some(match call.name {
         "popitem" => popitem(dictionary).await,
-        "ls" | "keys" | "len" | "values" | "items" | "copy" => whole(dictionary, call).await,
+        "ls" | LS_PAGE | "keys" | "len" | "values" | "items" | "copy" => {
+            whole(dictionary, call).await
+        }
+        SET_IF => set_if(dictionary, call.words).await,
         "update" => update(dictionary, call.words).await,
         "get" | "set" | "del" | "pop" | "delta" => one_key(dictionary, call).await,
         _ => return None,
@@ -136,6 +180,24 @@ async fn one_key(dictionary: &dyn Dictionary, call: Call<'_>) -> Answer {
     })
 }
 
+async fn set_if(dictionary: &dyn Dictionary, words: &[String]) -> Answer {
+    let (key, value) = (parse_key(&words[0])?, words::value(&words[2])?);
+    let tag_of = |value: &Value| etag(&json::from_value(value));
+    let tag = (!value.is_nil()).then(|| tag_of(&value));
+    let done = if value.is_nil() { "deleted" } else { "set" };
+    Ok(match dictionary.set_if(&key, Condition(&words[1]), value, &words[3..]).await? {
+        Conditional::Written(replicas) => {
+            written(on(SET_IF, &key).field("etag", tag), done, replicas)
+        }
+        Conditional::Rejected(held) => {
+            let state = if held.is_some() { "has another value" } else { "has no value" };
+            let text = format!("the condition does not hold: {} {state}", key::to_word(&key));
+            Output::error(&text, ErrorKind::Conflict, SET_IF)
+                .field("etag", held.as_ref().map(tag_of))
+        }
+    })
+}
+
 /// The reply to a read.
 pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
     match value {
@@ -163,6 +225,19 @@ async fn list(dictionary: &dyn Dictionary, prefix: &str) -> Answer {
     Ok(key_list("ls", &dictionary.keys_with(&parse_key(prefix)?).await?))
 }
 
+async fn page(dictionary: &dyn Dictionary, words: &[String]) -> Answer {
+    let usage = |text| CommandError::new(ErrorKind::Usage, text);
+    let limit = words[1].parse().ok().filter(|limit| (1..=MAX_PAGE).contains(limit));
+    let limit: usize = limit.ok_or_else(|| usage(format!("a page has 1 to {MAX_PAGE} keys")))?;
+    let after = words.get(2).map(|word| parse_key(word)).transpose()?;
+    // One more shows whether another page follows.
+    let mut keys =
+        dictionary.keys_from(&parse_key(&words[0])?, after.as_deref(), limit + 1).await?;
+    let next = (keys.len() > limit).then(|| key::to_hex(&keys[limit - 1]));
+    keys.truncate(limit);
+    Ok(key_list(LS_PAGE, &keys).field("next", next))
+}
+
 async fn count(dictionary: &dyn Dictionary) -> Answer {
     let count = dictionary.count().await?;
     Ok(Output::reply("len").field("len", count).line([plain_line(count.to_string())]))
@@ -173,6 +248,7 @@ async fn whole(dictionary: &dyn Dictionary, call: Call<'_>) -> Answer {
     let before = gap(dictionary, call).await?;
     let output = match call.name {
         "ls" => list(dictionary, call.words.first().map_or("", String::as_str)).await?,
+        LS_PAGE => page(dictionary, call.words).await?,
         "keys" => key_list("keys", &dictionary.keys().await?),
         "len" => count(dictionary).await?,
         name => items(dictionary, name).await?,

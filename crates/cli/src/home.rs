@@ -96,6 +96,11 @@ impl Home {
         })
     }
 
+    /// The node's own folder, if it keeps its data in one.
+    pub(crate) fn folder(&self) -> Option<&Path> {
+        self.folder.as_deref()
+    }
+
     /// Records that the node has started, so that it gets this folder again.
     pub(crate) fn record(&self, start: &Start<'_>) {
         if let Some(Err(error)) = self.folder.as_deref().map(|folder| start.record(folder)) {

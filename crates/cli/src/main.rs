@@ -6,6 +6,7 @@
 //! how other processes command it. [`inspect`] runs no node.
 
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
+#![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]
 
 mod args;
 mod chord;
@@ -15,6 +16,8 @@ mod dictionary;
 mod doctor;
 mod failure;
 mod home;
+#[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
+mod http;
 mod inspect;
 mod json;
 mod kad;

@@ -12,8 +12,8 @@ use super::ChordNode;
 use super::place::{NO_RING, standing};
 use crate::classify::Classify as _;
 use crate::dictionary::{
-    Answer, Dictionary, Item, Replicas, count_of_keys, duration, on, on_key, parse_key, read,
-    written,
+    Answer, Condition, Conditional, Dictionary, Item, Replicas, count_of_keys, duration, on,
+    on_key, parse_key, read, written,
 };
 use crate::session::{CommandError, CommandSpec, Completes, ErrorKind, Output, Style};
 use crate::settings::expiry;
@@ -66,15 +66,7 @@ impl ChordNode {
     /// `set` with an option.
     pub(super) async fn set_expiring(&self, words: &[String]) -> Answer {
         let (key, value) = (parse_key(&words[0])?, words::value(&words[1])?);
-        let usage = |text| CommandError::new(ErrorKind::Usage, text);
-        let Some(ttl) = words[2].strip_prefix("--expire=") else {
-            return Err(usage(format!(
-                "`{}` is not an option of `set` in a chord network, whose keys have no leases; a \
-                 VALUE of several words has to be quoted. usage: {}",
-                words[2], SET.usage
-            )));
-        };
-        let ttl = expiry(ttl).map_err(|reason| usage(format!("--expire: {reason}")))?;
+        let ttl = parse_expiry(&words[2])?;
         let options = WriteOptions::new().expire_after(ttl);
         let ack = self.socket.set_with(&key, value, options).await.map_err(refused)?;
         Ok(written(on("set", &key), &format!("set for {}", duration(ttl)), Some(ack.replicas)))
@@ -164,6 +156,37 @@ impl Dictionary for ChordNode {
         self.socket.set(key, value).await.map(|ack| Some(ack.replicas)).map_err(refused)
     }
 
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: Condition<'_>,
+        value: Value,
+        words: &[String],
+    ) -> Result<Conditional, CommandError> {
+        let mut options = WriteOptions::new();
+        for word in words {
+            options = options.expire_after(parse_expiry(word)?);
+        }
+        // The condition can hold for the value of a concurrent write, too.
+        for _ in 0..ATTEMPTS {
+            let held = self.get(key).await?;
+            if !condition.holds(held.as_ref()) {
+                return Ok(Conditional::Rejected(held));
+            }
+            let written = match (held, &value) {
+                (None, Value::Nil) => Err(WriteError::Absent.into()),
+                (held, Value::Nil) => self.socket.compare_and_set(key, held, None).await,
+                (held, value) => {
+                    self.socket.compare_and_set_with(key, held, value.clone(), options).await
+                }
+            };
+            if let Some(ack) = written.map_err(refused)? {
+                return Ok(Conditional::Written(Some(ack.replicas)));
+            }
+        }
+        Err(refused(WriteError::Conflict.into()))
+    }
+
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, CommandError> {
         self.socket.update(items).await.map_err(|error| {
             let mut error = refused(error);
@@ -209,6 +232,15 @@ impl Dictionary for ChordNode {
         Ok(all)
     }
 
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, CommandError> {
+        self.socket.keys_from(prefix, after, limit).await.map_err(refused)
+    }
+
     async fn count(&self) -> Result<usize, CommandError> {
         self.socket.len().await.map_err(refused)
     }
@@ -233,6 +265,19 @@ pub(super) fn refused(error: ChordError) -> CommandError {
     CommandError::new(error.kind(), text)
 }
 
+/// The only option of a write.
+fn parse_expiry(word: &str) -> Result<Duration, CommandError> {
+    let usage = |text| CommandError::new(ErrorKind::Usage, text);
+    let Some(ttl) = word.strip_prefix("--expire=") else {
+        return Err(usage(format!(
+            "`{word}` is not an option of `set` in a chord network, whose keys have no leases; a \
+             VALUE of several words has to be quoted. usage: {}",
+            SET.usage
+        )));
+    };
+    expiry(ttl).map_err(|reason| usage(format!("--expire: {reason}")))
+}
+
 fn expected(what: &str, word: &str) -> CommandError {
     CommandError::new(ErrorKind::Usage, format!("`{word}` is not {what}"))
 }
@@ -240,6 +285,9 @@ fn expected(what: &str, word: &str) -> CommandError {
 fn done(text: &str) -> (Style, String) {
     (Style::Faint, text.to_owned())
 }
+
+/// How often a conditional write starts over because its key has changed.
+const ATTEMPTS: usize = 16;
 
 /// How long `join` waits.
 const JOINING: Duration = Duration::from_secs(30);

@@ -7,6 +7,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, Error, FromArgMatches
 
 use super::value::value_word;
 use super::verbs::{Target, path_word};
+use crate::dictionary::{LS_PAGE, SET_IF};
 use crate::failure::Failure;
 use crate::session::{CANCEL, CommandSpec, WAIT};
 use crate::transfer::{EXPORT_PAGE, IMPORT_LINES};
@@ -176,6 +177,8 @@ const PROMPT_ONLY: &[(&str, &str)] = &[
     (CANCEL, "it applies to the commands of one connection"),
     (EXPORT_PAGE, "a step of `rs2p export`"),
     (IMPORT_LINES, "a step of `rs2p import`"),
+    (LS_PAGE, "`rs2p ls` lists all pages"),
+    (SET_IF, "only the HTTP interface shows entity tags"),
 ];
 
 #[cfg(test)]

@@ -30,6 +30,11 @@ impl Presence {
         Ok(Some(Self { name: name.to_owned(), directories: held }))
     }
 
+    /// A path beside the node's socket, which no other running node uses.
+    pub(crate) fn file(&self, extension: &str) -> Option<PathBuf> {
+        Some(self.directories.first()?.0.join(format!("{}.{extension}", self.name)))
+    }
+
     /// Replaces lock files that were removed. Returns the socket paths that belong to this node,
     /// beginning with the preferred one.
     pub(crate) fn renew(&mut self) -> Vec<PathBuf> {

@@ -478,7 +478,7 @@ async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
     }
 }
 
-async fn answer(
+pub(super) async fn answer(
     host: &Host,
     name: &str,
     words: &[String],
@@ -494,7 +494,9 @@ async fn answer(
     if !spec.takes(words.len()) {
         return Err(CommandError::new(ErrorKind::Usage, format!("usage: {}", spec.usage)));
     }
-    host.layer.run(Call { name: spec.name, words, progress, is_cut_off: host.is_cut_off() }).await
+    let call = Call { name: spec.name, words, progress, is_cut_off: host.is_cut_off() };
+    let output = host.layer.run(call).await?;
+    Ok(if name == "status" { host.with_http(output) } else { output })
 }
 
 /// After so long a person is told what a command waits for.

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::layer::Layer;
 use super::output::{Output, Style};
 use super::printer::Printer;
+use super::request::HttpAccess;
 use crate::failure::Failure;
 
 /// A running node.
@@ -19,6 +20,7 @@ pub(crate) struct Host {
     pub(crate) layer: Box<dyn Layer>,
     /// The name by which other processes find it.
     pub(crate) name: String,
+    pub(super) http: Option<HttpAccess>,
     events: broadcast::Sender<Arc<Output>>,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
@@ -43,10 +45,11 @@ pub(super) enum Entry {
 }
 
 impl Host {
-    pub(super) fn new(layer: Box<dyn Layer>, name: String) -> Self {
+    pub(super) fn new(layer: Box<dyn Layer>, name: String, http: Option<HttpAccess>) -> Self {
         Self {
             layer,
             name,
+            http,
             events: broadcast::Sender::new(EVENTS),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
@@ -78,7 +81,7 @@ impl Host {
 
     /// Waits until the node can answer for its network, within limits. Gives what to say if it
     /// cannot.
-    pub(super) async fn ready_for_commands(&self) -> Option<String> {
+    pub(crate) async fn ready_for_commands(&self) -> Option<String> {
         if self.entry() != Entry::Done && self.layer.has_recovered() {
             return None;
         }

@@ -21,6 +21,7 @@ mod logs;
 mod output;
 mod printer;
 mod progress;
+mod request;
 mod signals;
 mod watch;
 
@@ -34,10 +35,10 @@ use rs2p_base::{Endpoint, NetworkKey};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use crate::control;
 use crate::failure::Failure;
 use crate::home::{Home, Keep, Request, Start};
 use crate::settings::NodeOptions;
+use crate::{control, http};
 use client::{Client, End, Kind};
 use host::Entry;
 
@@ -54,11 +55,14 @@ pub(crate) use layer::{
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
+pub(crate) use request::HttpAccess;
 #[cfg(windows)]
 pub(crate) use signals::Signal;
 pub(crate) use signals::Signals;
 #[cfg(unix)]
 pub(crate) use signals::ignored_signals;
+#[cfg(feature = "http")]
+pub(crate) use watch::Subscription;
 pub(crate) use watch::{CURRENT, deleted};
 
 /// What a session needs to know beside its node.
@@ -133,14 +137,20 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
         let request = settings.request();
         let mut home = Home::open(&request)?;
+        let listener = http::Listener::bind(&options.http, &home).await?;
         let layer = start(home.store.clone()).await?;
         home.record(&request.start);
         let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
-        let host = Arc::new(Host::new(layer, home.name.clone()));
+        let access = listener.as_ref().map(http::Listener::access);
+        let host = Arc::new(Host::new(layer, home.name.clone(), access));
+        let http = listener.map(|listener| listener.serve(host.clone()));
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| control::serve(presence, host.clone()));
-        let session = Session { host, printer, settings };
+        let session = Session { host, printer, settings, http: http.as_ref() };
         let result = session.run(signals, editor).await;
+        if let Some(http) = http {
+            http.stop().await;
+        }
         // The name last: `rs2p stop` waits for it, and a restart needs the folder.
         drop(home);
         drop(control);
@@ -184,11 +194,12 @@ struct Session<'a> {
     host: Arc<Host>,
     printer: Printer,
     settings: &'a Settings<'a>,
+    http: Option<&'a http::Server>,
 }
 
 impl Session<'_> {
     async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Failure> {
-        let ready = self.host.layer.ready().field("name", &*self.host.name);
+        let ready = self.host.with_http(self.host.layer.ready().field("name", &*self.host.name));
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {
             let (host, printer) = (self.host.clone(), self.printer.clone());
@@ -259,6 +270,9 @@ impl Session<'_> {
         limit: Option<Duration>,
     ) -> Result<(), Failure> {
         let orderly = async {
+            if let Some(http) = self.http {
+                http.drain().await;
+            }
             let closed = self.host.close().await;
             if let Some(reason) = closed.as_ref().err().and_then(Failure::text) {
                 // The node's own exit status reports it, too.

@@ -6,33 +6,44 @@ use super::printer::Printer;
 /// Where a command reports its progress. Clones are handles to the same.
 #[derive(Clone)]
 pub(crate) struct Progress {
-    printer: Printer,
+    printer: Option<Printer>,
     /// Which command's bar it is.
     number: u64,
 }
 
 impl Progress {
     pub(crate) fn new(printer: Printer, number: u64) -> Self {
-        Self { printer, number }
+        Self { printer: Some(printer), number }
+    }
+
+    /// For a caller that only waits for the answer.
+    pub(super) fn unreported() -> Self {
+        Self { printer: None, number: 0 }
     }
 
     /// Sends an event to programs, unless it would have to wait.
     pub(crate) fn report(&self, output: &Output) {
-        self.printer.try_print(output);
+        if let Some(printer) = &self.printer {
+            printer.try_print(output);
+        }
     }
 
     /// Prints an event for people and programs.
     pub(crate) async fn print(&self, output: Output) {
-        self.printer.print(output).await;
+        if let Some(printer) = &self.printer {
+            printer.print(output).await;
+        }
     }
 
     /// Columns of a bar, where bars are shown.
     pub(crate) fn columns(&self) -> Option<u16> {
-        self.printer.columns()
+        self.printer.as_ref()?.columns()
     }
 
     /// Draws the bar of this command anew.
     pub(crate) fn draw(&self, bar: String) {
-        self.printer.draw(self.number, bar);
+        if let Some(printer) = &self.printer {
+            printer.draw(self.number, bar);
+        }
     }
 }

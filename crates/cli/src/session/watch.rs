@@ -1,8 +1,10 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream};
 use rs2p_mesh::{Author, Change, WatchEvent};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -18,14 +20,14 @@ use crate::{json, key};
 pub(crate) const CURRENT: &str = "--current";
 
 /// What a process has asked for.
-pub(super) enum Subscription {
+pub(crate) enum Subscription {
     Events(tokio::sync::broadcast::Receiver<Arc<Output>>, Interest),
     Keys { prefix: Vec<u8>, changes: Changes, lists: bool },
 }
 
 impl Subscription {
     /// Begins to collect what the arguments of `watch` ask for.
-    pub(super) async fn open(host: &Host, words: &[String]) -> Result<Self, CommandError> {
+    pub(crate) async fn open(host: &Host, words: &[String]) -> Result<Self, CommandError> {
         let (prefix, lists) = match words {
             [] => return Ok(Self::Events(host.events(), host.layer.subscribe())),
             [prefix] => (prefix, false),
@@ -42,31 +44,36 @@ impl Subscription {
 
     /// Prints it, at the pace of the reader, until the reader or the node ends.
     pub(super) async fn forward(self, host: Arc<Host>, printer: Printer) {
+        let mut outputs = self.into_stream(host);
+        while let Some(output) = outputs.next().await
+            && printer.print_paced(&output).await
+        {}
+    }
+
+    /// Its events, until the node ends. Each gap is an event `missed`.
+    pub(crate) fn into_stream(self, host: Arc<Host>) -> BoxStream<'static, Output> {
         match self {
-            Self::Events(mut events, _interest) => loop {
-                let output = match events.recv().await {
-                    Ok(output) => (*output).clone(),
-                    Err(RecvError::Lagged(count)) => Output::missed(count),
-                    Err(RecvError::Closed) => return,
-                };
-                if !printer.print_paced(&output).await {
-                    return;
-                }
-            },
-            Self::Keys { prefix, mut changes, mut lists } => {
-                while let Some(event) = changes.next().await {
+            Self::Events(events, interest) => {
+                Box::pin(stream::unfold((events, interest), |(mut events, interest)| async move {
+                    let output = match events.recv().await {
+                        Ok(output) => (*output).clone(),
+                        Err(RecvError::Lagged(count)) => Output::missed(count),
+                        Err(RecvError::Closed) => return None,
+                    };
+                    Some((output, (events, interest)))
+                }))
+            }
+            Self::Keys { prefix, changes, mut lists } => {
+                Box::pin(changes.filter_map(move |event| {
                     // A node that has not reached its network yet is only caught up with itself.
                     let is_caught_up = matches!(event, WatchEvent::CaughtUp { .. });
                     if is_caught_up && host.is_cut_off() {
-                        continue;
+                        return ready(None);
                     }
-                    if let Some(output) = render(event, &prefix, lists)
-                        && !printer.print_paced(&output).await
-                    {
-                        return;
-                    }
+                    let output = render(event, &prefix, lists);
                     lists &= !is_caught_up;
-                }
+                    ready(output)
+                }))
             }
         }
     }

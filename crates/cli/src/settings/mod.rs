@@ -7,6 +7,7 @@
 
 mod capacity;
 mod file;
+mod http;
 mod options;
 mod outdated;
 mod protection;
@@ -24,6 +25,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches as _, Id};
 
 use crate::args::{self, Cli};
 
+pub(crate) use http::HttpOptions;
 pub(crate) use options::{
     ChordOptions, KadOptions, MeshOptions, NodeOptions, SeedOptions, SyncOptions, TransportName,
     default_listen,

@@ -13,6 +13,7 @@ use rs2p_sync::SyncConfig;
 use tracing_subscriber::filter::LevelFilter;
 
 use super::capacity::ChordCapacity;
+use super::http::HttpOptions;
 use super::values::{
     Lease, byte_size, dial_address, listen_address, no_bootstrap, node_id, node_name, partition,
     timeout,
@@ -60,6 +61,9 @@ pub(crate) struct NodeOptions {
     /// Read options from this TOML file; flags and environment variables take precedence
     #[arg(long, env = "RS2P_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(crate) http: HttpOptions,
 }
 
 /// Where nodes listen that are not told anything else.

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use rs2p_base::Time;
-use rs2p_sync::{Gap, SyncError, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::{Gap, SyncError, WriteError, WriteOptions};
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 
@@ -15,8 +15,8 @@ use super::render::{seconds, time};
 use super::replicas;
 use crate::classify::Classify;
 use crate::dictionary::{
-    self, Answer, Dictionary, Item, Replicas, duration, no_such_key, on_key, parse_key, remark,
-    value_text,
+    self, Answer, Condition, Conditional, Dictionary, Item, Replicas, duration, no_such_key,
+    on_key, parse_key, remark, value_text,
 };
 use crate::session::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, row};
 use crate::settings::{Lease, expiry};
@@ -45,10 +45,24 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
 ];
 
 /// Options of a write.
+#[derive(Clone, Copy)]
 struct Flags {
     lease: Option<Lease>,
     expiry: Option<Duration>,
     force: bool,
+}
+
+impl Flags {
+    fn options(self) -> WriteOptions {
+        let mut options = WriteOptions::new();
+        if let Some(Lease(lease)) = self.lease {
+            options = options.lease(lease);
+        }
+        if let Some(expiry) = self.expiry {
+            options = options.expire_after(expiry);
+        }
+        if self.force { options.force() } else { options }
+    }
 }
 
 impl SyncNode {
@@ -60,14 +74,7 @@ impl SyncNode {
                 "set" => (words::value(&call.words[1])?, &call.words[2..]),
                 _ => (Value::Nil, &call.words[1..]),
             };
-            let Flags { lease, expiry, force } = self.parse_flags(call.name, rest)?;
-            let mut options = WriteOptions::new();
-            if let Some(Lease(lease)) = lease {
-                options = options.lease(lease);
-            }
-            if let Some(expiry) = expiry {
-                options = options.expire_after(expiry);
-            }
+            let flags @ Flags { lease, expiry, .. } = self.parse_flags(call.name, rest)?;
             let mut done = match value.is_nil() {
                 true => "deleted".to_owned(),
                 false => self.leased("set", lease),
@@ -75,8 +82,7 @@ impl SyncNode {
             if let Some(expiry) = expiry {
                 done += &format!(", and deleted after {}", duration(expiry));
             }
-            let socket = if force { self.socket.force() } else { SyncSocket::clone(&self.socket) };
-            let saved = socket.set_later(&key, value, options).await;
+            let saved = self.socket.set_later(&key, value, flags.options()).await;
             let saved = saved.map_err(|error| self.refused_without_force(error))?;
             let output = dictionary::on(call.name, &key).line([remark(done)]);
             let wait = async move { saved.wait().await.map_err(Classify::classified) }.boxed();
@@ -292,6 +298,24 @@ impl Dictionary for SyncNode {
         self.socket.set(key, value).await.map(|()| None).map_err(|error| self.refused(error))
     }
 
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: Condition<'_>,
+        value: Value,
+        options: &[String],
+    ) -> Result<Conditional, CommandError> {
+        let (options, mut rejected) = (self.parse_flags("set", options)?.options(), None);
+        let check = |held: Option<&Value>| {
+            let holds = condition.holds(held);
+            rejected = held.filter(|_| !holds).cloned();
+            holds
+        };
+        let written = self.socket.set_if(key, value, options, check).await;
+        let is_written = written.map_err(|error| self.refused_without_force(error))?;
+        Ok(if is_written { Conditional::Written(None) } else { Conditional::Rejected(rejected) })
+    }
+
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, CommandError> {
         self.socket.update(items).await.map(|()| None).map_err(|error| self.refused(error))
     }
@@ -324,6 +348,15 @@ impl Dictionary for SyncNode {
 
     async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, CommandError> {
         Ok(self.socket.keys_from(prefix, None, usize::MAX)?)
+    }
+
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, CommandError> {
+        Ok(self.socket.keys_from(prefix, after, limit)?)
     }
 
     async fn count(&self) -> Result<usize, CommandError> {

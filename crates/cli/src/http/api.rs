@@ -1,0 +1,119 @@
+//! What the handlers share: the node, and the way to run its commands.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::http::HeaderValue;
+use axum::response::{IntoResponse as _, Response};
+use tokio::sync::{RwLock, RwLockReadGuard, watch};
+
+use super::body::Bodies;
+use super::reply::Problem;
+use crate::dictionary::SET_IF;
+use crate::session::{CommandError, ErrorKind, Host, Output};
+
+/// The state of the router. Clones are handles to the same node.
+#[derive(Clone)]
+pub(super) struct Api {
+    pub(super) host: Arc<Host>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    bodies: Bodies,
+    phase: watch::Sender<Phase>,
+    /// Each running request of `/v1` shares it.
+    requests: RwLock<()>,
+    has_dictionary: bool,
+    /// Whether the node has caught up with its network since it started.
+    has_caught_up: AtomicBool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Serving,
+    /// The node stops. Probes and metrics continue while it hands over its data.
+    Draining,
+    Stopped,
+}
+
+impl Api {
+    pub(super) fn new(host: Arc<Host>, timeout: Duration) -> Self {
+        let shared = Shared {
+            bodies: Bodies::new(timeout),
+            phase: watch::Sender::new(Phase::Serving),
+            requests: RwLock::default(),
+            has_dictionary: host.layer.commands().iter().any(|spec| spec.name == SET_IF),
+            has_caught_up: AtomicBool::new(false),
+        };
+        Self { host, shared: Arc::new(shared) }
+    }
+
+    /// Runs a command of the control socket. The reply can still [fail](Output::kind).
+    pub(super) async fn run(&self, name: &str, words: &[String]) -> Result<Output, Problem> {
+        Ok(self.host.run(name, words).await?)
+    }
+
+    /// Runs a handler that needs the node's dictionary. After the start it first waits for the
+    /// network, as the commands of the control socket do.
+    pub(super) async fn on_dictionary(
+        &self,
+        handler: impl Future<Output = Result<Response, Problem>>,
+    ) -> Response {
+        if !self.shared.has_dictionary {
+            let layer = self.host.layer.name();
+            let text = format!("a {layer} node has no dictionary: use `rs2p sync` or `rs2p chord`");
+            return Problem::from(CommandError::new(ErrorKind::Unsupported, text)).into_response();
+        }
+        let mut warning = None;
+        if !self.shared.has_caught_up.load(Ordering::Relaxed) {
+            warning = self.host.ready_for_commands().await;
+            self.shared.has_caught_up.fetch_or(warning.is_none(), Ordering::Relaxed);
+        }
+        let mut response = handler.await.into_response();
+        let warning = warning.map(|text| text.replace(char::is_control, " "));
+        if let Some(Ok(warning)) = warning.map(HeaderValue::try_from) {
+            response.headers_mut().insert("rs2p-warning", warning);
+        }
+        response
+    }
+
+    pub(super) fn bodies(&self) -> &Bodies {
+        &self.shared.bodies
+    }
+
+    /// Admits a request of `/v1`, which delays the node's end as long as the result exists.
+    pub(super) fn begin_request(&self) -> Result<RwLockReadGuard<'_, ()>, Problem> {
+        let running = self.shared.requests.try_read().ok();
+        running.filter(|_| *self.shared.phase.borrow() == Phase::Serving).ok_or_else(|| {
+            CommandError::new(ErrorKind::Unreachable, "the node stops: use another one").into()
+        })
+    }
+
+    /// Admits no more requests of `/v1`, and waits for those that run.
+    pub(super) async fn drain(&self) {
+        self.shared.phase.send_replace(Phase::Draining);
+        drop(self.shared.requests.write().await);
+    }
+
+    pub(super) fn stop(&self) {
+        self.shared.phase.send_replace(Phase::Stopped);
+    }
+
+    /// Completes when the node begins to stop.
+    pub(super) fn draining(&self) -> impl Future<Output = ()> + use<> {
+        self.reached(Phase::Draining)
+    }
+
+    /// Completes when the node has stopped, and the server ends.
+    pub(super) fn stopped(&self) -> impl Future<Output = ()> + use<> {
+        self.reached(Phase::Stopped)
+    }
+
+    fn reached(&self, phase: Phase) -> impl Future<Output = ()> + use<> {
+        let mut current = self.shared.phase.subscribe();
+        // An error means that the server is gone.
+        async move { drop(current.wait_for(|current| *current >= phase).await) }
+    }
+}

@@ -1,0 +1,192 @@
+//! One connection: TLS, the limits on heads and time, and the way of each request to the router.
+
+mod stall;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::Request;
+use axum::http::header::{CONNECTION, HeaderValue};
+use axum::response::{IntoResponse as _, Response};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use metrics::{Counter, Histogram};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsAcceptor;
+
+use super::guard::{Access, Guard};
+use super::limit::Limit;
+use super::places::Place;
+use super::reply::{self, Problem};
+use super::{Api, routes};
+use stall::StallLimit;
+
+/// What all connections share.
+pub(super) struct Service {
+    api: Api,
+    router: TowerToHyperService<Router>,
+    guard: Guard,
+    tls: Option<TlsAcceptor>,
+    timeout: Duration,
+    /// By the first digit of the status, from 1.
+    responses: [Counter; 5],
+    durations: Histogram,
+}
+
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+impl Service {
+    pub(super) fn new(api: Api, guard: Guard, tls: Option<TlsAcceptor>, timeout: Duration) -> Self {
+        metrics::describe_counter!(RESPONSES, "HTTP responses, by the class of their status.");
+        metrics::describe_histogram!(DURATIONS, "Time from an HTTP request to its response.");
+        let counter = |class: &'static str| metrics::counter!(RESPONSES, "class" => class);
+        Self {
+            router: TowerToHyperService::new(routes::router(api.clone())),
+            api,
+            guard,
+            tls,
+            timeout,
+            responses: ["1xx", "2xx", "3xx", "4xx", "5xx"].map(counter),
+            durations: metrics::histogram!(DURATIONS),
+        }
+    }
+
+    pub(super) async fn serve(self: Arc<Self>, stream: TcpStream, place: Place) {
+        let place = Arc::new(place);
+        let served = async {
+            let opened = tokio::select! {
+                opened = timeout(self.timeout, self.open(stream)) => opened,
+                () = self.api.stopped() => return,
+            };
+            match opened {
+                Ok(Some(transport)) => self.exchange(transport, &place).await,
+                Ok(None) => {}
+                Err(_) => Limit::SLOW_REQUEST.count(),
+            }
+        };
+        tokio::select! {
+            () = served => {}
+            () = place.evicted() => {}
+        }
+    }
+
+    /// Completes the TLS handshake, if the node has a certificate.
+    async fn open(&self, stream: TcpStream) -> Option<Box<dyn Transport>> {
+        stream.set_nodelay(true).ok()?;
+        let Some(tls) = &self.tls else {
+            return Some(Box::new(StallLimit::new(stream, self.timeout)));
+        };
+        let mut first = [0];
+        if stream.peek(&mut first).await.ok()? == 0 {
+            return None;
+        }
+        if first != [TLS_HANDSHAKE] {
+            let problem = Limit::TLS.refuse("this port serves HTTPS: use https:// in the URL");
+            self.close(Box::new(stream), Some(problem)).await;
+            return None;
+        }
+        let accepted = tls.accept(StallLimit::new(stream, self.timeout)).await;
+        let stream = accepted.inspect_err(|error| {
+            tracing::debug!(%error, "a TLS handshake failed");
+            Limit::TLS.count();
+        });
+        Some(Box::new(stream.ok()?))
+    }
+
+    /// Answers requests until the client or the server ends the connection.
+    async fn exchange(self: &Arc<Self>, transport: Box<dyn Transport>, place: &Arc<Place>) {
+        let shared = (self.clone(), place.clone());
+        let respond = service_fn(move |request: Request<Incoming>| {
+            let (service, place) = shared.clone();
+            async move { Ok::<_, Infallible>(service.respond(request, &place).await) }
+        });
+        let mut connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(self.timeout)
+            .max_header_size(MAX_HEAD)
+            .serve_connection(TokioIo::new(transport), respond)
+            .with_upgrades();
+        let result = tokio::select! {
+            result = &mut connection => result,
+            () = self.api.stopped() => {
+                std::pin::Pin::new(&mut connection).graceful_shutdown();
+                (&mut connection).await
+            }
+        };
+        let Some(parts) = connection.into_parts() else { return };
+        let problem = match result {
+            // An idle connection has done nothing wrong.
+            Err(error) if error.is_timeout() && !parts.read_buf.is_empty() => {
+                let timeout = humantime::format_duration(self.timeout);
+                let text = format!("the request's headers took over {timeout}: see --http-timeout");
+                Some(Limit::SLOW_REQUEST.refuse(text))
+            }
+            Err(error) if error.is_parse_too_large() => {
+                // hyper has sent the status.
+                Limit::HEAD.count();
+                None
+            }
+            _ => None,
+        };
+        place.deauthorize();
+        self.close(parts.io.into_inner(), problem).await;
+    }
+
+    async fn respond(&self, request: Request<Incoming>, place: &Place) -> Response {
+        let start = Instant::now();
+        let admitted = self.guard.check(&request).and_then(|access| match access {
+            Access::Public => Ok(None),
+            Access::Data => place.authorize().and_then(|()| self.api.begin_request().map(Some)),
+        });
+        let mut response = match admitted {
+            Ok(_running) => self.router.call(request).await.into_response(),
+            Err(problem) => {
+                ([(CONNECTION, HeaderValue::from_static("close"))], problem).into_response()
+            }
+        };
+        reply::protect(response.headers_mut());
+        let class = usize::from(response.status().as_u16() / 100);
+        if let Some(counter) = self.responses.get(class - 1) {
+            counter.increment(1);
+        }
+        self.durations.record(start.elapsed());
+        response
+    }
+
+    /// Discards what the client still sends, for a moment. Closing a socket with unread bytes resets
+    /// the connection, and the client would lose the error that it was sent.
+    async fn close(&self, mut transport: Box<dyn Transport>, problem: Option<Problem>) {
+        let linger = async {
+            if let Some(problem) = problem {
+                transport.write_all(&problem.to_bytes()).await?;
+            }
+            transport.shutdown().await?;
+            tokio::io::copy(&mut transport, &mut tokio::io::sink()).await
+        };
+        tokio::select! {
+            biased;
+            _ = timeout(LINGER, linger) => {}
+            () = self.api.stopped() => {}
+        }
+    }
+}
+
+/// Bytes of the request line and the headers.
+const MAX_HEAD: usize = 32 << 10;
+
+const LINGER: Duration = Duration::from_secs(2);
+
+/// The first byte that a TLS client sends.
+const TLS_HANDSHAKE: u8 = 22;
+
+const RESPONSES: &str = "rs2p_http_responses_total";
+const DURATIONS: &str = "rs2p_http_request_duration_seconds";

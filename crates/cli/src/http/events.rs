@@ -1,0 +1,67 @@
+//! The command `watch` as server-sent events.
+//!
+//! A stream begins with `watching`, and ends with `end` when the node stops. Every gap is an event
+//! `missed`, also the one between two connections of a client that reconnects.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use futures_util::{StreamExt as _, stream};
+
+use super::query::Query;
+use super::reply::Problem;
+use super::{Api, Routes};
+use crate::key;
+use crate::session::{CURRENT, Output, Subscription};
+
+pub(super) fn routes() -> Routes {
+    vec![("/v1/watch", get(changes)), ("/v1/events", get(events))]
+}
+
+async fn changes(
+    State(api): State<Api>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let query = Query::parse(&uri, &["prefix", "current"])?;
+    let mut words = vec![key::to_hex(query.bytes("prefix").unwrap_or_default())];
+    words.extend(query.switch("current")?.then(|| CURRENT.to_owned()));
+    subscribe(api, &words, &headers).await
+}
+
+async fn events(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+    Query::parse(&uri, &[])?;
+    subscribe(api, &[], &headers).await
+}
+
+async fn subscribe(api: Api, words: &[String], headers: &HeaderMap) -> Result<Response, Problem> {
+    let outputs = Subscription::open(&api.host, words).await?.into_stream(api.host.clone());
+    // A client that has seen an id sends it when it reconnects, which reveals the gap.
+    let mut first = vec![event(&Output::event("watching")).id("0")];
+    if headers.contains_key("last-event-id") {
+        let reason = "the node does not keep the events between two connections";
+        first.push(event(&Output::event("missed").field("count", 0).field("reason", reason)));
+    }
+    let last = event(&Output::event("end").field("reason", "the node stops"));
+    let events = stream::iter(first)
+        .chain(outputs.take_until(api.draining()).map(|output| event(&output)))
+        .chain(stream::iter([last]));
+    let keep_alive = KeepAlive::new().interval(HEARTBEAT);
+    let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive);
+    // nginx would otherwise delay events until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], events).into_response())
+}
+
+/// Names are this program's own, and JSON has no line breaks, so no value can forge an event.
+fn event(output: &Output) -> Event {
+    let name = output.get("event").and_then(|name| name.as_str()).unwrap_or("message");
+    Event::default().event(name).data(output.to_json().trim_end())
+}
+
+/// The longest silence of a stream.
+const HEARTBEAT: Duration = Duration::from_secs(5);

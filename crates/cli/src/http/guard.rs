@@ -1,0 +1,119 @@
+//! Decides which requests reach the router: by host, origin, encryption and token.
+
+use std::net::IpAddr;
+
+use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Request};
+
+use super::limit::Limit;
+use super::reply::Problem;
+use super::token::Token;
+
+pub(super) struct Guard {
+    pub(super) token: Token,
+    /// Accepted names besides `localhost`, in lower case. A leading `*` stands for any text.
+    pub(super) hosts: Vec<String>,
+    /// Whether only this machine can connect.
+    pub(super) is_loopback: bool,
+    /// Whether `/v1` is served: on loopback, with TLS, or by the operator's choice.
+    pub(super) serves_data: bool,
+}
+
+/// What an accepted request may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    Public,
+    /// It has the token.
+    Data,
+}
+
+impl Guard {
+    pub(super) fn check<B>(&self, request: &Request<B>) -> Result<Access, Problem> {
+        let (path, headers) = (request.uri().path(), request.headers());
+        let is_data = path == "/v1" || path.starts_with("/v1/");
+        // Browsers always send a host. Load balancers that probe with HTTP/1.0 do not.
+        let host = headers.get(HOST).map(|host| host.to_str().unwrap_or("?"));
+        // Prometheus and load balancers reach a public listener under names of their own.
+        if let Some(host) = host.filter(|_| is_data || self.is_loopback)
+            && !is_accepted(host, &self.hosts)
+        {
+            let text = format!("this node does not serve the host `{host:.256}`: see --http-host");
+            return Err(Limit::HOST.refuse(text));
+        }
+        if let Some(origin) = headers.get(ORIGIN)
+            && !is_same_origin(origin.to_str().unwrap_or_default(), host)
+        {
+            return Err(Limit::ORIGIN.refuse("pages of other origins cannot use this node"));
+        }
+        if !is_data {
+            return Ok(Access::Public);
+        }
+        if !self.serves_data {
+            return Err(Limit::TLS.refuse(
+                "/v1 needs TLS on an address other than loopback: start the node with --http-cert \
+                 and --http-key, or with --http-insecure",
+            ));
+        }
+        match bearer(headers) {
+            Some(token) if self.token.matches(token) => Ok(Access::Data),
+            Some(_) => Err(Limit::TOKEN.refuse("the token is wrong: `rs2p status` names its file")),
+            None => Err(Limit::TOKEN.refuse(
+                "/v1 needs the header `Authorization: Bearer TOKEN`: `rs2p status` names the file \
+                 of the token",
+            )),
+        }
+    }
+}
+
+/// A web page can point a name of its own at this node (DNS rebinding), but not an IP address.
+fn is_accepted(host: &str, patterns: &[String]) -> bool {
+    let Ok(authority) = host.parse::<Authority>() else { return false };
+    if authority.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok() {
+        return true;
+    }
+    let name = authority.host().trim_end_matches('.').to_ascii_lowercase();
+    let matches = |pattern: &String| match pattern.strip_prefix('*') {
+        Some(suffix) => name.ends_with(suffix),
+        None => name == *pattern,
+    };
+    name == "localhost" || patterns.iter().any(matches)
+}
+
+/// Either scheme counts, because a proxy may have ended TLS.
+fn is_same_origin(origin: &str, host: Option<&str>) -> bool {
+    let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
+    authority.zip(host).is_some_and(|(authority, host)| authority.eq_ignore_ascii_case(host))
+}
+
+fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.as_bytes().split_at_checked(7)?;
+    scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_an_address_localhost_or_a_listed_name() {
+        let patterns = ["one.test".to_owned(), "*.ring.test".to_owned()];
+        for host in ["127.0.0.1:80", "[::1]:80", "LocalHost", "one.test.:80", "a.b.ring.test"] {
+            assert!(is_accepted(host, &patterns), "{host}");
+        }
+        for host in ["", "two.test", "localhost.test", "127.0.0.1.test", "ring.test", "string.test"]
+        {
+            assert!(!is_accepted(host, &patterns), "{host}");
+        }
+        assert!(is_accepted("two.test", &["*".to_owned()]));
+    }
+
+    #[test]
+    fn an_origin_has_the_host_and_port_of_the_request() {
+        let is_same = |origin| is_same_origin(origin, Some("localhost:81"));
+        assert!(is_same("http://localhost:81") && is_same("https://localhost:81"));
+        assert!(
+            !is_same("http://localhost:82") && !is_same("http://localhost") && !is_same("null")
+        );
+    }
+}

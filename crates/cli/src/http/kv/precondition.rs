@@ -1,0 +1,57 @@
+//! `If-Match` and `If-None-Match` (RFC 9110, section 13.1) as the condition of `set_if`.
+
+use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
+use axum::http::{HeaderMap, StatusCode};
+use serde_json::Value as Json;
+
+use crate::http::reply::Problem;
+use crate::session::ErrorKind;
+
+/// The word of a [`Condition`](crate::dictionary::Condition), if the request has one.
+pub(super) fn parse(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let (name, negation) = match [IF_MATCH, IF_NONE_MATCH].map(|it| headers.contains_key(it)) {
+        [false, false] => return Ok(None),
+        [true, false] => (IF_MATCH, ""),
+        [false, true] => (IF_NONE_MATCH, "!"),
+        [true, true] => return Err(Problem::usage("send If-Match or If-None-Match, not both")),
+    };
+    let mut tags = Vec::new();
+    let lists = headers.get_all(&name).into_iter().map(|list| list.to_str().unwrap_or_default());
+    for item in lists.flat_map(|list| list.split(',')).map(str::trim) {
+        if item == "*" {
+            return Ok(Some(format!("{negation}*")));
+        }
+        let (quoted, is_weak) = item.strip_prefix("W/").map_or((item, false), |it| (it, true));
+        let tag =
+            quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"')).ok_or_else(|| {
+                Problem::usage(format!("{name} has to be *, or an ETag with its double quotes"))
+            })?;
+        // No value has a tag of other characters, and If-Match ignores weak tags.
+        if tag.bytes().all(|byte| byte.is_ascii_hexdigit()) && !(is_weak && name == IF_MATCH) {
+            tags.push(tag);
+        }
+    }
+    Ok(Some(format!("{negation}{}", tags.join(","))))
+}
+
+/// `etag` is that of the current value, or null for an absent key.
+pub(super) fn failed(text: &str, etag: Json) -> Problem {
+    Problem::new(StatusCode::PRECONDITION_FAILED, ErrorKind::Conflict, text).field("etag", etag)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_become_conditions_and_foreign_tags_match_nothing() {
+        let word = |name, list: &str| {
+            parse(&HeaderMap::from_iter([(name, list.parse().unwrap())])).ok().flatten()
+        };
+        assert_eq!(word(IF_MATCH, r#""0a", W/"0b" ,"0c""#).unwrap(), "0a,0c");
+        assert_eq!(word(IF_NONE_MATCH, r#"W/"0b""#).unwrap(), "!0b");
+        assert_eq!(word(IF_NONE_MATCH, "*").unwrap(), "!*");
+        assert_eq!(word(IF_MATCH, r#""*", "!*""#).unwrap(), "");
+        assert_eq!([word(IF_MATCH, "0a"), word(IF_MATCH, "")], [None, None]);
+    }
+}

@@ -1,0 +1,82 @@
+//! The reasons for which the server refuses a client, each with a counter.
+
+use axum::http::StatusCode;
+
+use super::reply::Problem;
+use crate::session::ErrorKind;
+
+/// A limit or check. `docs/operations/http.md` lists them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limit {
+    name: &'static str,
+    status: StatusCode,
+    kind: ErrorKind,
+}
+
+impl Limit {
+    pub(super) const TOKEN: Self = Self::new("token", StatusCode::UNAUTHORIZED, ErrorKind::Usage);
+    pub(super) const HOST: Self = Self::new("host", StatusCode::FORBIDDEN, ErrorKind::Usage);
+    pub(super) const ORIGIN: Self = Self::new("origin", StatusCode::FORBIDDEN, ErrorKind::Usage);
+    pub(super) const TLS: Self = Self::new("tls", StatusCode::FORBIDDEN, ErrorKind::Usage);
+    pub(super) const CONNECTIONS: Self = Self::busy("connections");
+    pub(super) const ANONYMOUS: Self = Self::busy("anonymous_connections");
+    pub(super) const HEAD: Self =
+        Self::new("head", StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, ErrorKind::TooLarge);
+    pub(super) const BODY: Self =
+        Self::new("body", StatusCode::PAYLOAD_TOO_LARGE, ErrorKind::TooLarge);
+    pub(super) const BODIES: Self = Self::busy("bodies");
+    pub(super) const SLOW_REQUEST: Self = Self::slow("slow_request");
+    pub(super) const SLOW_READER: Self = Self::slow("slow_reader");
+
+    const ALL: [Self; 11] = [
+        Self::TOKEN,
+        Self::HOST,
+        Self::ORIGIN,
+        Self::TLS,
+        Self::CONNECTIONS,
+        Self::ANONYMOUS,
+        Self::HEAD,
+        Self::BODY,
+        Self::BODIES,
+        Self::SLOW_REQUEST,
+        Self::SLOW_READER,
+    ];
+
+    const fn new(name: &'static str, status: StatusCode, kind: ErrorKind) -> Self {
+        Self { name, status, kind }
+    }
+
+    const fn busy(name: &'static str) -> Self {
+        Self::new(name, StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Full)
+    }
+
+    const fn slow(name: &'static str) -> Self {
+        Self::new(name, StatusCode::REQUEST_TIMEOUT, ErrorKind::Timeout)
+    }
+
+    /// Starts all counters at zero, so that a first refusal shows as an increase.
+    pub(super) fn register() {
+        metrics::describe_counter!(REFUSALS, "HTTP clients that a limit or check has refused.");
+        for limit in Self::ALL {
+            limit.add(0);
+        }
+    }
+
+    /// Counts a refusal, and returns the error for the client.
+    pub(super) fn refuse(self, text: impl Into<String>) -> Problem {
+        self.count();
+        Problem::new(self.status, self.kind, text).field("limit", self.name)
+    }
+
+    /// Counts a refusal for which the client cannot receive an error object.
+    pub(super) fn count(self) {
+        tracing::debug!(limit = self.name, "refused an HTTP client");
+        self.add(1);
+    }
+
+    fn add(self, count: u64) {
+        metrics::counter!(REFUSALS, "limit" => self.name).increment(count);
+    }
+}
+
+const REFUSALS: &str = "rs2p_http_refusals_total";

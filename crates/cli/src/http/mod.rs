@@ -1,0 +1,29 @@
+//! `--http`: the commands of a node over HTTP, with probes, metrics and a dashboard.
+//!
+//! A request passes these modules in turn: [`listener`] accepts its connection, which [`places`]
+//! counts and [`connection`] serves within time limits. [`guard`] checks host, origin and token.
+//! The handler of its route, such as those of [`kv`] and [`events`], translates it to a command of
+//! the control socket, and [`reply`] translates the answer. `openapi.json` describes every route.
+
+mod api;
+mod body;
+mod connection;
+mod dashboard;
+mod events;
+mod guard;
+mod kv;
+mod limit;
+mod listener;
+mod metrics;
+mod places;
+mod probes;
+mod query;
+mod reply;
+mod routes;
+mod tls;
+pub(crate) mod token;
+
+use api::Api;
+use routes::Routes;
+
+pub(crate) use listener::{Listener, Server};

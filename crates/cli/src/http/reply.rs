@@ -1,0 +1,87 @@
+//! Answers and errors of commands as responses.
+
+use axum::http::header::{self, HeaderValue};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value as Json, json};
+
+use crate::session::{CommandError, ErrorKind, Output};
+
+pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+/// The object that the control socket sends, as a response.
+pub(super) fn json(status: StatusCode, output: &Output) -> Response {
+    (status, [(header::CONTENT_TYPE, JSON)], output.to_json()).into_response()
+}
+
+/// Keeps browsers from running, sniffing, embedding or caching a response. A page of the program
+/// brings its own policy.
+pub(super) fn protect(headers: &mut HeaderMap) {
+    const POLICY: HeaderValue = HeaderValue::from_static("default-src 'none'; sandbox");
+    headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(POLICY);
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
+    headers.insert(header::CACHE_CONTROL, const { HeaderValue::from_static("no-store") });
+}
+
+/// Why a request failed.
+#[derive(Debug)]
+pub(super) struct Problem {
+    status: StatusCode,
+    body: Json,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, kind: ErrorKind, text: impl Into<String>) -> Self {
+        Self { status, body: json!({ "error": text.into(), "kind": kind }) }
+    }
+
+    /// The request is malformed.
+    pub(super) fn usage(text: impl Into<String>) -> Self {
+        CommandError::new(ErrorKind::Usage, text).into()
+    }
+
+    pub(super) fn field(mut self, name: &str, value: impl Into<Json>) -> Self {
+        self.body[name] = value.into();
+        self
+    }
+
+    /// The whole response, for a connection on which no request could be read.
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let (status, body) = (self.status, format!("{}\n", self.body));
+        let length = body.len();
+        let headers = "content-type: application/json\r\nconnection: close";
+        format!("HTTP/1.1 {status}\r\n{headers}\r\ncontent-length: {length}\r\n\r\n{body}").into()
+    }
+}
+
+impl From<CommandError> for Problem {
+    fn from(CommandError { text, kind }: CommandError) -> Self {
+        let status = match kind {
+            ErrorKind::Usage => StatusCode::BAD_REQUEST,
+            ErrorKind::NotFound => StatusCode::NOT_FOUND,
+            ErrorKind::Conflict => StatusCode::CONFLICT,
+            ErrorKind::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            ErrorKind::Unsupported => StatusCode::NOT_IMPLEMENTED,
+            ErrorKind::Timeout => StatusCode::GATEWAY_TIMEOUT,
+            ErrorKind::Full => StatusCode::INSUFFICIENT_STORAGE,
+            ErrorKind::NoPeers
+            | ErrorKind::Unreachable
+            | ErrorKind::Unresponsive
+            | ErrorKind::Incomplete => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, kind, text)
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let body = format!("{}\n", self.body);
+        let mut response = (self.status, [(header::CONTENT_TYPE, JSON)], body).into_response();
+        if self.status == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static("Bearer realm=\"rs2p\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        response
+    }
+}
