@@ -80,6 +80,8 @@ impl LimitLog {
         limit: &'static PeerLimit,
         peer: Option<Endpoint>,
     ) -> Option<&LimitReport> {
+        #[cfg(feature = "plain")]
+        metrics::counter!("rs2p_limit_exceeded_total", "limit" => limit.name).increment(1);
         let mut report = LimitReport { limit, peer, count: 1, last: now };
         let Some(index) = self.entries.iter().position(|it| it.report.limit.name == limit.name)
         else {

@@ -103,6 +103,12 @@ impl Replica {
         within.flat_map(|(_, it)| it.groups()).map(|group| group.ids().collect()).collect()
     }
 
+    /// Whether this node is a complete replica of an owner's range.
+    #[cfg(feature = "plain")]
+    pub(crate) fn replicates(&self, owner: NodeId) -> bool {
+        self.acceptor.copies.is_complete(owner)
+    }
+
     /// Whether this node has been part of a ring, perhaps before a restart.
     pub(crate) fn has_history(&self) -> bool {
         !self.acceptor.promises.is_empty()

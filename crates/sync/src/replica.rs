@@ -79,6 +79,13 @@ impl Replica {
         self.comparisons.catch_up.is_complete
     }
 
+    /// Whether this node can answer for its network: it [is caught up](Self::is_caught_up), or has caught up
+    /// with a peer since its start. Later peers, and the loss of all peers, do not end that.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        self.is_caught_up() || self.comparisons.catch_up.once
+    }
+
     #[cfg(feature = "plain")]
     pub(crate) fn is_joining(&self) -> bool {
         self.comparisons.catch_up.is_joining(&self.store)

@@ -18,6 +18,7 @@
 //!
 //! | metric | counts |
 //! | --- | --- |
+//! | `rs2p_limit_exceeded_total{limit}` | refusals by a [`PeerLimit`](crate::PeerLimit) of any layer |
 //! | `rs2p_links_opened_total{origin}` | links opened, `dialled` or `accepted` |
 //! | `rs2p_links_closed_total{reason}` | links ended, by [`CloseReason`](crate::CloseReason) |
 //! | `rs2p_links_refused_total{limit}` | peers rejected at the limit for `total` or `address` |

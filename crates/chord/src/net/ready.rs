@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_mesh::MeshError;
+use rs2p_mesh::{MeshError, Stopped};
 
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::node::Chord;
@@ -57,14 +57,41 @@ impl ChordSocket {
             if !self.chord.read(Chord::awaits_replicas)? {
                 break;
             }
-            let pause = {
-                // The caller can run on another executor.
-                let _timers = self.mesh().node().runtime().enter();
-                tokio::time::sleep(Duration::from_millis(millis))
-            };
-            pause.await;
+            self.pause(Duration::from_millis(millis)).await;
         }
         Ok(self.chord.read(Chord::serves)??)
+    }
+
+    /// Waits until a member [serves](Chord::serves) its range, and has the records of the other ranges that it
+    /// replicates. After a restart, the ring then tolerates the loss of another member again. An owner can choose
+    /// other replicas, so the wait also ends when a serving member has received no records for ten seconds. A client
+    /// does not wait. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn caught_up(&self) -> Result<(), Stopped> {
+        let (mut idle, mut transferred) = (Duration::ZERO, 0);
+        loop {
+            let (status, replicates) =
+                self.chord.read(|chord| (chord.status(), chord.replicates_successors()))?;
+            let serves = status.serves.is_ok();
+            if !serves || transferred != status.counts.transferred {
+                (idle, transferred) = (Duration::ZERO, status.counts.transferred);
+            }
+            let is_done = serves && (replicates || idle >= MAX_IDLE);
+            if is_done || status.membership == Membership::Leeching {
+                return Ok(());
+            }
+            // A replica emits no event.
+            self.pause(LOOK_EVERY).await;
+            idle += LOOK_EVERY;
+        }
+    }
+
+    fn pause(&self, time: Duration) -> tokio::time::Sleep {
+        // The caller can run on another executor.
+        let _timers = self.mesh().node().runtime().enter();
+        tokio::time::sleep(time)
     }
 }
 
@@ -77,3 +104,6 @@ fn not_joined(error: MeshError) -> ChordError {
         error => ChordError::Refused(error),
     }
 }
+
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+const MAX_IDLE: Duration = Duration::from_secs(10);

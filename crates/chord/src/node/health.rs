@@ -57,6 +57,15 @@ impl Chord {
     pub fn awaits_replicas(&self) -> bool {
         self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))
     }
+
+    /// Whether this node has the records of the successors whose replica it should be.
+    #[cfg(feature = "plain")]
+    pub(crate) fn replicates_successors(&self) -> bool {
+        let successors = self.ring().map_or(&[][..], |ring| ring.successors());
+        let others = successors.iter().filter(|id| self.node.id != Some(**id));
+        let count = self.ring_settings().replicas.saturating_sub(1);
+        others.take(count).all(|id| self.node.replica.replicates(*id))
+    }
 }
 
 impl Node {

@@ -57,6 +57,12 @@ impl Copies {
         self.0.iter().any(|copy| copy.range.overlaps(range) && copy.rounds.is_none())
     }
 
+    /// Whether this node has all records of an owner's range, and the owner counts on it.
+    #[cfg(feature = "plain")]
+    pub(super) fn is_complete(&self, owner: NodeId) -> bool {
+        self.confirmed().any(|(copy, _)| copy.range.from == owner)
+    }
+
     /// This node is a replica in a new epoch. `head`: the change of its store with which it had all
     /// records of the owner.
     pub(super) fn begin(&mut self, range: Range, epoch: u64, head: Option<u64>) {

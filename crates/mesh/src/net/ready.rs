@@ -28,8 +28,15 @@ impl MeshSocket {
     ///
     /// The node keeps dialling, so a later call can succeed.
     pub async fn ready(&self) -> Result<(), MeshError> {
-        let is_ready = |mesh: &Mesh| mesh.peer_count() > 0 || !mesh.expects_peers();
         self.try_wait_for(|node| is_ready(node.mesh()).then_some(())).await
+    }
+
+    /// Whether [`ready`](Self::ready) would return at once.
+    ///
+    /// # Errors
+    /// As [`ready`](Self::ready), but also if the node cannot join and has no address left to dial.
+    pub fn is_ready(&self) -> Result<bool, MeshError> {
+        self.node().call(|node, now| check(node.mesh(), now).map(|()| is_ready(node.mesh())))?
     }
 
     /// Waits until `look` returns a value, or the node cannot join.
@@ -52,6 +59,10 @@ impl MeshSocket {
             }
         }
     }
+}
+
+fn is_ready(mesh: &Mesh) -> bool {
+    mesh.peer_count() > 0 || !mesh.expects_peers()
 }
 
 /// Fails if the node cannot join.

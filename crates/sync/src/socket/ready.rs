@@ -35,6 +35,14 @@ impl SyncSocket {
         self.wait_for(|sync| sync.is_caught_up().then_some(())).await
     }
 
+    /// Whether the node [can answer for its network](crate::Replica::serves) now.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn serves(&self) -> Result<bool, Stopped> {
+        self.sync.read(crate::Replica::serves)
+    }
+
     /// Another name for [`ready`](Self::ready).
     ///
     /// # Errors
