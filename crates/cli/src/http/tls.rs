@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -31,11 +31,16 @@ pub(super) fn acceptor(options: &HttpOptions) -> Result<Option<TlsAcceptor>, Fai
     if let Some(Exposure { problem, remedy }) = exposure(key) {
         tracing::warn!("{problem}: {remedy}");
     }
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, secret))
         .map_err(|error| unusable("--http-key", key, error, "the key of the first certificate"))?;
     Ok(Some(Arc::new(config).into()))
+}
+
+#[expect(deprecated, reason = "links use ring as well, and aws-lc-rs takes long to build")]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
 
 fn unusable(option: &str, path: &Path, error: impl Display, expected: &str) -> Failure {
