@@ -1,7 +1,12 @@
 //! `cargo xtask bench`: the benchmarks, on one core.
 
+#[cfg(unix)]
+mod http;
+#[cfg(unix)]
+mod node;
+
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use crate::step::Step;
@@ -12,6 +17,7 @@ use crate::workspace::Workspace;
 #[command(after_help = "Examples:\n  \
     cargo xtask bench\n  \
     cargo xtask bench wire\n  \
+    cargo xtask bench --http\n  \
     cargo xtask bench --peers\n  \
     cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
     cargo xtask bench --peers data -- 1 10       # three members with 1 GB, then with 10 GB\n  \
@@ -24,6 +30,11 @@ pub(crate) struct Args {
     /// RS2P_BIN names the program to compare with etcd, in place of a release build.
     #[arg(long)]
     peers: bool,
+    /// Measure the HTTP interface of the program, in place of the others.
+    ///
+    /// RS2P_BIN names the program, in place of a release build.
+    #[arg(long, conflicts_with_all = ["name", "peers"])]
+    http: bool,
     /// Words handed on to the benchmark.
     #[arg(last = true, value_name = "WORDS")]
     words: Vec<String>,
@@ -33,6 +44,9 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     let root = &workspace.root;
     if args.peers {
         return peers(args, root);
+    }
+    if args.http {
+        return interface(&program(root)?);
     }
     let targets = workspace.benches().into_iter().flat_map(|package| &package.targets);
     let all: Vec<_> = targets.filter(|t| t.kind == "bench").map(|t| t.name.as_str()).collect();
@@ -78,14 +92,30 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     if libraries {
         step("peers").run(root)?;
     }
-    if processes && env::var_os("RS2P_BIN").is_some() {
-        step("etcd").run(root)?;
-    } else if processes {
-        Step::new("build", "cargo build --release -p rs2p-cli --target-dir target").run(root)?;
-        let program = root.join("target/release/rs2p");
-        step("etcd").env("RS2P_BIN", program.to_string_lossy()).run(root)?;
+    if processes {
+        step("etcd").env("RS2P_BIN", program(root)?.to_string_lossy()).run(root)?;
     }
     Ok(())
+}
+
+/// Not pinned: the node has several threads, and its clients run beside it.
+#[cfg(unix)]
+fn interface(program: &Path) -> Result<(), Box<dyn Error>> {
+    http::run(program)
+}
+
+#[cfg(not(unix))]
+fn interface(_: &Path) -> Result<(), Box<dyn Error>> {
+    Err("--http needs Unix sockets".into())
+}
+
+/// The program that RS2P_BIN names, or else a release build.
+fn program(root: &Path) -> Result<PathBuf, Box<dyn Error>> {
+    if let Some(program) = env::var_os("RS2P_BIN") {
+        return Ok(program.into());
+    }
+    Step::new("build", "cargo build --release -p rs2p-cli --target-dir target").run(root)?;
+    Ok(root.join("target/release/rs2p"))
 }
 
 /// The front of a command line that keeps it on the last core we may use: the first one serves
