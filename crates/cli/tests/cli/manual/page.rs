@@ -65,6 +65,8 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
                     add(Place::Shell, command);
                 }
             }
+            // `http::manual` runs these as one script.
+            "bash" => {}
             "dockerfile" | "json" | "python" | "rust" | "rust,ignore" | "toml" | "yaml" => {}
             other => panic!("line {line}: cannot find the commands in a block of `{other}`"),
         }
