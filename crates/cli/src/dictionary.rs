@@ -101,6 +101,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     plain("keys", "list all keys"),
     plain("values", "list all values, in the order of their keys"),
     plain("items", "list all keys and values"),
+    crate::entries::COMMAND,
     plain("copy", "print the whole dictionary as one object"),
     plain("len", "print the number of keys"),
     on_key("update", "update KEY VALUE ...", "set many keys", (2, None)),

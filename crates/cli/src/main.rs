@@ -14,6 +14,7 @@ mod classify;
 mod control;
 mod dictionary;
 mod doctor;
+mod entries;
 mod failure;
 mod home;
 #[cfg_attr(not(feature = "http"), path = "http/absent.rs")]

@@ -1,6 +1,7 @@
 //! `rs2p chord`: a node of a DHT in a session; and `rs2p seed`, one of the bootstrap network.
 
 mod commands;
+mod entries;
 mod place;
 mod recover;
 mod render;
@@ -190,6 +191,7 @@ impl Layer for ChordNode {
             "recover" => self.recover(words).await,
             "explain" => self.explain(words).await,
             "ring" => self.ring(),
+            "entries" => self.entries(call).await,
             "status" => self.status().await,
             _ => match crate::transfer::run(self, call).await {
                 Some(answer) => answer,

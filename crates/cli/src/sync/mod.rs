@@ -1,6 +1,7 @@
 //! `rs2p sync`: a node of a replicated dictionary in a session.
 
 mod commands;
+mod entries;
 mod render;
 pub(crate) mod replicas;
 mod transfer;
@@ -121,6 +122,7 @@ impl Layer for SyncNode {
             "renew" => self.renew(words).await,
             "release" => self.release(words).await,
             "withheld" => self.withheld(words).await,
+            "entries" => self.entries(call).await,
             "status" => self.status().await,
             _ => match crate::transfer::run(self, call).await {
                 Some(answer) => answer,

@@ -7,6 +7,7 @@ mod chat;
 mod chord;
 mod commands;
 mod control;
+mod entries;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod inspect;
