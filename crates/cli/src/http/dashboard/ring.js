@@ -1,0 +1,101 @@
+// Draws a Chord ring: leases outside, their copies on the tracks within, and routes across.
+
+import { at, curve, links, markers, polar } from "./circle.js";
+import { svg } from "./dom.js";
+import { percent, shortId } from "./format.js";
+import { pointOf } from "./roster.js";
+
+/** @import { Range, Route, Scene } from "./types.js" */
+
+/** The table in which a key has its home. The others hold mirrors. */
+export const HOME = "sha384";
+
+const MEMBERS = 268;
+const LEASES = 240;
+const FIRST_COPY = 218;
+/** The width that the tracks of all copies share. */
+const COPIES = 26;
+const INSIDE = 188;
+
+/** @param {Scene} scene */
+export function drawRing(scene) {
+  const head = svg("path", { d: "M0 0L10 5L0 10z" });
+  const size = { markerWidth: 11, markerHeight: 11, markerUnits: "userSpaceOnUse" };
+  const tip = { id: "arrow", viewBox: "0 0 10 10", refX: 8, refY: 5, orient: "auto", ...size };
+  return [
+    svg("defs", {}, svg("marker", tip, head)),
+    svg("g", { class: scene.route ? "behind" : "" }, ...links(scene, (it) => it.point, INSIDE)),
+    ...scene.ranges.map((range) => drawRange(range, scene)),
+    ...stops(scene),
+    ...(scene.route?.paths ?? []).map(drawRoute),
+    ...markers(scene, (it) => it.point, MEMBERS),
+  ];
+}
+
+/**
+ * @param {Range} range
+ * @param {Scene} scene
+ */
+function drawRange(range, { wanted }) {
+  const { owner, copies, tone } = range;
+  const tracks = tone === "unknown" ? 0 : Math.max(wanted, copies.length) - 1;
+  const step = COPIES / Math.max(2, tracks);
+  const inner = Array.from({ length: Math.max(0, tracks) }, (_, track) => {
+    const copy = copies[track + 1];
+    const kind = copy ? `copy ${copy.colour}` : "missing";
+    return arc(range, FIRST_COPY - track * step, step * 0.65, kind);
+  });
+  const holder = owner?.lease
+    ? `leased to ${shortId(owner.id)} in epoch ${owner.lease.epoch}`
+    : "no lease is reported";
+  return svg(
+    "g",
+    { class: `range ${tone}`, "data-id": owner?.id ?? "" },
+    svg("title", {}, `${percent(range.to - range.from)} of the ring: ${holder}`),
+    arc(range, LEASES, 24, owner?.lease ? `lease ${owner.colour}` : "gap"),
+    ...inner,
+  );
+}
+
+/**
+ * Joins each member on a route to the end of its arrow.
+ * @param {Scene} scene
+ */
+function stops({ members, route }) {
+  const ids = new Set(route?.paths?.flatMap((it) => it.hops));
+  return members
+    .filter((it) => ids.has(it.id))
+    .map(({ point, colour }) =>
+      svg("path", { class: `stop ${colour}`, d: `M${at(point, INSIDE)}L${at(point, MEMBERS)}` }),
+    );
+}
+
+/** @param {NonNullable<Route["paths"]>[number]} path */
+function drawRoute({ table, position, hops }) {
+  const place = pointOf(position);
+  const points = hops.map(pointOf);
+  const steps = points.slice(1).map((to, index) => {
+    const d = curve(points[index] ?? to, to, INSIDE);
+    return svg("path", { class: "hop", d, "marker-end": "url(#arrow)" });
+  });
+  const pin = `translate(${at(place, LEASES)}) rotate(45)`;
+  const direction = polar(place, 1);
+  const name = { x: direction.x * (INSIDE - 32), y: direction.y * (INSIDE - 14) };
+  return svg(
+    "g",
+    { class: table === HOME ? "route home" : "route" },
+    ...steps,
+    svg("path", { class: "needle", d: `M${at(place, INSIDE)}L${at(place, LEASES)}` }),
+    svg("rect", { class: "pin", x: -6, y: -6, width: 12, height: 12, transform: pin }),
+    svg("text", name, table === HOME ? "home" : table),
+  );
+}
+
+/** @type {(range: Range, radius: number, width: number, kind: string) => SVGElement} */
+function arc({ from, to }, radius, width, kind) {
+  const margin = Math.min(0.001, (to - from) / 8);
+  // Two halves, because one arc of a path cannot be a whole circle.
+  const turn = (/** @type {number} */ end) => `A${radius} ${radius} 0 0 1 ${at(end, radius)}`;
+  const d = `M${at(from + margin, radius)}${turn((from + to) / 2)}${turn(to - margin)}`;
+  return svg("path", { class: kind, d, "stroke-width": width });
+}
