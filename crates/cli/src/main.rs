@@ -25,6 +25,7 @@ mod kad;
 mod key;
 mod limits;
 mod mesh;
+mod monitor;
 mod network;
 mod pages;
 mod session;

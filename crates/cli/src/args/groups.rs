@@ -40,7 +40,7 @@ const GROUPS: &[(&str, &str)] = &[
         "Peers and routing",
         "peers connect disconnect bootstrap request_peers join unjoin ring explain ping find table",
     ),
-    ("Manage a running node", "status id attach stop export import backup recover"),
+    ("Manage a running node", "status health members id attach stop export import backup recover"),
     ("Tools", "network doctor inspect completions"),
 ];
 

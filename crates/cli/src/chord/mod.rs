@@ -2,6 +2,7 @@
 
 mod commands;
 mod entries;
+mod monitor;
 mod place;
 mod recover;
 mod render;
@@ -10,6 +11,7 @@ mod transfer;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -45,6 +47,8 @@ struct ChordNode {
     joins: bool,
     /// Whether it creates the ring if the bootstrap network lists no other node.
     creates_if_first: bool,
+    /// Whether it has [caught up](ChordSocket::caught_up) since its start.
+    is_caught_up: Arc<AtomicBool>,
     store: Option<PathBuf>,
 }
 
@@ -95,6 +99,7 @@ impl ChordNode {
             is_seed: command == "seed",
             joins: !no_join,
             creates_if_first,
+            is_caught_up: Arc::new(AtomicBool::new(*no_join)),
             store,
         })
     }
@@ -156,6 +161,10 @@ impl Layer for ChordNode {
             } else {
                 tokio::spawn(explain_delay(self.socket.clone()));
             }
+            let (socket, is_caught_up) = (self.socket.clone(), self.is_caught_up.clone());
+            tokio::spawn(async move {
+                is_caught_up.store(socket.caught_up().await.is_ok(), Ordering::Relaxed);
+            });
         }
     }
 

@@ -221,14 +221,14 @@ fn health(status: &ChordStatus) -> [(&'static str, Json); 6] {
     ]
 }
 
-fn cause(problem: &NotServing) -> String {
+pub(super) fn cause(problem: &NotServing) -> String {
     match problem {
         NotServing::OtherRing(other) => other.cause(),
         problem => problem.to_string(),
     }
 }
 
-fn remedy(problem: &NotServing) -> &'static str {
+pub(super) fn remedy(problem: &NotServing) -> &'static str {
     match problem {
         NotServing::OtherRing(other) => other.remedy(),
         NotServing::NoRing => "connect to one, or start the first node with --create",
@@ -292,7 +292,7 @@ fn replicas(status: &ChordStatus) -> String {
     }
 }
 
-fn ids(all: &[NodeId]) -> Vec<String> {
+pub(super) fn ids(all: &[NodeId]) -> Vec<String> {
     all.iter().map(ToString::to_string).collect()
 }
 
@@ -306,7 +306,7 @@ fn share(status: &ChordStatus, id: NodeId) -> Option<f64> {
 }
 
 /// A place on the ring, from 0 to 1.
-fn place(id: NodeId) -> f64 {
+pub(super) fn place(id: NodeId) -> f64 {
     let bytes = id.to_bytes();
     let first = bytes.first_chunk().map_or(0, |first| u64::from_be_bytes(*first));
     first as f64 / 2_f64.powi(64)

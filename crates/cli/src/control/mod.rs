@@ -10,6 +10,7 @@ mod attach;
 mod batches;
 mod connection;
 mod export;
+mod health;
 mod import;
 mod lock;
 mod progress;

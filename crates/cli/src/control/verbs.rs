@@ -9,7 +9,7 @@ use super::connection::Connection;
 use super::prompt::Prompted;
 use super::value::value_word;
 use super::watch;
-use super::{ask, attach, export, import, lock};
+use super::{ask, attach, export, health, import, lock};
 use crate::failure::Failure;
 use crate::settings::{Lease, expiry, node_name, timeout};
 use crate::transfer::Flags;
@@ -244,6 +244,19 @@ Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
         #[command(flatten)]
         target: Target,
     },
+    /// Show whether the node can serve now, and if not, why.
+    #[command(after_help = "\
+Examples:
+  rs2p health
+  rs2p health --wait 2m && rs2p get colour
+
+Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
+    Health {
+        #[command(flatten)]
+        options: health::Options,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Share a file or a folder, and print the link to it (`rs2p kad`).
     #[command(after_help = "Example:\n  rs2p share photos")]
     Share {
@@ -339,6 +352,7 @@ impl Verb {
             | Self::Send { target, .. }
             | Self::Peers { target }
             | Self::Status { target }
+            | Self::Health { target, .. }
             | Self::Share { target, .. }
             | Self::Fetch { target, .. }
             | Self::Lock { target, .. }
@@ -383,6 +397,7 @@ async fn carry_out(verb: Verb) -> Result<(), Failure> {
         Verb::Send { text, target } => (target, [vec!["send".to_owned()], text].concat()),
         Verb::Peers { target } => (target, vec!["peers".to_owned()]),
         Verb::Status { target } => (target, vec!["status".to_owned()]),
+        Verb::Health { options, target } => return health::run(&target, options).await,
         Verb::Share { path, hidden, target } => {
             let flag = hidden.then(|| "--hidden".to_owned());
             let words = std::iter::once("share".to_owned()).chain(flag).chain([path_word(&path)?]);

@@ -10,8 +10,8 @@ use rs2p_base::CloseReason;
 use rs2p_base::IpScope;
 use serde_json::Value as Json;
 
-use super::Report;
 use super::remote::UPGRADE;
+use super::{Finding, Report};
 use crate::control::Connection;
 use crate::dictionary::bytes;
 use crate::home::Places;
@@ -34,14 +34,16 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
     // All at once, so that frozen nodes do not add up their time limits.
     let answers = join_all(names.iter().map(async |name| {
         let mut node = Connection::open(Some(name), limit).await?;
-        node.ask(&["status"], |_| {}).await.map(|status| (node.layer, status))
+        let status = node.ask(&["status"], |_| {}).await?;
+        node.ask(&["health"], |_| {}).await.map(|health| (node.layer, status, health))
     }));
     for (name, answer) in names.iter().zip(answers.await) {
         match answer {
-            Ok((layer, status)) if status.kind().is_none() => {
-                check_node(report, name, &layer, &status)
+            Ok((layer, status, health)) if status.kind().is_none() => {
+                check_node(report, name, &layer, &status);
+                check_health(report, name, &health);
             }
-            Ok((_, error)) => {
+            Ok((_, error, _)) => {
                 let text = error.get("error").and_then(Json::as_str).unwrap_or("`status` fails");
                 report.wrong(name, text, "restart the node");
             }
@@ -160,6 +162,16 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
     let last = problems.last().and_then(|it| it.get("what")?.as_str());
     if let Some(last) = last.filter(|last| !refused.contains(last)) {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
+    }
+}
+
+/// Reports why a node cannot serve, unless its status has shown that. Earlier releases have only the status.
+fn check_health(report: &mut Report, name: &str, health: &Output) {
+    let text = |key| health.get(key).and_then(Json::as_str);
+    let Some((reason, remedy)) = text("reason").zip(text("remedy")) else { return };
+    let mut wrong = report.0.iter().filter(|it| it.subject == name && it.finding == Finding::Wrong);
+    if !wrong.any(|it| it.text.contains(reason)) {
+        report.wrong(name, reason, remedy);
     }
 }
 

@@ -67,6 +67,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         Completes::Paths,
     ),
     plain("status", "how the node is doing"),
+    crate::monitor::HEALTH,
+    crate::monitor::MEMBERS,
     plain("id", "print the node's id"),
 ];
 

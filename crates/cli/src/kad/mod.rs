@@ -2,6 +2,7 @@
 
 mod commands;
 mod files;
+mod monitor;
 mod nodes;
 mod notice;
 mod progress_bar;
@@ -53,6 +54,8 @@ struct KadNode {
     /// What becomes of the router's port, until that is over.
     forwarding: AsyncMutex<Option<PortMappingChanges>>,
     store: Option<PathBuf>,
+    /// Whether it was given nodes to join.
+    has_seeds: bool,
     /// What to share from the start.
     share: Vec<String>,
     share_hidden: bool,
@@ -115,6 +118,7 @@ impl KadNode {
             joined_early,
             forwarding,
             store,
+            has_seeds: !join.is_empty(),
             share,
             share_hidden,
             logs_notices,

@@ -1,6 +1,7 @@
 //! `rs2p mesh`: a mesh node in a session.
 
 mod errors;
+mod monitor;
 mod part;
 mod render;
 mod start;

@@ -74,6 +74,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         (0, Some(0)),
         Completes::Nothing,
     ),
+    crate::monitor::HEALTH,
+    crate::monitor::MEMBERS,
     CommandSpec::new("id", "id", "print the node's id", (0, Some(0)), Completes::Nothing),
 ];
 
@@ -225,7 +227,7 @@ impl MeshPart {
     }
 
     pub(crate) fn peer_count(&self) -> usize {
-        self.socket.peers().map_or(0, |peers| peers.len())
+        self.socket.node().read(|node| node.mesh().peer_count()).unwrap_or(0)
     }
 
     /// Runs a command of [`COMMANDS`].

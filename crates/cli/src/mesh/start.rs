@@ -8,6 +8,7 @@ use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
 use super::store_errors::store_failure;
 use crate::failure::Failure;
+use crate::monitor::Survey;
 use crate::network;
 use crate::settings::{MeshOptions, default_listen};
 
@@ -20,6 +21,7 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
     }
     network::check_listening(options, &listen).await?;
     let builder = limited(options).listen(listen).subnet(&*options.subnet);
+    let builder = builder.protocol(Survey::default());
     let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
     if let Some(address) = &options.websocket {
         builder = builder.listen_over(network::websocket(options), address.clone());

@@ -305,7 +305,7 @@ impl Client {
         let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
         let call =
             Call { name: spec.name, words, progress: &progress, is_cut_off: host.is_cut_off() };
-        let done = self.attend(async { Ok(host.layer.run_ahead(call).await) }).await?;
+        let done = self.attend(async { Ok(host.execute_ahead(call).await) }).await?;
         let Ok(Some(done)) = done else { return ControlFlow::Continue(false) };
         let line = line.to_owned();
         let failed = move |error: CommandError| Output::error(&error.text, error.kind, &line);
@@ -495,7 +495,7 @@ pub(super) async fn answer(
         return Err(CommandError::new(ErrorKind::Usage, format!("usage: {}", spec.usage)));
     }
     let call = Call { name: spec.name, words, progress, is_cut_off: host.is_cut_off() };
-    let output = host.layer.run(call).await?;
+    let output = host.execute(call).await?;
     Ok(if name == "status" { host.with_http(output) } else { output })
 }
 

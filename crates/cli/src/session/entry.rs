@@ -49,11 +49,13 @@ pub(super) async fn enter(
             if settings.node.fail_fast || all_foreign {
                 return Err(failure(failures));
             }
-            tracing::warn!("{}; trying again until a node is reached", summary(&failures).text);
+            if !is_first_node(host, settings) {
+                tracing::warn!("{}; trying again until a node is reached", summary(&failures).text);
+            }
             host.set_entry(Entry::Retrying);
         }
         // The node itself goes on dialling those of --connect; it has to be registered at a seed.
-        if is_reached || host.layer.peer_count() > 0 {
+        if is_reached || host.layer.peer_count() > 0 || is_first_node(host, settings) {
             host.set_entry(Entry::Done);
             targets.retain(|(name, _)| {
                 *name == BOOTSTRAP && failures.iter().any(|(it, _)| it.starts_with("--bootstrap"))
@@ -73,6 +75,13 @@ pub(super) async fn enter(
         }
         wait = (wait * 2).min(LONGEST_WAIT);
     }
+}
+
+/// Whether each address of `--connect` has turned out to be the node's own, as when all nodes of a
+/// network get the same options.
+fn is_first_node(host: &Host, settings: &Settings<'_>) -> bool {
+    let has_none_to_dial = host.layer.mesh().is_some_and(|mesh| mesh.is_ready().unwrap_or(false));
+    settings.bootstrap.is_empty() && has_none_to_dial
 }
 
 /// Tries all at the same time: the failures, and whether one was reached.

@@ -109,7 +109,6 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("read", "get"),
     ("show", "get"),
     ("nodes", "peers"),
-    ("members", "peers"),
     ("who", "peers"),
     ("info", "status"),
     ("stats", "status"),

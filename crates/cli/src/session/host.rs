@@ -30,6 +30,7 @@ pub(crate) struct Host {
     stopper: OnceLock<Printer>,
     /// Keys that a process on this machine holds or waits for.
     locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
+    is_ending: AtomicBool,
     is_closing: AtomicBool,
 }
 
@@ -56,6 +57,7 @@ impl Host {
             stop: watch::Sender::new(false),
             stopper: OnceLock::new(),
             locks: Mutex::default(),
+            is_ending: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
         }
     }
@@ -190,13 +192,24 @@ impl Host {
         let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }
 
+    /// From now on, the node is not ready.
+    pub(super) fn announce_end(&self) {
+        self.is_ending.store(true, Ordering::SeqCst);
+        #[cfg(unix)]
+        crate::monitor::systemd::stopping();
+    }
+
+    pub(super) fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::SeqCst)
+    }
+
     /// Stops the node in an orderly way.
     pub(super) async fn close(&self) -> Result<(), Failure> {
         self.is_closing.store(true, Ordering::SeqCst);
         self.layer.close().await
     }
 
-    pub(super) fn is_closing(&self) -> bool {
+    pub(crate) fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::SeqCst)
     }
 

@@ -15,12 +15,13 @@ use super::error_kind::ErrorKind;
 use super::output::Output;
 use super::progress::Progress;
 use crate::failure::Failure;
+use crate::monitor::Monitored;
 
 /// A node of some layer. A layer that owns another passes on the commands it does not know.
 ///
 /// A session uses it as a trait object, so that the session is compiled once for all layers.
 #[async_trait]
-pub(crate) trait Layer: Send + Sync + 'static {
+pub(crate) trait Layer: Monitored + Send + Sync + 'static {
     /// The name of the command that runs such a node.
     fn name(&self) -> &'static str;
 

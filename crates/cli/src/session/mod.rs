@@ -18,6 +18,7 @@ mod host;
 mod input;
 mod layer;
 mod logs;
+mod monitoring;
 mod output;
 mod printer;
 mod progress;
@@ -144,6 +145,10 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
         let access = listener.as_ref().map(http::Listener::access);
         let host = Arc::new(Host::new(layer, home.name.clone(), access));
         let http = listener.map(|listener| listener.serve(host.clone()));
+        if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
+            host.set_entry(Entry::First);
+        }
+        host.start_reports();
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| control::serve(presence, host.clone()));
         let session = Session { host, printer, settings, http: http.as_ref() };
@@ -225,9 +230,6 @@ impl Session<'_> {
             }
             None => read_input(),
         };
-        if !(self.settings.connect.is_empty() && self.settings.bootstrap.is_empty()) {
-            self.host.set_entry(Entry::First);
-        }
         let mut client = Client::new(self.host.clone(), self.printer.clone(), kind);
         let end = tokio::select! {
             // It ends only if the node has to.
@@ -270,6 +272,7 @@ impl Session<'_> {
         limit: Option<Duration>,
     ) -> Result<(), Failure> {
         let orderly = async {
+            self.host.announce_end();
             if let Some(http) = self.http {
                 http.drain().await;
             }

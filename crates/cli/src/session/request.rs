@@ -22,7 +22,7 @@ impl Host {
         let spec = self.layer.commands().into_iter().find(|spec| spec.name == name);
         if let Some(spec) = spec.filter(|spec| spec.takes(words.len())) {
             let call = Call { name: spec.name, words, progress, is_cut_off: self.is_cut_off() };
-            if let Some(Ahead { output, wait }) = self.layer.run_ahead(call).await.transpose()? {
+            if let Some(Ahead { output, wait }) = self.execute_ahead(call).await.transpose()? {
                 return wait.await.map(|()| output);
             }
         }

@@ -2,6 +2,7 @@
 
 mod commands;
 mod entries;
+mod monitor;
 mod render;
 pub(crate) mod replicas;
 mod transfer;
@@ -40,6 +41,7 @@ struct SyncNode {
     mesh: MeshPart,
     /// How long a write closes its key; nothing in a network without leases.
     lease: Option<Lease>,
+    config: rs2p_sync::SyncConfig,
     store: Option<PathBuf>,
 }
 
@@ -61,7 +63,7 @@ impl SyncNode {
         };
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network, weigh)?;
         let lease = Some(options.lease).filter(|_| !options.no_leasing);
-        Ok(Self { socket, mesh, lease, store })
+        Ok(Self { socket, mesh, lease, config: options.config(), store })
     }
 }
 

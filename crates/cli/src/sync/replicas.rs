@@ -69,7 +69,7 @@ pub(crate) fn problems(sync: &Json) -> Vec<(String, String)> {
     withheld.map(withholding).into_iter().chain(differences.filter_map(texts)).collect()
 }
 
-fn withholding(keys: u64) -> (String, String) {
+pub(super) fn withholding(keys: u64) -> (String, String) {
     let what = format!(
         "this node has missed deletions that its peers have forgotten, and withholds old records \
          that may have been deleted: {keys}"

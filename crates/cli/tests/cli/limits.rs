@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::node::{DEADLINE, Node};
 
 /// Asks until the answer is as expected, as no event reports a limit.
-fn until(node: &mut Node, line: &str, is: impl Fn(&Value) -> bool) -> Value {
+pub(crate) fn until(node: &mut Node, line: &str, is: impl Fn(&Value) -> bool) -> Value {
     const PAUSE: Duration = Duration::from_millis(50);
     for _ in 0..DEADLINE.as_millis() / PAUSE.as_millis() {
         let answer = node.ask(line);

@@ -10,6 +10,7 @@ mod control;
 mod entries;
 #[cfg(target_os = "linux")]
 mod fleet;
+mod health;
 mod inspect;
 mod kad;
 mod key_files;

@@ -41,6 +41,11 @@ fn http() {
 }
 
 #[test]
+fn monitoring() {
+    run("monitoring", "docs/operations/monitoring.md");
+}
+
+#[test]
 fn service() {
     run("service", "docs/operations/service.md");
 }
@@ -55,7 +60,7 @@ fn every_operations_page_has_a_test() {
     let pages = std::fs::read_dir(format!("{ROOT}/docs/operations")).unwrap();
     let mut names: Vec<_> = pages.map(|page| page.unwrap().file_name()).collect();
     names.sort();
-    assert_eq!(names, ["cli.md", "http.md", "json.md", "service.md"]);
+    assert_eq!(names, ["cli.md", "http.md", "json.md", "monitoring.md", "service.md"]);
 }
 
 #[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]

@@ -103,6 +103,7 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
     office.wait("the new value", |line| line["value"] == "red");
     assert_eq!(stolen.ask("get colour")["value"], "green");
 
+    assert_eq!(stolen.ask("health")["state"], "refused");
     let examined = stolen.command(&["doctor"]).output().unwrap();
     let report = String::from_utf8(examined.stdout).unwrap();
     assert!(!examined.status.success() && report.contains("has excluded this node"), "{report}");

@@ -155,8 +155,9 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let large = "x".repeat(900_000);
-    let script =
-        format!("set a 1\nstatus\nset b {large}\nset c {large}\nset d {large}\nstatus\nquit\n");
+    let script = format!(
+        "set a 1\nstatus\nset b {large}\nset c {large}\nset d {large}\nstatus\nhealth\nquit\n"
+    );
     let said = std::thread::spawn(move || stdin.write_all(script.as_bytes()));
     let done = child.wait_with_output().unwrap();
     said.join().unwrap().unwrap();
@@ -171,5 +172,6 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     assert!(error.contains("is full"), "{error}");
     let problem = answers[5]["sync"]["store_problem"].as_str().unwrap();
     assert!(problem.contains("is full"), "{problem}");
+    assert_eq!(answers[6]["state"], "disk_failing");
     assert_eq!(file.node().ask("get a")["value"], "1", "what was acknowledged is there");
 }
