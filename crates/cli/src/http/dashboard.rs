@@ -1,4 +1,4 @@
-//! The dashboard: the files of its page, and the paths for its keys and lookups.
+//! The dashboard: the files of its page, and the paths for the data that only it needs.
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
@@ -16,6 +16,7 @@ pub(super) fn routes() -> Routes {
         ("/dashboard/{file}", get(|uri: Uri| async move { file(&uri.path()[FOLDER.len()..]) })),
         ("/v1/entries", get(entries)),
         ("/v1/route", get(route)),
+        ("/v1/table", get(table)),
     ]
 }
 
@@ -57,6 +58,13 @@ async fn route(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
         "chord" => run(&api, "explain", Some(key)).await,
         "kad" => run(&api, "find", Some(key)).await,
         layer => Err(unsupported(format!("a {layer} node has no lookups"))),
+    }
+}
+
+async fn table(State(api): State<Api>) -> Result<Response, Problem> {
+    match api.host.layer.name() {
+        "kad" => run(&api, "table", None).await,
+        layer => Err(unsupported(format!("a {layer} node has no routing table"))),
     }
 }
 

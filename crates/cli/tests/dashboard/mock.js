@@ -62,7 +62,7 @@ export class Mock {
       self: at === 0,
       role: "member",
       version: "0.1.0",
-      state: kind === "kad" && at > 0 ? "unknown" : "ready",
+      state: "ready",
       share: 1 / size,
       records: 40 + at,
       lease: null,
@@ -134,7 +134,8 @@ export class Mock {
     const isKad = this.#kind === "kad";
     if (name === "status") return this.#status();
     if (name === "health") return { ready: true, state: "ready", reason: null, warnings: [] };
-    if (name === "members") {
+    if (name === "table") return { buckets: [{ nodes: members.slice(1) }] };
+    if (name === "members" && !isKad) {
       const steps = [1, 2, 7, 31].filter((it) => it < members.length / 2);
       const links = members.flatMap((_, at) => steps.map((it) => [at, (at + it) % members.length]));
       return { members, links };

@@ -3,7 +3,7 @@
 import { label, marker } from "./circle.js";
 import { svg } from "./dom.js";
 
-/** @import { Known, Scene } from "./types.js" */
+/** @import { Buckets, Known, Members, Scene, Status } from "./types.js" */
 
 const [LEFT, WIDTH, HEIGHT] = [-230, 540, 580];
 
@@ -41,6 +41,26 @@ export function drawBuckets({ members, selected, route }) {
       ...dots,
     ];
   });
+}
+
+/**
+ * A routing table as a list of members. `members` would search the whole network with each poll.
+ * @param {Buckets} reply
+ * @param {Status} status
+ * @returns {Members}
+ */
+export function contactsOf({ buckets }, { id, listen }) {
+  const nodes = [{ id, addr: listen }, ...buckets.flatMap((it) => it.nodes)];
+  const unknown = {
+    role: null,
+    version: null,
+    share: null,
+    records: null,
+    lease: null,
+    replicas: null,
+  };
+  const members = nodes.map((it) => ({ ...it, ...unknown, self: it.id === id, state: "known" }));
+  return { members, links: [] };
 }
 
 /**

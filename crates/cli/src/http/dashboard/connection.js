@@ -5,7 +5,7 @@ import { clock } from "./format.js";
 
 /** @import { Feed } from "./feed.js" */
 
-/** A picture is outdated after this many milliseconds. A node needs up to 3 s for `members`. */
+/** A picture is outdated after this many milliseconds. `status` can wait 2 s for a silent replica. */
 export const FRESH = 5000;
 
 const LABELS = {

@@ -1,5 +1,6 @@
 // Connects the feeds to the cards.
 
+import { contactsOf } from "./buckets.js";
 import { Connection, FRESH, takeFragment } from "./connection.js";
 import { element, html, input, message, onSubmit, show } from "./dom.js";
 import { Feed } from "./feed.js";
@@ -13,7 +14,7 @@ import { Roster, isLive } from "./roster.js";
 import { kindOf, showSummary } from "./summary.js";
 import { TrafficCard } from "./traffic.js";
 
-/** @import { Entries, Health, Members, Route, Scene, Status } from "./types.js" */
+/** @import { Buckets, Entries, Health, Members, Route, Scene, Status } from "./types.js" */
 
 /** What the user has chosen. */
 const chosen = { member: "", key: "", prefix: "" };
@@ -37,7 +38,7 @@ const cards = {
 const status = new Feed(() => 1000, onStatus);
 /** @type {Feed<Health>} */
 const health = new Feed(() => 1000, renderNode);
-/** @type {Feed<Members>} */
+/** @type {Feed<Members | Buckets>} */
 const members = new Feed(membersPause, onMembers);
 /** @type {Feed<Entries>} */
 const entries = new Feed(() => 3000, renderKeys);
@@ -84,7 +85,7 @@ function poll() {
 
 function pollDetails() {
   health.start("v1/health", connection.token);
-  members.start("v1/members", connection.token);
+  members.start(node?.kind === "kad" ? "v1/table" : "v1/members", connection.token);
   pollEntries();
   pollRoute();
 }
@@ -130,12 +131,13 @@ function onStatus(reply) {
   if (reply) cards.traffic.record(reply, status.repliedAt);
 }
 
-/** @param {Members | null} reply */
-function onMembers(reply) {
-  if (reply && node) {
+/** @param {Members | Buckets | null} answer */
+function onMembers(answer) {
+  if (answer && node && status.reply) {
+    const reply = "buckets" in answer ? contactsOf(answer, status.reply) : answer;
     const now = members.repliedAt;
     const changes = roster.update(reply, node.kind, now);
-    const chord = status.reply?.chord;
+    const chord = status.reply.chord;
     if (chord) ring = divide(roster.members, chord.replication, !reply.incomplete);
     const verdict = judge(roster.members, ring.ranges, ring.wanted);
     isDamaged = verdict.tone === "bad" || verdict.tone === "warn";
@@ -201,15 +203,16 @@ function renderKeys() {
 /** Marks the page, or single cards, as outdated. This also runs while no reply arrives. */
 function renderFreshness() {
   connection.update(status);
-  const isLive = document.body.dataset.connection === "live";
+  const isConnected = document.body.dataset.connection === "live";
   for (const [feed, card, note] of /** @type {const} */ ([
     [members, "network", "members-error"],
     [entries, "keys", "keys-error"],
   ])) {
     const isOld = feed.reply !== null && Date.now() - feed.repliedAt > 2 * FRESH;
-    const failure = isLive && (feed.error?.text ?? (isOld && "no answer"));
+    const failure = isConnected && (feed.error?.text ?? (isOld && "no answer"));
     const since = feed.reply ? ` This is from ${clock(feed.repliedAt)}.` : "";
     element(card).classList.toggle("outdated", Boolean(failure));
-    message(note, failure ? `Not available: ${failure}.${since}` : feed.reply?.incomplete);
+    const gap = feed.reply && "incomplete" in feed.reply ? feed.reply.incomplete : null;
+    message(note, failure ? `Not available: ${failure}.${since}` : gap);
   }
 }

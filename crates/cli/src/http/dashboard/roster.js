@@ -78,7 +78,7 @@ export const isLive = (member) => member.lostAt === null;
 /** @param {Known} member */
 export function toneOf(member) {
   if (!isLive(member)) return "bad";
-  if (member.state === "unknown") return "unknown";
+  if (member.state === "unknown" || member.state === "known") return "unknown";
   return member.state === "ready" ? "good" : "warn";
 }
 

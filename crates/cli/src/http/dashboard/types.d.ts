@@ -71,6 +71,11 @@ export interface Members {
   incomplete?: string;
 }
 
+/** The reply to `table` of a kad node. */
+export interface Buckets {
+  buckets: { nodes: { id: string; addr: string }[] }[];
+}
+
 export interface Entry {
   key: Key;
   preview: string;
