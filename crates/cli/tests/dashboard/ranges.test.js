@@ -23,7 +23,7 @@ function verdict(members, replication = 1, isComplete = true) {
   roster.update({ members, links: [] }, "chord", 0);
   const { ranges, wanted } = divide(roster.members, replication, isComplete);
   assert(rangeAt(ranges, 0.01) && rangeAt(ranges, 0.99), "the ranges cover the top");
-  return judge(roster.members, ranges, wanted).text;
+  return judge(roster.members, { ranges, wanted }, replication).text;
 }
 
 test("an id is its place on the ring", () => {
@@ -32,11 +32,14 @@ test("an id is its place on the ring", () => {
 
 test("leases that cover the ring leave no gap", () => {
   const whole = "Every range has an owner and 1 copy";
-  assert.equal(verdict([member(0.25, 0.25)], 3), whole);
+  assert.equal(verdict([member(0.25, 0.25)]), whole);
   assert.equal(verdict([member(0.25, 0.75), member(0.75, 0.25)]), whole);
   assert.equal(verdict([member(0.25, 0.5), member(0.75, 0.75)]), whole);
-  for (const size of [2, 3, 200])
-    assert.match(verdict(new Mock("chord", size).members, 3), /^Every/);
+  for (const size of [3, 200]) assert.match(verdict(new Mock("chord", size).members, 3), /^Every/);
+});
+
+test("a ring with fewer members than copies is not called healthy", () => {
+  assert.equal(verdict([member(0.25, 0.25)], 3), "Too few members: every range has only 1 copy");
 });
 
 test("a gap is found wherever it is", () => {

@@ -139,7 +139,7 @@ function onMembers(answer) {
     const changes = roster.update(reply, node.kind, now);
     const chord = status.reply.chord;
     if (chord) ring = divide(roster.members, chord.replication, !reply.incomplete);
-    const verdict = judge(roster.members, ring.ranges, ring.wanted);
+    const verdict = judge(roster.members, ring, chord?.replication ?? 0);
     isDamaged = verdict.tone === "bad" || verdict.tone === "warn";
     cards.history.record(changes, roster.members.filter(isLive).length, verdict, now);
     show(element("verdict"), html("span", { class: `state ${verdict.tone}` }, verdict.text));

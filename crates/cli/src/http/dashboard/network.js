@@ -24,7 +24,7 @@ const DRAWINGS = {
     draw: drawRing,
     legend: {
       lease: "lease",
-      copy: "copies, in the colour of their member",
+      copy: "copies, by member",
       missing: "missing copy",
       gap: "no owner",
       ...LOST,

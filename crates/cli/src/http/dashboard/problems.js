@@ -1,7 +1,7 @@
 // The card of problems, and of everything that the node has refused or dropped.
 
 import { html } from "./dom.js";
-import { clock, number } from "./format.js";
+import { clock, count, number } from "./format.js";
 import { Table } from "./table.js";
 
 /** @import { Counts, Health, Status, Tone } from "./types.js" */
@@ -40,12 +40,27 @@ export class ProblemsCard {
    */
   update(status, health) {
     const advice = [...(status.sync?.differences ?? []), ...(status.chord?.other_rings ?? [])];
-    const reported = [...status.problems, ...(status.incompatible ?? [])].reverse();
+    const text = (/** @type {Status["problems"][number]} */ it) =>
+      typeof it === "string" ? it : it.what;
+    // The latest first, and repeated ones once.
+    const reported = [...status.problems, ...(status.incompatible ?? [])]
+      .reverse()
+      .filter((it, at, all) => all.findIndex((other) => text(other) === text(it)) === at);
+    const forced = status.chord?.counts.forced;
     const problems = [
       ...(health?.reason
         ? [problem("bad", [health.reason, health.remedy].filter(Boolean).join(": "))]
         : []),
       ...(health?.warnings ?? []).map((it) => problem("warn", it)),
+      ...(forced
+        ? [
+            problem(
+              "warn",
+              `${count(forced, "takeover")} without a majority: writes may be lost`,
+              "",
+            ),
+          ]
+        : []),
       // A warning of `health` can be one of these.
       ...advice
         .filter((it) => !health?.warnings.some((warning) => warning.includes(it.what)))

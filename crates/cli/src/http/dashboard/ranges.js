@@ -46,11 +46,11 @@ export function rangeAt(ranges, point) {
 
 /**
  * @param {Known[]} members
- * @param {Range[]} ranges Empty unless the network is a ring.
- * @param {number} wanted
+ * @param {{ ranges: Range[], wanted: number }} ring It has no ranges unless the network is a ring.
+ * @param {number} replication
  * @returns {Verdict}
  */
-export function judge(members, ranges, wanted) {
+export function judge(members, { ranges, wanted }, replication) {
   const share = (/** @type {string} */ tone) =>
     ranges.reduce((sum, it) => sum + (it.tone === tone ? it.to - it.from : 0), 0);
   const [unowned, weak, unknown] = [share("bad"), share("warn"), share("unknown")];
@@ -62,6 +62,8 @@ export function judge(members, ranges, wanted) {
   if (unknown > 0) return { tone: "unknown", text: `No report on ${percent(unknown)} of the ring` };
   if (ranges.length > 0) {
     const copies = wanted === 1 ? "1 copy" : `${wanted} copies`;
+    if (wanted < replication)
+      return { tone: "unknown", text: `Too few members: every range has only ${copies}` };
     return { tone: "good", text: `Every range has an owner and ${copies}` };
   }
   if (listed.length === 1) return { tone: "unknown", text: "This node is alone" };
