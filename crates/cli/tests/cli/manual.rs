@@ -46,6 +46,11 @@ fn monitoring() {
 }
 
 #[test]
+fn dashboard() {
+    run("dashboard", "docs/operations/dashboard.md");
+}
+
+#[test]
 fn service() {
     run("service", "docs/operations/service.md");
 }
@@ -60,7 +65,10 @@ fn every_operations_page_has_a_test() {
     let pages = std::fs::read_dir(format!("{ROOT}/docs/operations")).unwrap();
     let mut names: Vec<_> = pages.map(|page| page.unwrap().file_name()).collect();
     names.sort();
-    assert_eq!(names, ["cli.md", "http.md", "json.md", "monitoring.md", "service.md"]);
+    assert_eq!(
+        names,
+        ["cli.md", "dashboard.md", "http.md", "json.md", "monitoring.md", "service.md"]
+    );
 }
 
 #[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]
