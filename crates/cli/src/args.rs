@@ -9,14 +9,14 @@ use clap_complete::Shell;
 use rs2p_base::NodeId;
 use rs2p_chord::Bootstrap;
 
-use crate::control::{Prompted, Verb};
+use crate::control::{Prompted, Verb, hide_unusable, name_or_url};
 use crate::session::CommandSpec;
-use crate::settings::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions, node_name};
-use crate::{chord, doctor, kad, mesh, sync};
+use crate::settings::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
+use crate::{chord, demo, doctor, kad, mesh, sync};
 
 /// The command line, with its commands in groups.
 pub(crate) fn command() -> clap::Command {
-    groups::grouped(Cli::command())
+    groups::grouped(Cli::command().mut_subcommands(hide_unusable))
 }
 
 /// Shared state without a server: run a peer-to-peer node, or command one that runs.
@@ -32,15 +32,19 @@ A dictionary that all nodes share:
   rs2p -n sync get colour                 # from a script: reads it from the node that runs
 
 Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for files, `rs2p mesh` for
-messages. `rs2p help COMMAND` describes a command.
+messages. `rs2p demo` shows a network in a browser. `rs2p help COMMAND` describes a command.
 
 Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node is reached, runs or answers, 4 no such key,
 7 leased to another node or changed by it, 8 incompatible network, 130 interrupted."
 )]
 pub(crate) struct Cli {
-    /// Name of the running node that a command is for; needed only if several run
-    #[arg(short, long, value_name = "NAME", value_parser = node_name)]
+    /// Name of the running node that a command is for, needed only if several run; or its URL
+    #[arg(short, long, alias = "url", value_name = "NAME|URL", value_parser = name_or_url)]
     pub(crate) node: Option<String>,
+
+    /// Run a node of the demo that has this directory, and end with that demo
+    #[arg(long, hide = true, value_name = "DIRECTORY")]
+    pub(crate) of_demo: Option<PathBuf>,
 
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -90,6 +94,25 @@ pub(crate) enum Command {
     /// with --bootstrap.
     #[command(after_help = SEED_HELP, mut_arg("subnet", |it| it.default_value(Bootstrap::SUBNET)))]
     Seed(SeedOptions),
+    /// Start a network on this machine, watch it in a browser, and kill some of its nodes.
+    ///
+    /// Each node is a process, with a network key and with --http on loopback. When the demo ends, it
+    /// removes its nodes and all their files.
+    #[command(after_help = "\
+Commands, one per line:
+  kill [NUMBER...]      kill these nodes, or a third of all
+  revive [NUMBER...]    start these nodes again, or all, with their ids and data
+  nodes                 list the nodes, the dashboard and the commands to try
+  help, quit
+
+Examples:
+  rs2p demo
+  rs2p demo 16
+  rs2p demo 5 --kind sync
+  rs2p demo 5 -- --partition consistency
+
+Exit status: 0 after `quit` or SIGTERM; 130 after SIGINT or Ctrl-C; 1 the nodes did not start.")]
+    Demo(demo::Options),
     #[command(flatten)]
     Node(Verb),
     // After `Node`, whose declarations have priority.

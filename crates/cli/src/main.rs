@@ -3,7 +3,7 @@
 //! [`args`] declares the commands, [`settings`] the options of nodes and where those come from. A
 //! [`session`] is a running node that takes commands; what they do is up to its layer: [`mesh`],
 //! [`sync`], [`chord`] or [`kad`]. [`home`] is where a node keeps its identity and data, [`control`]
-//! how other processes command it. [`inspect`] runs no node.
+//! how other processes command it. [`demo`] runs several nodes, and [`inspect`] none.
 
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
 #![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]
@@ -12,6 +12,7 @@ mod args;
 mod chord;
 mod classify;
 mod control;
+mod demo;
 mod dictionary;
 mod doctor;
 mod entries;
@@ -55,21 +56,27 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if let Some(text) = failure.text() {
+                // The text can come from another machine.
+                let lines: Vec<_> = text.lines().map(session::printable).collect();
                 // If this fails as well, the status remains.
-                let _ = writeln!(io::stderr(), "error: {text}");
+                let _ = writeln!(io::stderr(), "error: {}", lines.join("\n"));
             }
             ExitCode::from(failure.status())
         }
     }
 }
 
-fn run(Cli { node, command }: Cli) -> Result<(), Failure> {
+fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Failure> {
+    if let Some(directory) = of_demo {
+        demo::follow_demo(directory);
+    }
     match command {
         Command::Mesh(options) => mesh::run(&options),
         Command::Sync(options) => sync::run(&options),
         Command::Chord(options) => chord::run(&options),
         Command::Kad(options) => kad::run(&options),
         Command::Seed(options) => chord::run(&options.into()),
+        Command::Demo(options) => demo::run(&options),
         Command::Node(verb) => control::run(verb, node),
         Command::Prompted(command) => control::run(control::Verb::Prompted(command), node),
         Command::Network(args) => network::run(&args.command),

@@ -3,16 +3,15 @@
 use std::fs;
 use std::path::Path;
 
-use clap::CommandFactory as _;
 use clap_complete::Shell;
 
-use crate::args::Cli;
+use crate::args;
 use crate::failure::Failure;
 
 /// Prints a completion script.
 pub(crate) fn completions(shell: Shell) -> Result<(), Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "rs2p", &mut script);
+    clap_complete::generate(shell, &mut args::command(), "rs2p", &mut script);
     crate::stdout::write(script)
 }
 
@@ -20,5 +19,5 @@ pub(crate) fn completions(shell: Shell) -> Result<(), Failure> {
 pub(crate) fn manual(directory: &Path) -> Result<(), Failure> {
     let failed = |error| Failure::Failed(format!("{}: {error}", directory.display()));
     fs::create_dir_all(directory).map_err(failed)?;
-    clap_mangen::generate_to(Cli::command(), directory).map_err(failed)
+    clap_mangen::generate_to(args::command(), directory).map_err(failed)
 }

@@ -30,7 +30,7 @@ pub(super) fn grouped(program: Command) -> Command {
 }
 
 const GROUPS: &[(&str, &str)] = &[
-    ("Run a node", "sync chord kad mesh seed"),
+    ("Run a node", "sync chord kad mesh seed demo"),
     ("Read keys", "get ls watch entry len keys values items copy get_signed"),
     ("Write keys", "set del cas update delta pop popitem set_signed"),
     ("Locks and leases", "lock renew release"),

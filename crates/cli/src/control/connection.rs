@@ -7,19 +7,19 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use interprocess::local_socket::tokio::Stream;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::search;
+use super::url::{Access, is_url};
 use crate::failure::Failure;
 use crate::home::Places;
 use crate::session::{ErrorKind, HEARTBEAT, MAX_LINE, Output, RECORDS, STOP_FAILED};
 
 /// Commands go out, output comes in.
 pub(crate) struct Connection {
-    reader: ReadHalf<Stream>,
-    writer: WriteHalf<Stream>,
+    reader: Box<dyn AsyncRead + Send + Unpin>,
+    writer: Box<dyn AsyncWrite + Send + Unpin>,
     /// What was read and not returned yet.
     received: BytesMut,
     /// So many of those bytes contain no line ending.
@@ -32,7 +32,7 @@ pub(crate) struct Connection {
     unanswered: usize,
     /// The layer of the node; empty until it has answered.
     pub(crate) layer: String,
-    /// The node's name.
+    /// The node's name or URL.
     pub(crate) node: String,
 }
 
@@ -44,10 +44,37 @@ impl Connection {
             Some(name) => name.to_owned(),
             None => search::only_node(&places)?,
         };
-        let (reader, writer) = tokio::io::split(search::connect(&places, &node, limit).await?);
+        Self::open_in(&places, &node, limit).await
+    }
+
+    /// Connects to a node that has other directories than this process.
+    pub(crate) async fn open_in(
+        places: &Places,
+        name: &str,
+        limit: Duration,
+    ) -> Result<Self, Failure> {
+        Self::over(search::connect(places, name, limit).await?, name, limit).await
+    }
+
+    /// Connects to the node at a URL, which takes one command on each connection.
+    pub(super) async fn open_url(
+        url: &str,
+        access: &Access,
+        limit: Duration,
+    ) -> Result<Self, Failure> {
+        let stream = until(Instant::now() + limit, crate::http::connect(url, access)).await;
+        Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit).await
+    }
+
+    async fn over(
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        node: &str,
+        limit: Duration,
+    ) -> Result<Self, Failure> {
+        let (reader, writer) = tokio::io::split(stream);
         let mut new = Self {
-            reader,
-            writer,
+            reader: Box::new(reader),
+            writer: Box::new(writer),
             received: BytesMut::new(),
             searched: 0,
             limit,
@@ -55,7 +82,7 @@ impl Connection {
             has_heartbeat: false,
             unanswered: 0,
             layer: String::new(),
-            node,
+            node: node.to_owned(),
         };
         let interval = (limit / HEARTBEATS).as_millis().to_string();
         let mut reply = new.ask(&[RECORDS, &interval], |_| {}).await?;
@@ -83,7 +110,7 @@ impl Connection {
         let mut rest = line.as_bytes();
         while !rest.is_empty() {
             let deadline = self.silent_since + self.limit;
-            self.received.reserve(CHUNK);
+            self.make_room()?;
             // A node that is busy with earlier commands reads nothing, and still sends heartbeats.
             let step = async {
                 tokio::select! {
@@ -121,12 +148,15 @@ impl Connection {
 
     async fn next_line(&mut self) -> Result<Option<BytesMut>, Failure> {
         loop {
-            if let Some(at) = self.received[self.searched..].iter().position(|it| *it == b'\n') {
-                let length = std::mem::take(&mut self.searched) + at + 1;
+            let mut rest = &self.received[self.searched..];
+            if rest.contains(&b'\n') {
+                // Reading a slice cannot fail.
+                let count = io::BufRead::skip_until(&mut rest, b'\n').unwrap_or_default();
+                let length = std::mem::take(&mut self.searched) + count;
                 return Ok(Some(self.received.split_to(length)));
             }
             self.searched = self.received.len();
-            self.received.reserve(CHUNK);
+            self.make_room()?;
             let read = self.reader.read_buf(&mut self.received);
             let read = if self.has_heartbeat || self.unanswered > 0 {
                 until(self.silent_since + self.limit, read).await.ok_or_else(|| self.silent())?
@@ -138,6 +168,20 @@ impl Connection {
             }
             self.silent_since = Instant::now();
         }
+    }
+
+    /// Prepares a read. Only a process of this user can make the buffer grow without a limit.
+    fn make_room(&mut self) -> Result<(), Failure> {
+        if self.received.len() > MAX_REMOTE_ANSWER && is_url(&self.node) {
+            let text = format!(
+                "the answer of the node `{}` is over the limit of {MAX_REMOTE_ANSWER} bytes: ask for \
+                 less, or run the command on its machine",
+                self.node
+            );
+            return Err(Failure::command(ErrorKind::TooLarge, Some(&text)));
+        }
+        self.received.reserve(CHUNK);
+        Ok(())
     }
 
     /// Runs a command, and passes on what comes before its answer.
@@ -202,7 +246,8 @@ impl Connection {
     }
 
     pub(crate) fn ended(&self) -> Failure {
-        Failure::Unreachable(format!("the node `{}` has ended", self.node))
+        let or = if is_url(&self.node) { ", or has closed the connection" } else { "" };
+        Failure::Unreachable(format!("the node `{}` has ended{or}", self.node))
     }
 
     fn lost(&self, error: &io::Error) -> Failure {
@@ -210,17 +255,19 @@ impl Connection {
     }
 
     fn silent(&self) -> Failure {
-        let is_sent = self.unanswered > 0 && !self.layer.is_empty();
-        let text = format!(
-            "the node `{}` has not answered for {}: its process is suspended, overloaded, or has too many \
-             clients. {}\
-             --timeout raises the limit",
-            self.node,
-            humantime::format_duration(self.limit),
-            if is_sent { "The command may still take effect. " } else { "" },
-        );
-        Failure::command(ErrorKind::Unresponsive, Some(&text))
+        silence(&self.node, self.limit, self.unanswered > 0 && !self.layer.is_empty())
     }
+}
+
+fn silence(node: &str, limit: Duration, is_sent: bool) -> Failure {
+    let text = format!(
+        "the node `{node}` has not answered for {}: {}its process is suspended, overloaded, or has too \
+         many clients. {}--timeout raises the limit",
+        humantime::format_duration(limit),
+        if is_url(node) { "the network loses its packets, or " } else { "" },
+        if is_sent { "The command may still take effect. " } else { "" },
+    );
+    Failure::command(ErrorKind::Unresponsive, Some(&text))
 }
 
 /// Waits until a deadline. If this process was suspended or busy itself, the deadline passes before
@@ -238,6 +285,9 @@ const HEARTBEATS: u32 = 10;
 
 /// Bytes that are read at a time.
 const CHUNK: usize = 64 << 10;
+
+/// Bytes of one answer from a URL: the largest value, or the list of about a million keys.
+const MAX_REMOTE_ANSWER: usize = 128 << 20;
 
 /// How long a node without heartbeats may take to hand over its records and end.
 const HANDOVER: Duration = Duration::from_secs(60);

@@ -16,7 +16,7 @@ use crate::{LAYERS, commands_of};
 /// A command of a prompt, as it was typed in a shell.
 #[derive(Debug)]
 pub(crate) struct Prompted {
-    name: String,
+    pub(super) name: String,
     arguments: Vec<String>,
     flags: Vec<String>,
     pub(super) target: Target,

@@ -63,7 +63,7 @@ async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc
 }
 
 /// The lines of a connection, as they come.
-fn read(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -> Inputs {
+pub(crate) fn read(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -> Inputs {
     let (queue, typed) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut reader = BufReader::new(reader);

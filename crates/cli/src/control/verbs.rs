@@ -7,18 +7,27 @@ use clap::{Args, Subcommand};
 
 use super::connection::Connection;
 use super::prompt::Prompted;
+use super::url::{Access, BY_URL, is_url, local_only, name_or_url};
 use super::value::value_word;
 use super::watch;
 use super::{ask, attach, export, health, import, lock};
 use crate::failure::Failure;
-use crate::settings::{Lease, expiry, node_name, timeout};
+use crate::session::ErrorKind;
+use crate::settings::{Lease, expiry, timeout};
 use crate::transfer::Flags;
 
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Target {
-    /// Name of the running node; needed only if several run
-    #[arg(short, long, value_name = "NAME", env = "RS2P_NODE", value_parser = node_name)]
+    /// Name of the running node, needed only if several run; or the URL of a node that has --http
+    #[arg(
+        short,
+        long,
+        alias = "url",
+        value_name = "NAME|URL",
+        env = "RS2P_NODE",
+        value_parser = name_or_url
+    )]
     pub(crate) node: Option<String>,
 
     /// Print the answer as one JSON object
@@ -32,6 +41,9 @@ pub(crate) struct Target {
     #[command(flatten)]
     pub(crate) deadline: Deadline,
 
+    #[command(flatten)]
+    pub(crate) access: Access,
+
     /// Whether text is printed without a line ending of this program's.
     #[arg(skip)]
     pub(crate) raw: bool,
@@ -39,7 +51,12 @@ pub(crate) struct Target {
 
 impl Target {
     pub(super) async fn connect(&self) -> Result<Connection, Failure> {
-        Connection::open(self.node.as_deref(), self.deadline.timeout).await
+        match self.node.as_deref() {
+            Some(url) if is_url(url) => {
+                Connection::open_url(url, &self.access, self.deadline.timeout).await
+            }
+            name => Connection::open(name, self.deadline.timeout).await,
+        }
     }
 }
 
@@ -65,6 +82,7 @@ pub(crate) enum Verb {
 Examples:
   rs2p get colour
   rs2p get --raw photo > photo.jpg
+  rs2p get colour -n https://node.example.org:8080 --token-file token
   colour=$(rs2p get colour) || echo \"no colour is set\"
 
 Exit status: 0 printed, 3 no node runs, 4 there is no such key.")]
@@ -338,6 +356,21 @@ pub(crate) fn run(mut verb: Verb, node: Option<String>) -> Result<(), Failure> {
 }
 
 impl Verb {
+    fn works_by_url(&self) -> bool {
+        match self {
+            Self::Get { .. }
+            | Self::Set { .. }
+            | Self::Del { .. }
+            | Self::Ls { .. }
+            | Self::Watch { .. }
+            | Self::Peers { .. }
+            | Self::Status { .. }
+            | Self::Health { .. } => true,
+            Self::Prompted(command) => BY_URL.contains(&&*command.name),
+            _ => false,
+        }
+    }
+
     fn target(&mut self) -> &mut Target {
         match self {
             Self::Get { target, .. }
@@ -363,7 +396,10 @@ impl Verb {
     }
 }
 
-async fn carry_out(verb: Verb) -> Result<(), Failure> {
+async fn carry_out(mut verb: Verb) -> Result<(), Failure> {
+    if verb.target().node.as_deref().is_some_and(is_url) && !verb.works_by_url() {
+        return Err(Failure::command(ErrorKind::Unsupported, Some(&local_only())));
+    }
     let (target, words) = match verb {
         Verb::Get { key, index, raw, target } => {
             let target = Target { raw, ..target };

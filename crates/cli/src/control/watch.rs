@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::ask::finish;
 use super::connection::Connection;
+use super::url::is_url;
 use super::verbs::Target;
 use crate::failure::Failure;
 use crate::session::{CURRENT, ErrorKind, Output, WATCH, deleted, shows_colours};
@@ -54,7 +55,9 @@ async fn follow(
     view: &mut View,
 ) -> Result<(), Failure> {
     let mut early = Vec::new();
-    let reply = node.ask(words, |event| early.push(event.clone())).await?;
+    // Only earlier releases send events before the reply, and none of them has a URL.
+    let is_local = !is_url(&node.node);
+    let reply = node.ask(words, |event| early.extend(is_local.then(|| event.clone()))).await?;
     if reply.kind().is_some() {
         return finish(target, &reply);
     }

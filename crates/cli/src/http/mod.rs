@@ -4,9 +4,11 @@
 //! counts and [`connection`] serves within time limits. [`guard`] checks host, origin and token.
 //! The handler of its route, such as those of [`kv`] and [`events`], translates it to a command of
 //! the control socket, and [`reply`] translates the answer. `openapi.json` describes every route.
+//! `rs2p get` and other commands reach a URL through [`client`] and [`tunnel`].
 
 mod api;
 mod body;
+mod client;
 mod connection;
 mod dashboard;
 mod events;
@@ -21,9 +23,12 @@ mod query;
 mod reply;
 mod routes;
 mod tls;
-pub(crate) mod token;
+mod token;
+mod tunnel;
 
 use api::Api;
 use routes::Routes;
 
+pub(crate) use client::connect;
 pub(crate) use listener::{Listener, Server};
+pub(crate) use token::generate as new_token;

@@ -8,7 +8,7 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 
 use super::reply::{self, Problem};
-use super::{Api, dashboard, events, kv, metrics, probes};
+use super::{Api, dashboard, events, kv, metrics, probes, tunnel};
 use crate::session::ErrorKind;
 
 /// Paths with their handlers. Those below `/v1` need the token.
@@ -22,8 +22,16 @@ pub(super) fn router(api: Api) -> Router {
 fn all() -> Routes {
     let document = get(async || ([(CONTENT_TYPE, reply::JSON)], OPENAPI));
     let own = vec![("/openapi.json", document), ("/v1/status", get(status))];
-    [own, kv::routes(), events::routes(), probes::routes(), metrics::routes(), dashboard::routes()]
-        .concat()
+    [
+        own,
+        tunnel::routes(),
+        kv::routes(),
+        events::routes(),
+        probes::routes(),
+        metrics::routes(),
+        dashboard::routes(),
+    ]
+    .concat()
 }
 
 async fn status(State(api): State<Api>) -> Result<Response, Problem> {

@@ -15,7 +15,7 @@ pub(crate) enum Signal {
 
 impl Signal {
     /// Both end the node in an orderly way; shells want to know of the first.
-    pub(super) fn into_result(self) -> Result<(), Failure> {
+    pub(crate) fn into_result(self) -> Result<(), Failure> {
         match self {
             Self::Interrupt => Err(Failure::Interrupted),
             Self::Terminate => Ok(()),

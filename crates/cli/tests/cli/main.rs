@@ -7,6 +7,8 @@ mod chat;
 mod chord;
 mod commands;
 mod control;
+#[cfg(all(unix, feature = "http"))]
+mod demo;
 mod entries;
 #[cfg(target_os = "linux")]
 mod fleet;
@@ -34,5 +36,7 @@ mod stores;
 mod sync;
 #[cfg(unix)]
 mod terminal;
+#[cfg(feature = "http")]
+mod url;
 mod versions;
 mod watch;

@@ -18,6 +18,7 @@ use crate::node::{DEADLINE, Node, rs2p};
 const NOT_RUN: &[(&str, &str)] = &[
     ("cargo ", "builds; `cargo rs2p` is run as `rs2p`"),
     ("sudo systemctl ", "needs systemd; the unit's command is run"),
+    ("rs2p demo", "runs until the reader ends it; `demo::` tests it"),
     ("sudo install ", "changes the machine"),
     ("rs2p recover ", "needs a ring that has lost members; `stores::procedures` runs it"),
     ("sudo chown ", "needs a second user"),

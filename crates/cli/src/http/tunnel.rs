@@ -1,0 +1,107 @@
+//! `/v1/control`: the protocol of the control socket on an upgraded connection.
+//!
+//! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
+//! A connection takes `records`, and then one command, so it never has more than one answer in memory.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONNECTION, UPGRADE};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use hyper_util::rt::TokioIo;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
+
+use super::limit::Limit;
+use super::reply::Problem;
+use super::{Api, Routes};
+use crate::control::{self, BY_URL, local_only};
+use crate::session::{self, ErrorKind, Input, Inputs, RECORDS, Typed, WATCH};
+use crate::words;
+
+pub(super) const PATH: &str = "/v1/control";
+
+/// The value of the header `Upgrade`.
+pub(super) const PROTOCOL: &str = "rs2p-control";
+
+pub(super) fn routes() -> Routes {
+    let places = Arc::new(Semaphore::new(MAX_TUNNELS));
+    let open = |State(api): State<Api>, request: Request| async move { open(api, places, request) };
+    vec![(PATH, get(open))]
+}
+
+fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
+    let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
+    if request.headers().get(UPGRADE).is_none_or(|it| it != PROTOCOL) {
+        let text = format!("this path needs `Upgrade: {PROTOCOL}`, which a proxy has to pass on");
+        let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, ErrorKind::Usage, text);
+        return (upgrade, problem).into_response();
+    }
+    let Ok(place) = places.try_acquire_owned() else {
+        let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
+        return Limit::CONNECTIONS.refuse(text).into_response();
+    };
+    tokio::spawn(async move {
+        let _place = place;
+        let Ok(stream) = hyper::upgrade::on(request).await else { return };
+        let (reader, writer) = tokio::io::split(TokioIo::new(stream));
+        let (queue, admitted) = mpsc::channel(1);
+        let mut lines = control::read_lines(reader);
+        let pass_on = async {
+            if admit(&mut lines, &queue).await == Some(Line::Watch) {
+                // Changes follow until the client ends.
+                lines.recv().await;
+            }
+            let _ = queue.send(Typed { input: Input::End, done: None }).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = session::serve_process(api.host.clone(), Inputs::new(admitted), writer) => {}
+            () = pass_on => {}
+        }
+    });
+    (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
+}
+
+/// What a line of a client is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Line {
+    Records,
+    Watch,
+    Command,
+}
+
+/// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>) -> Option<Line> {
+    let mut is_first = true;
+    loop {
+        let mut typed = timeout(LONGEST_LINE, lines.recv()).await.ok()?;
+        let mut line = None;
+        if let Input::Line(text) = &typed.input {
+            line = match words::of_line(text, false, &[]).as_deref() {
+                Ok([name, ..]) if name == RECORDS && is_first => Some(Line::Records),
+                // Without a prefix, it would send all events.
+                Ok([name, prefix @ ..]) if name == WATCH => prefix.first().map(|_| Line::Watch),
+                Ok([name, ..]) if BY_URL.contains(&&**name) => Some(Line::Command),
+                _ => None,
+            };
+            if line.is_none() {
+                typed.input = Input::Wrong(local_only());
+            }
+        }
+        queue.send(typed).await.ok()?;
+        if line != Some(Line::Records) {
+            return line;
+        }
+        is_first = false;
+    }
+}
+
+/// Connections at the same time, as on the control socket.
+const MAX_TUNNELS: usize = 256;
+
+/// How long a line may take to arrive. It can contain a value of 16 MiB.
+const LONGEST_LINE: Duration = Duration::from_secs(300);

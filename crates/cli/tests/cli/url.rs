@@ -1,0 +1,204 @@
+//! Commands to a node at a URL.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::node::{DEADLINE, Node, reserved_address, rs2p, wait_for};
+
+const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
+const TOKEN: &str = "a-token-that-no-message-shows";
+
+/// The exit status, standard output and standard error of a command.
+fn run(command: &mut Command) -> (Option<i32>, Vec<u8>, String) {
+    let done = command.stdin(Stdio::null()).output().unwrap();
+    (done.status.code(), done.stdout, String::from_utf8(done.stderr).unwrap())
+}
+
+fn assert_fails(command: &mut Command, status: i32, text: &str) {
+    let (code, _, error) = run(command);
+    assert!(code == Some(status) && error.contains(text), "{command:?}: {code:?} {error}");
+    assert!(!error.contains(TOKEN), "{error}");
+}
+
+fn url(node: &Node) -> &str {
+    node.ready["http"].as_str().unwrap()
+}
+
+fn token_file(node: &Node) -> &str {
+    node.ready["http_token_file"].as_str().unwrap()
+}
+
+fn by_url(node: &Node, line: &str) -> Command {
+    let mut command = node.command(&Vec::from_iter(line.split(' ')));
+    command.env("RS2P_NODE", url(node)).env("RS2P_TOKEN_FILE", token_file(node));
+    command
+}
+
+/// A command with [`TOKEN`] in its environment.
+fn at(directory: &TempDir, url: &str, line: &str) -> Command {
+    let mut command =
+        rs2p(directory, &Vec::from_iter(["-n", url].into_iter().chain(line.split(' '))));
+    command.env("RS2P_TOKEN", TOKEN);
+    command
+}
+
+#[test]
+fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
+    const SCRIPT: &[(&str, i32)] = &[
+        ("health --wait", 0),
+        ("set a/1 green", 0),
+        ("set a/2 json:[1.5,{\"bin\":\"00\"}] --expire 1h", 0),
+        ("set hex:ff00 @file", 0),
+        ("set a/3 json:{", 1),
+        ("get a/1", 0),
+        ("get a/1 --raw", 0),
+        ("get a/2 --json", 0),
+        ("get hex:ff00", 0),
+        ("get absent", 4),
+        ("get absent --json", 4),
+        ("get absent -q", 4),
+        ("get a/1 extra --json", 2),
+        ("ls", 0),
+        ("ls a/ --json", 0),
+        ("del a/1", 0),
+        ("del a/2 --json", 0),
+        ("del hex:ff00", 0),
+        ("del a/1", 4),
+        ("health --json", 0),
+    ];
+    for layer in ["sync", "chord"] {
+        let mut node = Node::start_as(layer, &HTTP);
+        fs::write(node.directory().join("file"), Vec::from_iter((0..=255).cycle().take(200_000)))
+            .unwrap();
+        let local = |line: &str| run(&mut node.command(&Vec::from_iter(line.split(' '))));
+        let expected: Vec<_> = SCRIPT.iter().map(|(line, _)| local(line)).collect();
+        for ((line, status), expected) in SCRIPT.iter().zip(expected) {
+            assert_eq!(expected.0, Some(*status), "{layer}: {line}: {}", expected.2);
+            assert_eq!(run(&mut by_url(&node, line)), expected, "{layer}: {line}");
+        }
+
+        node.ask("set b/1 1");
+        let line = "watch b/ --current";
+        let commands = [node.command(&Vec::from_iter(line.split(' '))), by_url(&node, line)];
+        let mut watches =
+            commands.map(|mut it| it.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+        let mut lines =
+            watches.each_mut().map(|it| BufReader::new(it.stdout.take().unwrap()).lines());
+        for (expected, next) in
+            [("set\tb/1\t1", "set b/2 2"), ("set\tb/2\t2", "del b/1"), ("del\tb/1", "quit")]
+        {
+            assert_eq!(lines.each_mut().map(|it| it.next().unwrap().unwrap()), [expected; 2]);
+            node.ask(next);
+        }
+        assert_eq!(watches.each_mut().map(|it| wait_for(it).code()), [Some(3); 2], "{layer}");
+    }
+}
+
+#[test]
+fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
+    let (node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
+    let get = |url: &str| at(&directory, url, "get a");
+    assert_fails(get(url(&node)).env_remove("RS2P_TOKEN"), 2, "--token-file");
+    assert_fails(&mut get(url(&node)), 2, "does not accept the token");
+    assert_fails(&mut get(&format!("{}/#token={TOKEN}", url(&node))), 2, "RS2P_TOKEN");
+    assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "http://");
+    assert_fails(&mut get(&format!("http://{}", reserved_address())), 3, "--http");
+    for line in ["stop", "attach", "len", "backup copy", "export", "lock a -- true"] {
+        assert_fails(&mut by_url(&node, line), 2, "does not work by URL");
+    }
+    let token = fs::read_to_string(token_file(&node)).unwrap();
+    assert_fails(get(url(&node)).env("RS2P_TOKEN", token), 4, "no such key");
+}
+
+#[test]
+fn the_node_itself_refuses_other_commands_and_takes_one_on_each_connection() {
+    let mut node = Node::start_sync(&HTTP);
+    let token = fs::read_to_string(token_file(&node)).unwrap();
+    let address = url(&node).trim_start_matches("http://").to_owned();
+    let answers = |lines: &str| -> Vec<Value> {
+        let mut stream = TcpStream::connect(&address).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
+        let head = format!(
+            "GET /v1/control HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {}\r\n\
+             Connection: upgrade\r\nUpgrade: rs2p-control\r\n\r\n{lines}\n",
+            token.trim()
+        );
+        stream.write_all(head.as_bytes()).unwrap();
+        let lines = BufReader::new(stream).lines().map(Result::unwrap);
+        lines.filter_map(|line| serde_json::from_str(&line).ok()).collect()
+    };
+    for line in ["stop", "[\"stop\"]", "backup copy", "lock a", "watch"] {
+        assert!(answers(line)[0]["error"].as_str().unwrap().contains("by URL"), "{line}");
+    }
+    assert_eq!(answers("set a 1\nset b 2").len(), 1);
+    assert_eq!(node.ask("len")["len"], 1);
+}
+
+#[test]
+fn https_needs_a_certificate_of_a_trusted_authority_for_the_name_in_the_url() {
+    let directory = TempDir::new().unwrap();
+    let file = |name: &str, text: &str| {
+        let path = directory.path().join(name);
+        fs::write(&path, text).unwrap();
+        #[cfg(unix)]
+        fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+        path.to_str().unwrap().to_owned()
+    };
+    let [own, other] =
+        [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap());
+    let (cert, key) = (file("own", &own.cert.pem()), file("key", &own.signing_key.serialize_pem()));
+    let token = file("token", TOKEN);
+    file("other", &other.cert.pem());
+    let tls = ["--http-cert", &cert, "--http-key", &key, "--http-token", &token];
+    let node = Node::start_sync(&[&HTTP[..], &tls].concat());
+    let url = url(&node);
+    assert_eq!(run(&mut at(&directory, url, "set a 1 --ca own")).0, Some(0));
+    assert_eq!(run(&mut at(&directory, url, "get a --ca own")).1, b"1\n");
+    assert_fails(&mut at(&directory, url, "get a --ca other"), 1, "certificate");
+    assert_fails(&mut at(&directory, url, "get a"), 1, "--ca");
+    assert_fails(&mut at(&directory, url, "get a --ca token"), 2, "no certificate");
+    assert_fails(
+        &mut at(&directory, &url.replace("127.0.0.1", "localhost"), "get a --ca own"),
+        1,
+        "name",
+    );
+}
+
+#[test]
+#[cfg(unix)]
+fn a_frozen_node_is_unresponsive_after_the_time_limit() {
+    let node = Node::start_sync(&HTTP);
+    node.signal(nix::sys::signal::Signal::SIGSTOP);
+    // It stops a moment after the signal.
+    let is_frozen = |_| run(&mut by_url(&node, "get a --timeout 100ms")).0 == Some(3);
+    assert!((0..1_000).any(is_frozen));
+    let (_, answer, _) = run(&mut by_url(&node, "get a --timeout 100ms --json"));
+    assert_eq!(serde_json::from_slice::<Value>(&answer).unwrap()["kind"], "unresponsive");
+}
+
+#[test]
+fn an_endless_answer_is_refused_while_it_is_read() {
+    let directory = TempDir::new().unwrap();
+    for (head, error) in [
+        (
+            "101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rs2p-control",
+            "over the limit",
+        ),
+        ("200 OK", "not as a node"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let mut stream = listener.accept().unwrap().0;
+            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+            write!(stream, "HTTP/1.1 {head}\r\n\r\n").unwrap();
+            while stream.write_all(&[b'x'; 1 << 16]).is_ok() {}
+        });
+        assert_fails(&mut at(&directory, &url, "get a"), 1, error);
+    }
+}
