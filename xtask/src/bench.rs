@@ -4,6 +4,8 @@
 mod http;
 #[cfg(unix)]
 mod node;
+#[cfg(unix)]
+mod scrape;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -101,7 +103,8 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
 /// Not pinned: the node has several threads, and its clients run beside it.
 #[cfg(unix)]
 fn interface(program: &Path) -> Result<(), Box<dyn Error>> {
-    http::run(program)
+    // Both report their figures, even if the first one misses its bound.
+    http::run(program).and(scrape::run(program))
 }
 
 #[cfg(not(unix))]
