@@ -17,6 +17,8 @@ use crate::protocols::Protocols;
 pub(crate) trait Pending: Send {
     fn protocol_type(&self) -> TypeId;
     fn setting(&self) -> Option<ProtocolVersion>;
+    /// Whether peers compare a version of it.
+    fn is_versioned(&self) -> bool;
     fn add_to(self: Box<Self>, protocols: Protocols) -> Protocols;
     /// `None` if the protocol is not durable.
     #[cfg(feature = "store")]
@@ -32,6 +34,10 @@ impl<P: Protocol> Pending for P {
 
     fn setting(&self) -> Option<ProtocolVersion> {
         self.network_setting()
+    }
+
+    fn is_versioned(&self) -> bool {
+        !self.versions().is_empty()
     }
 
     fn add_to(self: Box<Self>, protocols: Protocols) -> Protocols {

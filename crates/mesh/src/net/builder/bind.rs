@@ -40,7 +40,8 @@ impl MeshBuilder {
             }
             let mut startup = Startup::default();
             // A dictionary that runs alone has its setting in the subnet only.
-            if !self.is_shortcut || self.protocols.len() > 1 {
+            let versioned = self.protocols.iter().filter(|it| it.is_versioned());
+            if versioned.count() > 1 || !self.is_shortcut {
                 startup.settings.extend(self.protocols.iter().filter_map(|it| it.setting()));
             }
             #[cfg(feature = "store")]
