@@ -4,6 +4,7 @@ use rs2p_base::net::Stopped;
 use rs2p_mesh::MeshError;
 
 use super::SyncSocket;
+use crate::replica::Replica;
 
 impl SyncSocket {
     /// Waits until the node holds everything that its peers held when they connected, so that a read
@@ -35,12 +36,12 @@ impl SyncSocket {
         self.wait_for(|sync| sync.is_caught_up().then_some(())).await
     }
 
-    /// Whether the node [can answer for its network](crate::Replica::serves) now.
+    /// Whether the node [can answer for its network](Replica::serves) now.
     ///
     /// # Errors
     /// The node has stopped.
     pub fn serves(&self) -> Result<bool, Stopped> {
-        self.sync.read(crate::Replica::serves)
+        self.sync.read(Replica::serves)
     }
 
     /// Another name for [`ready`](Self::ready).
