@@ -25,6 +25,7 @@ pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
                 }
             }
             await_peers(&node, count)?;
+            peers.suspend()?;
             let mut http = node.connect_http()?;
             let (times, scrape) = (measure(&mut http)?, String::from_utf8(http.get(PATH)?)?);
             let series = scrape.lines().filter(|line| line.starts_with("rs2p_")).count();
@@ -67,6 +68,17 @@ impl Peers {
             .spawn()?;
         self.0.push(child);
         Ok(())
+    }
+
+    /// Real peers run on other machines, and take no processor from the node. Their links stay open.
+    fn suspend(&self) -> Result<(), Box<dyn Error>> {
+        let mut kill = Command::new("sh");
+        kill.args(["-c", "kill -STOP \"$@\"", "sh"]);
+        kill.args(self.0.iter().map(|child| child.id().to_string()));
+        if self.0.is_empty() || kill.status()?.success() {
+            return Ok(());
+        }
+        Err("cannot suspend the peers".into())
     }
 
     fn directory() -> std::path::PathBuf {
