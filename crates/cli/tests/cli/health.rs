@@ -28,7 +28,7 @@ fn with_state<'a>(listing: &'a Value, state: &str) -> Vec<&'a Value> {
 
 #[test]
 fn a_node_waits_for_the_node_that_it_names_and_the_first_one_for_nobody() {
-    for layer in ["mesh", "sync", "chord", "seed", "kad"] {
+    let check = |layer: &str| {
         let address = reserved_address().to_string();
         let flag = if layer == "kad" { "--join" } else { "--connect" };
         let mut second = Node::start_as(layer, &["--memory", flag, &address]);
@@ -38,12 +38,18 @@ fn a_node_waits_for_the_node_that_it_names_and_the_first_one_for_nobody() {
             let (status, text) = run(&second, command);
             assert!(status == 1 && text.contains(health["reason"].as_str().unwrap()), "{text}");
         }
-        let mut waiting = second.command(&["health", "-q", "--wait"]).spawn().unwrap();
+        let mut waiting = second.command(&["health", "-q", "--wait", "2m"]).spawn().unwrap();
         let mut first = Node::start_as(layer, &["--memory", "--listen", &address]);
         await_state(&mut first, "ready");
         await_state(&mut second, "ready");
         assert!(wait_for(&mut waiting).success(), "{layer}");
-    }
+    };
+    // Each spends seconds waiting for its next dial.
+    std::thread::scope(|scope| {
+        for layer in ["mesh", "sync", "chord", "seed", "kad"] {
+            scope.spawn(move || check(layer));
+        }
+    });
 }
 
 #[test]
@@ -123,6 +129,7 @@ fn a_restarted_member_is_ready_when_the_others_count_on_it_again() {
         let mut third = Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")]);
         await_state(&mut third, "ready");
         assert!(third.ask("status")["chord"]["records"].as_u64().unwrap() >= round * 20);
+        nodes.iter_mut().chain([&mut third]).for_each(|node| node.await_replicas(3));
         third.kill();
         nodes.iter_mut().for_each(|node| drop(await_state(node, "ready")));
         for key in 0..20 * (1 - round) {
