@@ -123,8 +123,11 @@ pub(crate) struct Places {
 
 impl Places {
     pub(crate) fn of_this_machine() -> Self {
-        let strategy = choose_native_strategy().ok();
-        let data = strategy.as_ref().map(|strategy| strategy.data_dir().join(PROGRAM));
+        // The user of a container may have no home directory, and every strategy needs one.
+        let declared = || std::env::var_os("XDG_DATA_HOME").map(PathBuf::from);
+        let data = choose_native_strategy().ok().map(|strategy| strategy.data_dir());
+        let data = data.or_else(|| declared().filter(|it| it.is_absolute()));
+        let data = data.map(|directory| directory.join(PROGRAM));
         // Services and scheduled jobs may lack the variable that sessions of the same user have.
         let session = || {
             #[cfg(unix)]
