@@ -1,0 +1,113 @@
+//! The systemd unit.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::Command;
+use std::sync::mpsc;
+use std::thread;
+
+use crate::http::Server;
+use crate::machine::{Mount, Network, Setup, User, set_owner};
+use crate::sandbox::{PROGRAM, ROOT, create_secrets, is_inside, read, run, until, words};
+
+const UNIT: &str = "deploy/systemd/rs2p.service";
+const CREDENTIALS: &str = "/run/credentials/rs2p.service";
+/// One of the range of `DynamicUser`.
+const USER: User = User { uid: 61_500, gid: 61_500 };
+
+#[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn systemd_accepts_the_unit() {
+    if !is_inside() {
+        return;
+    }
+    // It also checks that the program exists. With this option, it fails on warnings.
+    let script = "mount -t tmpfs none /usr/local/bin; ln -s \"$1\" /usr/local/bin/rs2p
+        systemd-analyze verify --man=no --recursive-errors=no \"$2\" 2>&1";
+    let output =
+        run(Command::new("sh").args(["-ec", script, "sh", PROGRAM, UNIT]).current_dir(ROOT));
+    assert!(!output.contains("rs2p"), "{output}");
+}
+
+#[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn the_service_reads_its_credentials_notifies_and_keeps_its_data() {
+    if !is_inside() {
+        return;
+    }
+    assert_eq!(settings("Type"), ["notify"]);
+    let mut network = Network::new();
+    let etc = network.volume("etc", User::ROOT, 0o700);
+    let token = create_secrets(&etc);
+    let notify = network.volume("systemd", User::ROOT, 0o755).join("notify");
+    let socket = UnixDatagram::bind(&notify).unwrap();
+    set_owner(&notify, User::ROOT, 0o777);
+    // The queue of the socket is short, so it is read all the time.
+    let (sender, lines) = mpsc::channel();
+    thread::spawn(move || {
+        let mut message = [0; 4096];
+        while let Ok(length) = socket.recv(&mut message) {
+            for line in String::from_utf8_lossy(&message[..length]).lines() {
+                sender.send(line.to_owned()).unwrap();
+            }
+        }
+    });
+    let await_message = |wanted: &str| {
+        until(wanted, || lines.try_iter().find(|line| line == wanted).ok_or_else(String::new));
+    };
+
+    for is_first in [true, false] {
+        let mut setup = setup(&network, &etc, &notify);
+        // As the unit's comment suggests. The test is on another machine.
+        let http = setup.variables.get_mut("RS2P_HTTP").unwrap();
+        let port = http.strip_prefix("127.0.0.1:").unwrap().to_owned();
+        *http = format!("0.0.0.0:{port}");
+        setup.variables.insert("RS2P_HTTP_INSECURE".into(), "1".into());
+        let service = network.start(setup, &words(&settings("ExecStart")[0]));
+        await_message("READY=1");
+        let server = Server::at(&format!("{}:{port}", service.ip)).with_token(&token);
+        if is_first {
+            until("a write", || service.exec(&words("rs2p set colour green")));
+        }
+        assert_eq!(until("a read", || server.get("/v1/kv/colour")), "green");
+        await_message("WATCHDOG=1");
+        service.stop();
+        await_message("STOPPING=1");
+    }
+}
+
+/// What systemd prepares for the service.
+fn setup(network: &Network, etc: &Path, notify: &Path) -> Setup {
+    let credentials = network.volume("credentials", User::ROOT, 0o755);
+    for credential in settings("LoadCredential") {
+        let (name, file) = credential.split_once(":/etc/rs2p/").unwrap();
+        fs::copy(etc.join(file), credentials.join(name)).unwrap();
+        // The file of root has an access list, whose mask shows as the rights of the group.
+        set_owner(&credentials.join(name), User { uid: 0, ..USER }, 0o440);
+    }
+    let mut mounts = vec![
+        Mount::read_only(credentials, CREDENTIALS),
+        Mount::read_only(notify.to_owned(), "/run/systemd/notify"),
+    ];
+    for (setting, parent) in [("StateDirectory", "/var/lib"), ("RuntimeDirectory", "/run")] {
+        let target = format!("{parent}/{}", settings(setting)[0]);
+        mounts.push(Mount::writable(network.volume(setting, USER, 0o700), &target));
+    }
+    // A shorter interval than that of `WatchdogSec`, which the test would have to wait for.
+    let own = "NOTIFY_SOCKET=/run/systemd/notify WATCHDOG_USEC=1000000";
+    let mut variables = BTreeMap::new();
+    for pair in words(&format!("{own} {}", settings("Environment").join(" "))) {
+        let (name, value) = pair.split_once('=').unwrap();
+        variables.insert(name.to_owned(), value.to_owned());
+    }
+    Setup { program: "/usr/local/bin/rs2p".to_owned(), user: USER, variables, mounts }
+}
+
+/// The values of the unit's lines with this name.
+fn settings(name: &str) -> Vec<String> {
+    let unit = read(UNIT);
+    let values = unit.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+    values.map(|value| value.replace("%d", CREDENTIALS)).collect()
+}
