@@ -1,6 +1,7 @@
 //! `cargo xtask ci`: what a release needs beyond `cargo xtask test`.
 
 mod features;
+mod outside;
 mod packages;
 mod platforms;
 
@@ -52,6 +53,10 @@ enum Check {
     Packages,
     /// The tests that take minutes each: those in modules named `long`.
     Long,
+    /// The files of `deploy/`: their validators, their command lines, and a real Prometheus.
+    Deploy,
+    /// The dashboard: its lints and types, and the page in Chromium.
+    Dashboard,
     /// Licences and sources of dependencies.
     Deny,
     /// Security advisories of dependencies; downloads the RustSec database.
@@ -148,6 +153,8 @@ impl Check {
             Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),
             Self::Macos => return platforms::check(workspace, "aarch64-apple-darwin", NATIVE),
             Self::Packages => return packages::check(workspace),
+            Self::Deploy => return outside::deploy(workspace),
+            Self::Dashboard => return outside::dashboard(workspace),
             Self::Deny => return deny(workspace, "licenses bans sources"),
             Self::Advisories => return deny(workspace, "advisories"),
         };
