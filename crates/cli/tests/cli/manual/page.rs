@@ -67,7 +67,7 @@ pub(super) fn sections(page: &str) -> Vec<Vec<Step>> {
             }
             // `http::manual` runs these as one script.
             "bash" => {}
-            "dockerfile" | "json" | "python" | "rust" | "rust,ignore" | "toml" | "yaml" => {}
+            "json" | "python" | "rust" | "rust,ignore" | "toml" | "yaml" => {}
             other => panic!("line {line}: cannot find the commands in a block of `{other}`"),
         }
     }
