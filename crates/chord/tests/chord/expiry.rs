@@ -67,6 +67,29 @@ fn deltas_and_swaps_keep_the_expiry_and_other_writes_end_it() {
 }
 
 #[test]
+fn a_swap_with_options_replaces_value_and_expiry_together_or_neither() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 2, &config);
+        let node = net.ring()[0];
+        let (lasting, brief) = (WriteOptions::new(), WriteOptions::new().expire_after(20 * SECOND));
+        let mut swap = |expected: Option<u8>, value: u8, options| {
+            let (expected, value) = (expected.map(Value::from), Value::from(value));
+            let result = net.change(node, |chord, cx| {
+                chord.compare_and_set_with(cx, "key", expected.as_ref(), &value, options)
+            });
+            let is_absent = net.get(node, "key") == Ok(None);
+            (result.err(), !is_absent && expiry(&mut net, node, "key").is_some())
+        };
+        assert_eq!(swap(Some(1), 2, brief), (Some(WriteError::Conflict), false));
+        assert_eq!(swap(None, 1, brief), (None, true));
+        assert_eq!(swap(None, 2, lasting), (Some(WriteError::Conflict), true));
+        assert_eq!(swap(Some(1), 2, lasting), (None, false));
+        assert_eq!(swap(Some(1), 3, brief), (Some(WriteError::Conflict), false));
+        assert_eq!(net.get(node, "key"), Ok(Some(2.into())));
+    }
+}
+
+#[test]
 fn a_new_owner_deletes_the_values_that_it_inherits() {
     for config in both_modes() {
         let mut net = Net::settled(4, 3, &config);
