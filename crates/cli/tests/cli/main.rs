@@ -13,6 +13,8 @@ mod entries;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod health;
+#[cfg(feature = "http")]
+mod http;
 mod inspect;
 mod kad;
 mod key_files;

@@ -1,0 +1,56 @@
+//! Server-sent events, and the end of a node.
+
+use std::io::{BufReader, Write as _};
+
+use serde_json::json;
+
+use super::client::{Response, start};
+
+#[test]
+fn a_watch_sends_the_current_values_and_then_the_changes_of_its_prefix() {
+    for layer in ["sync", "chord"] {
+        let (_node, client) = start(layer, &["--memory"]);
+        client.put("/v1/kv/a/1", "old");
+        let mut events = client.events("/v1/watch?prefix=a/&current", &[]);
+        let mut next = || {
+            let event = events.next().unwrap();
+            json!([event["event"], event["key"], event["value"]])
+        };
+        assert_eq!(next(), json!(["update", "a/1", "old"]));
+        assert_eq!(next(), json!(["caught_up", null, null]));
+        client.put("/v1/kv/b", "elsewhere");
+        let text = "x\n\nevent: delete\rdata: {}\n\n";
+        client.put("/v1/kv/a/2", text);
+        assert_eq!(next(), json!(["update", "a/2", text]));
+        client.send("DELETE /v1/kv/a/1", &[], b"");
+        assert_eq!(next(), json!(["delete", "a/1", null]));
+    }
+}
+
+#[test]
+fn a_client_that_reconnects_is_sent_the_gap() {
+    let (_node, client) = start("sync", &["--memory"]);
+    for target in ["/v1/watch", "/v1/events"] {
+        let mut events = client.events(target, &["Last-Event-ID: 0"]);
+        assert_eq!(events.next().unwrap()["event"], "missed");
+    }
+}
+
+#[test]
+fn a_node_that_stops_ends_its_watches_and_completes_a_running_write() {
+    let (mut node, client) = start("sync", &[]);
+    let mut events = client.events("/v1/watch", &[]);
+    let _idle = client.connect();
+    let mut writer = BufReader::new(client.connect());
+    let head = client.request("PUT /v1/kv/k", &["Content-Length: 1", "Expect: 100-continue"], b"");
+    writer.get_mut().write_all(&head).unwrap();
+    assert_eq!(Response::read(&mut writer).unwrap().status, 100);
+
+    node.say("quit");
+    assert_eq!(events.next().unwrap()["event"], "end");
+    assert_eq!(events.next(), None);
+    client.get("/v1/kv/k").assert_error(503, "stops");
+    writer.get_mut().write_all(b"x").unwrap();
+    assert_eq!(Response::read(&mut writer).unwrap().status, 200);
+    assert!(node.end().0.success());
+}

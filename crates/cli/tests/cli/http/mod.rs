@@ -1,0 +1,10 @@
+//! `--http`, as a client sees it.
+
+mod access;
+pub(crate) mod client;
+mod events;
+mod keys;
+mod limits;
+#[cfg(target_os = "linux")]
+mod manual;
+mod openapi;
