@@ -39,10 +39,12 @@ scenario(
     await has(page, "#drawing .range.warn", 10);
     await has(page, "#drawing .member.bad", 5);
     await has(page, "#members tr.lost", 5);
+    await has(page, "#drawing .takeover", 0);
     await shows(page, "#changes", "5 members lost");
 
     mock.repair();
-    await shows(page, "#changes", "Recovered after");
+    await shows(page, "#changes", "Recovered within");
+    await has(page, "#drawing .takeover", 5);
     await has(page, "#drawing .range.good", 10);
     await has(page, "#drawing .member.bad", 5);
     await page.locator("#history-chart .area.bad").first().waitFor({ state: "attached" });

@@ -19,8 +19,10 @@ export class HistoryCard {
   #logged = 0;
   /** @type {Tone | null} */
   #tone = null;
-  /** When the page first saw the present damage. @type {number | null} */
-  #damagedAt = null;
+  /** The last poll before the present damage. A repair can be over before the next one. @type {number | null} */
+  #intactAt = null;
+  /** @type {number | null} */
+  #polledAt = null;
 
   /**
    * @param {{ joined: Known[], lost: Known[] }} changes
@@ -35,12 +37,18 @@ export class HistoryCard {
       this.#log(now, "unknown", `${count(joined.length, "member")} joined: ${names(joined)}`);
     }
     const isDamaged = tone === "bad" || tone === "warn";
-    if (tone === "good" && this.#damagedAt !== null) {
-      this.#log(now, tone, `Recovered after ${duration((now - this.#damagedAt) / 1000)}. ${text}`);
+    if (lost.length > 0 || (isDamaged && this.#tone === "good")) this.#intactAt ??= this.#polledAt;
+    if (tone === "good" && this.#intactAt !== null) {
+      this.#log(
+        now,
+        tone,
+        `Recovered within ${duration(Math.ceil((now - this.#intactAt) / 1000))}. ${text}`,
+      );
     } else if (tone !== this.#tone || lost.length > 0) {
       this.#log(now, tone, text);
     }
-    this.#damagedAt = isDamaged ? (this.#damagedAt ?? now) : null;
+    if (!isDamaged) this.#intactAt = null;
+    this.#polledAt = now;
     this.#tone = tone;
     // The previous state lasts until the page sees another.
     const previous = this.#series.samples.at(-1);

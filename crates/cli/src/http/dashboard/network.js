@@ -10,7 +10,7 @@ import { Table } from "./table.js";
 
 /** @import { Kind, Known, Scene } from "./types.js" */
 
-const LOST = { lost: "lost member" };
+const LOST = { lost: "lost" };
 const MESH = {
   title: "Mesh",
   draw: drawMesh,
@@ -24,9 +24,10 @@ const DRAWINGS = {
     draw: drawRing,
     legend: {
       lease: "lease",
-      copy: "copies, by member",
+      copy: "copy",
       missing: "missing copy",
       gap: "no owner",
+      takeover: "taken over",
       ...LOST,
       pin: "key",
     },

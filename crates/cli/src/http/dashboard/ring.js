@@ -3,7 +3,8 @@
 import { at, curve, links, markers, polar } from "./circle.js";
 import { svg } from "./dom.js";
 import { percent, shortId } from "./format.js";
-import { pointOf } from "./roster.js";
+import { rangeAt } from "./ranges.js";
+import { isLive, pointOf } from "./roster.js";
 
 /** @import { Range, Route, Scene } from "./types.js" */
 
@@ -11,6 +12,7 @@ import { pointOf } from "./roster.js";
 export const HOME = "sha384";
 
 const MEMBERS = 268;
+const TAKEOVERS = 257;
 const LEASES = 240;
 const FIRST_COPY = 218;
 /** The width that the tracks of all copies share. */
@@ -26,6 +28,7 @@ export function drawRing(scene) {
     svg("defs", {}, svg("marker", tip, head)),
     svg("g", { class: scene.route ? "behind" : "" }, ...links(scene, (it) => it.point, INSIDE)),
     ...scene.ranges.map((range) => drawRange(range, scene)),
+    ...takeovers(scene),
     ...stops(scene),
     ...(scene.route?.paths ?? []).map(drawRoute),
     ...markers(scene, (it) => it.point, MEMBERS),
@@ -55,6 +58,19 @@ function drawRange(range, { wanted }) {
     arc(range, LEASES, 24, owner?.lease ? `lease ${owner.colour}` : "gap"),
     ...inner,
   );
+}
+
+/**
+ * Marks the former ranges of lost members that have a new owner.
+ * @param {Scene} scene
+ */
+function takeovers({ members, ranges }) {
+  const storing = members.filter((it) => it.role !== "client");
+  return storing.flatMap((member, index) => {
+    if (isLive(member) || !rangeAt(ranges, member.point)?.owner?.lease) return [];
+    const [from, next] = [member.point, storing[(index + 1) % storing.length]?.point ?? 0];
+    return [arc({ from, to: next > from ? next : next + 1 }, TAKEOVERS, 3.5, "takeover")];
+  });
 }
 
 /**
@@ -91,7 +107,7 @@ function drawRoute({ table, position, hops }) {
   );
 }
 
-/** @type {(range: Range, radius: number, width: number, kind: string) => SVGElement} */
+/** @type {(range: { from: number, to: number }, radius: number, width: number, kind: string) => SVGElement} */
 function arc({ from, to }, radius, width, kind) {
   const margin = Math.min(0.001, (to - from) / 8);
   // Two halves, because one arc of a path cannot be a whole circle.
