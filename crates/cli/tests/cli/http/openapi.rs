@@ -83,7 +83,7 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     ] {
         check.send(client, request, &[], status);
     }
-    let overflow = (0..4).map(|key| sync.put(&format!("/v1/kv/{key}"), "x")).last().unwrap();
+    let [.., overflow] = [0, 1, 2, 3].map(|key| sync.put(&format!("/v1/kv/{key}"), "x"));
     check.note("PUT /v1/kv/3", &overflow, 507);
     check.send(&sync, "GET /v1/kv/0", &["If-None-Match: *"], 304);
 
