@@ -199,7 +199,7 @@ async fn a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps
     two.close().await.unwrap();
     let released =
         async { while !matches!(events.recv().await.unwrap(), SyncEvent::Released { .. }) {} };
-    timeout(Duration::from_secs(1), released).await.unwrap();
+    timeout(DEADLINE, released).await.unwrap();
     assert_eq!(text(&one, "colour").as_deref(), Some("blue"));
     one.set("colour", "red").await.unwrap();
 }
@@ -412,9 +412,10 @@ async fn many_tasks_that_want_a_lock_get_it_one_after_the_other() {
 
 async fn a_value_expires_and_an_absent_key_is_set_once(builder: fn() -> SyncBuilder) {
     let node = builder().start().await.unwrap();
-    let options = WriteOptions::new().expire_after(Duration::from_secs(1));
-    node.set_with("session", "open", options).await.unwrap();
+    let lasting = |seconds| WriteOptions::new().expire_after(Duration::from_secs(seconds));
+    node.set_with("session", "open", lasting(3_600)).await.unwrap();
     assert!(!node.set_if_absent("session", "new").await.unwrap());
+    node.set_with("session", "open", lasting(1)).await.unwrap();
     until(&node, |node| !node.contains("session").unwrap()).await;
     assert!(node.set_if_absent("session", "new").await.unwrap());
 }
