@@ -108,15 +108,18 @@ fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
     }
     let shares: f64 = members.iter().map(|it| it["share"].as_f64().unwrap()).sum();
     assert!((shares - 1.0).abs() < 1e-9, "{listing}");
-    let (status, table) = run(&nodes[0], &["members"]);
-    assert!(status == 0 && table.lines().count() == 5 && table.contains("client"), "{table}");
+    // A search gives up on a node that is silent for about a second, and then lacks its role.
+    let mut tables = (0..30).map(|_| run(&nodes[0], &["members"]));
+    let (status, table) = tables.find(|it| it.1.contains("client")).expect("no table has a client");
+    assert!(status == 0 && table.lines().count() == 5, "{table}");
 
     client.kill();
     nodes.drain(1..).for_each(Node::kill);
     await_state(&mut nodes[0], "no_majority");
-    let listing = until(&mut nodes[0], "members", |it| it["links"] == json!([]));
-    let counts = ["no_majority", "unreachable"].map(|state| with_state(&listing, state).len());
-    assert_eq!(counts, [1, 2], "{listing}");
+    until(&mut nodes[0], "members", |it| {
+        let counts = ["no_majority", "unreachable"].map(|state| with_state(it, state).len());
+        it["links"] == json!([]) && counts == [1, 2]
+    });
 }
 
 #[test]

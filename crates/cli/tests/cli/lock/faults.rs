@@ -8,8 +8,8 @@ use crate::node::Node;
 /// Prints the id of a background process that ignores SIGTERM.
 pub(super) const STUBBORN: &str = "sh -c 'trap \"\" TERM; echo $$; exec sleep 600' & wait";
 
-/// Long enough for a busy machine to start a command.
-const LEASE: [&str; 2] = ["--lease", "4s"];
+/// Long enough for a busy machine to start a command, and shorter than the default of `--kill-after`.
+const LEASE: [&str; 2] = ["--lease", "8s"];
 
 #[test]
 fn signals_reach_the_command_which_keeps_the_lock() {
