@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::http::client::pem;
 use crate::node::{DEADLINE, Node, reserved_address, rs2p, wait_for};
 
 const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
@@ -151,9 +152,10 @@ fn https_needs_a_certificate_of_a_trusted_authority_for_the_name_in_the_url() {
     };
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap());
-    let (cert, key) = (file("own", &own.cert.pem()), file("key", &own.signing_key.serialize_pem()));
+    let cert = file("own", &pem("CERTIFICATE", own.cert.der()));
+    let key = file("key", &pem("PRIVATE KEY", &own.signing_key.serialize_der()));
     let token = file("token", TOKEN);
-    file("other", &other.cert.pem());
+    file("other", &pem("CERTIFICATE", other.cert.der()));
     let tls = ["--http-cert", &cert, "--http-key", &key, "--http-token", &token];
     let node = Node::start_sync(&[&HTTP[..], &tls].concat());
     let url = url(&node);

@@ -5,12 +5,11 @@ use std::io::{BufReader, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tempfile::TempDir;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use super::client::{Client, Response, start};
+use super::client::{Client, Response, pem, start};
 use crate::node::{Node, rs2p};
 
 #[test]
@@ -131,9 +130,7 @@ fn certificate(directory: &TempDir, name: &str) -> (CertificateDer<'static>, [St
     let pair = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let write = |option: &str, label: &str, der: &[u8]| {
         let path = directory.path().join(format!("{name}.{option}"));
-        let text = BASE64_STANDARD.encode(der);
-        fs::write(&path, format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n"))
-            .unwrap();
+        fs::write(&path, pem(label, der)).unwrap();
         format!("--http-{option}={}", path.display())
     };
     let cert = write("cert", "CERTIFICATE", pair.cert.der());

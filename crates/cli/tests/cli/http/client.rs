@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::net::TcpStream;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 
 use crate::node::{DEADLINE, Node};
@@ -36,6 +37,10 @@ pub(crate) fn start(layer: &str, args: &[&str]) -> (Node, Client) {
 pub(crate) fn until<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
     let pauses = (0..3_000).map(|count| std::thread::sleep(DEADLINE / 3_000 * count.min(1)));
     pauses.filter_map(|()| attempt()).next().unwrap()
+}
+
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", BASE64_STANDARD.encode(der))
 }
 
 impl Client {
