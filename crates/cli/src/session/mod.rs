@@ -144,10 +144,11 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Failu
         let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
         let host = Arc::new(Host::new(layer, home.name.clone(), access));
-        let http = listener.map(|listener| listener.serve(host.clone()));
+        // Before the first request, which has to wait for the network.
         if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
             host.set_entry(Entry::First);
         }
+        let http = listener.map(|listener| listener.serve(host.clone()));
         host.start_reports();
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| control::serve(presence, host.clone()));
