@@ -69,7 +69,11 @@ pub(crate) fn read(reader: impl tokio::io::AsyncRead + Send + Unpin + 'static) -
         let mut reader = BufReader::new(reader);
         // Lines can be long, so none is read before there is room for it.
         while let Ok(room) = queue.reserve().await {
-            let Some(line) = next_line(&mut reader).await.transpose() else { break };
+            let line = tokio::select! {
+                line = next_line(&mut reader) => line,
+                () = queue.closed() => return,
+            };
+            let Some(line) = line.transpose() else { break };
             let goes_on = line.is_ok();
             let wrong = |error| Input::Wrong(format!("the line cannot be read: {error}"));
             room.send(Typed { input: line.map_or_else(wrong, Input::Line), done: None });

@@ -1,10 +1,11 @@
 //! Reads the bodies of requests within limits of size, total memory and time.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use http_body_util::BodyExt as _;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::limit::Limit;
@@ -13,21 +14,21 @@ use crate::json::MAX_VALUE;
 
 pub(super) struct Bodies {
     /// One permit for each byte.
-    memory: Semaphore,
+    memory: Arc<Semaphore>,
     timeout: Duration,
 }
 
 /// The memory of a body, which a handler holds until it has answered.
-pub(super) type Reservation<'a> = Option<SemaphorePermit<'a>>;
+pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 
 impl Bodies {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { memory: Semaphore::new(TOTAL), timeout }
+        Self { memory: Arc::new(Semaphore::new(TOTAL)), timeout }
     }
 
-    pub(super) async fn read(&self, mut body: Body) -> Result<(Vec<u8>, Reservation<'_>), Problem> {
+    pub(super) async fn read(&self, mut body: Body) -> Result<(Vec<u8>, Reservation), Problem> {
         let (start, mut bytes) = (Instant::now(), Vec::new());
-        let mut reservation: Reservation<'_> = None;
+        let mut reservation = None;
         loop {
             // The hint is what remains of Content-Length.
             if body.size_hint().lower().saturating_add(bytes.len() as u64) > MAX_VALUE as u64 {
@@ -42,21 +43,23 @@ impl Bodies {
             let frame =
                 frame.map_err(|error| Problem::usage(format!("cannot read the body: {error}")))?;
             let Ok(data) = frame.into_data() else { continue };
-            let permit = self.reserve(data.len())?;
-            match &mut reservation {
-                Some(reservation) => reservation.merge(permit),
-                None => reservation = Some(permit),
-            }
+            self.reserve(&mut reservation, data.len())?;
             bytes.extend_from_slice(&data);
         }
     }
 
     /// It does not wait: bodies that wait for each other's memory would never finish.
-    fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Problem> {
-        self.memory.try_acquire_many(bytes.try_into().unwrap_or(u32::MAX)).map_err(|_| {
+    pub(super) fn reserve(&self, held: &mut Reservation, bytes: usize) -> Result<(), Problem> {
+        let bytes = bytes.try_into().unwrap_or(u32::MAX);
+        let permit = self.memory.clone().try_acquire_many_owned(bytes).map_err(|_| {
             let total = TOTAL >> 20;
             Limit::BODIES.refuse(format!("other requests hold {total} MiB of bodies: retry later"))
-        })
+        })?;
+        match held {
+            Some(held) => held.merge(permit),
+            None => *held = Some(permit),
+        }
+        Ok(())
     }
 
     fn too_slow(&self) -> Problem {

@@ -45,6 +45,10 @@ impl Problem {
         self
     }
 
+    pub(super) fn text(&self) -> &str {
+        self.body["error"].as_str().unwrap_or_default()
+    }
+
     /// The whole response, for a connection on which no request could be read.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let (status, body) = (self.status, format!("{}\n", self.body));

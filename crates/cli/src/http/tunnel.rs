@@ -3,6 +3,8 @@
 //! The [client](super::client) thus prints, fails and times out by URL as it does on the node's machine.
 //! A connection takes `records`, and then one command, so it never has more than one answer in memory.
 
+mod metered;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ use super::{Api, Routes};
 use crate::control::{self, BY_URL, local_only};
 use crate::session::{self, ErrorKind, Input, Inputs, RECORDS, Typed, WATCH};
 use crate::words;
+use metered::Metered;
 
 pub(super) const PATH: &str = "/v1/control";
 
@@ -45,13 +48,16 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
     tokio::spawn(async move {
-        let _place = place;
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
-        let (reader, writer) = tokio::io::split(TokioIo::new(stream));
+        let (reader, writer) =
+            tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), place));
         let (queue, admitted) = mpsc::channel(1);
         let mut lines = control::read_lines(reader);
         let pass_on = async {
-            if admit(&mut lines, &queue).await == Some(Line::Watch) {
+            let line = admit(&mut lines, &queue).await;
+            // A node that stops waits for a command, as for a request.
+            let _running = (line == Some(Line::Command)).then(|| api.begin_request());
+            if line == Some(Line::Watch) {
                 // Changes follow until the client ends.
                 lines.recv().await;
             }

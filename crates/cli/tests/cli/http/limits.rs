@@ -18,6 +18,23 @@ fn large_heads_and_bodies_are_refused_before_they_are_read() {
 }
 
 #[test]
+fn unfinished_commands_by_url_share_the_memory_of_bodies() {
+    let (_node, client) = start("sync", &["--memory"]);
+    let upgrade = ["Connection: upgrade", "Upgrade: rs2p-control"];
+    let part = vec![b'x'; 24 << 20];
+    let tunnels = [(); 3].map(|()| {
+        let mut stream = client.connect();
+        stream.write_all(&client.request("GET /v1/control", &upgrade, b"")).unwrap();
+        // The node closes the one that exceeds the limit.
+        let _ = stream.write_all(&part);
+        stream
+    });
+    until(|| (client.refusals("bodies") >= 1).then_some(()));
+    drop(tunnels);
+    until(|| (client.put("/v1/kv/k", "v").status == 200).then_some(()));
+}
+
+#[test]
 fn a_body_that_ends_early_is_not_stored() {
     let (_node, client) = start("sync", &["--memory"]);
     let mut stream = client.connect();
