@@ -3,7 +3,8 @@
 //! [`args`] declares the commands, [`settings`] the options of nodes and where those come from. A
 //! [`session`] is a running node that takes commands; what they do is up to its layer: [`mesh`],
 //! [`sync`], [`chord`] or [`kad`]. [`home`] is where a node keeps its identity and data, [`control`]
-//! how other processes command it. [`demo`] runs several nodes, and [`inspect`] none.
+//! how other processes command it. [`http`] serves the same commands over HTTP, and [`monitor`] has
+//! health, members and metrics. [`demo`] runs several nodes, and [`inspect`] none.
 
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
 #![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]

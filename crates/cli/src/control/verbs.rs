@@ -222,7 +222,7 @@ Example:
         #[command(flatten)]
         target: Target,
     },
-    /// Print changes of keys as they happen (`rs2p sync`).
+    /// Print changes of keys as they happen (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 In a pipe each line is `set`, the key and the value, or `del` and the key, separated by tabs.
 A slow reader can miss values in between, but never the last value of a key.
@@ -297,12 +297,12 @@ Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
         #[command(flatten)]
         target: Target,
     },
-    /// Run a command while holding a lock that all nodes respect (`rs2p sync`).
+    /// Run a command while holding a lock that all nodes respect (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Waits for the lock, and releases it when the command and its background processes have ended. The
 command gets a fencing token in RS2P_LOCK_TOKEN, and the signals that are sent to `rs2p lock`. If the
 lock is lost, it gets SIGTERM and then SIGKILL. Two sides of a network that is cut in two can each
-grant the lock.
+grant the lock, except with `rs2p chord --partition consistency`.
 
 Examples:
   rs2p lock backup -- ./backup.sh
