@@ -1,0 +1,1 @@
+//! Private transfer of files and folders between the nodes of a mesh.
