@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_base::Endpoint;
 use rs2p_kad::{LookupConfig, TableConfig};
 
-use crate::address::IpVersions;
+use crate::codec::address::IpVersions;
 
 /// The limits and timeouts of a node. Where Bytestag has a default, the same one applies here.
 #[derive(Clone, Debug)]

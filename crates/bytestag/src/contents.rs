@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::codec::value::ValueId;
+use crate::dht::values::Record;
 use crate::error::ContentsError;
-use crate::value::ValueId;
-use crate::values::Record;
 
 /// A storage backend for values: memory ([`MemoryContents`]), a file
 /// ([`DiskContents`](crate::DiskContents)), or a custom implementation.

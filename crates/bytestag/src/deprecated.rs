@@ -1,6 +1,6 @@
 //! Former names, which keep the programs of earlier releases compiling.
 
-use crate::background::KnownNodes;
+use crate::net::background::KnownNodes;
 use crate::{DhtError, DhtNode};
 
 #[doc(hidden)]

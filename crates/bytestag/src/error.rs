@@ -7,8 +7,8 @@ use rs2p_base::Endpoint;
 use rs2p_kad::Key;
 use thiserror::Error;
 
+use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
-use crate::value::ValueId;
 
 /// An error from a ping or a join.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

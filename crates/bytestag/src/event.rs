@@ -5,9 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use rs2p_base::{Endpoint, RequestId};
 
+use crate::codec::packet::{Contact, Entry};
+use crate::codec::value::ValueId;
 use crate::error::{GetError, PutError, ReachError};
-use crate::packet::{Contact, Entry};
-use crate::value::ValueId;
 
 /// An event that a node emits.
 #[derive(Clone, Debug)]

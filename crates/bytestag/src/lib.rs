@@ -53,109 +53,59 @@
 //! address. An operation of the user that exceeds a limit fails. A request of a peer is refused or
 //! dropped, and counted in [`Counts`].
 
-mod address;
-#[cfg(feature = "plain")]
-mod background;
-mod bootstrap;
-#[cfg(feature = "plain")]
-mod builder;
-mod calls;
+mod codec;
 mod config;
-mod congestion;
 mod contents;
-mod datagram;
 #[cfg(feature = "net")]
 mod deprecated;
-#[cfg(feature = "net")]
-mod disk;
-mod downloads;
+mod dht;
 mod error;
 mod event;
+mod files;
 #[cfg(feature = "plain")]
-mod fetch;
-mod frame;
-mod get;
-mod heard;
-mod join;
-mod keep_alive;
-mod leave;
-mod limits;
-mod load;
-mod machine;
-mod maintenance;
-mod members;
-mod newcomers;
-#[cfg(feature = "plain")]
-mod node;
-mod own_address;
-mod packet;
-mod path;
-mod peers;
-mod places;
-#[cfg(feature = "upnp")]
-mod port_mapping;
-mod publishers;
-mod put;
-mod rates;
-mod receiver;
-mod replies;
-mod requests;
-mod same_id;
-mod schedule;
-mod search;
-mod share;
-#[cfg(feature = "plain")]
-mod shares;
-#[cfg(feature = "plain")]
-mod sharing;
-mod status;
-mod streams;
-mod tokens;
-mod uploads;
-mod value;
-mod values;
-mod versions;
+mod net;
+mod transfer;
 
-pub use address::IpVersions;
-#[cfg(feature = "plain")]
-pub use builder::{DhtNodeBuilder, DhtStartError};
+pub use codec::address::IpVersions;
+#[doc(hidden)]
+pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
+pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK};
+pub use codec::value::ValueId;
 pub use config::{DhtConfig, MAX_VALUE};
 pub use contents::{Contents, Library, MemoryContents};
-#[doc(hidden)]
-pub use datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
-#[cfg(feature = "net")]
-pub use disk::DiskContents;
+pub use dht::machine::Dht;
+pub use dht::status::{Counts, DhtStatus};
+pub use dht::values::Record;
+pub use dht::versions::PROTOCOL_VERSION;
 pub use error::{ContentsError, GetError, PutError, ReachError};
 pub use event::{Copies, DhtEvent, Found, Got};
 #[cfg(feature = "plain")]
-pub use fetch::{FetchError, FetchProgress, Fetched};
-pub use machine::Dht;
-#[cfg(feature = "plain")]
-pub use node::{DhtError, DhtNode};
-pub use packet::{Contact, Entry, MAX_INLINE, NETWORK};
-#[cfg(feature = "upnp")]
-pub use port_mapping::{
-    MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
-    PortMappingState,
-};
+pub use files::fetch::{FetchError, FetchProgress, Fetched};
 #[doc(hidden)]
-pub use share::{
+pub use files::share::{
     Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
     PartSource, ReadError, RecordError, safe_paths,
 };
-pub use share::{
+pub use files::share::{
     CollectionInfo, FileInfo, InfoError, Magnet, MagnetError, PART_SIZE, PartsIn, Scan, ScanConfig,
     ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument,
     TorrentError, safe_path,
 };
 #[cfg(feature = "plain")]
-pub use shares::ShareSummary;
+pub use files::shares::ShareSummary;
 #[cfg(feature = "plain")]
-pub use sharing::{ShareError, SharePreview, Shared};
-pub use status::{Counts, DhtStatus};
-pub use value::ValueId;
-pub use values::Record;
-pub use versions::PROTOCOL_VERSION;
+pub use files::sharing::{ShareError, SharePreview, Shared};
+#[cfg(feature = "plain")]
+pub use net::builder::{DhtNodeBuilder, DhtStartError};
+#[cfg(feature = "net")]
+pub use net::disk::DiskContents;
+#[cfg(feature = "plain")]
+pub use net::node::{DhtError, DhtNode};
+#[cfg(feature = "upnp")]
+pub use net::port_mapping::{
+    MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
+    PortMappingState,
+};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]

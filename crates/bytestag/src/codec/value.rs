@@ -1,0 +1,89 @@
+//! The ids of values.
+
+use std::fmt;
+
+use rs2p_kad::Key;
+use sha1::{Digest as _, Sha1};
+
+use crate::files::share::FileInfo;
+
+/// The id of a value: the key under which it is stored, and the SHA-1 hash of its bytes.
+///
+/// One key can have several values. For most values, key and index are equal. The description of a
+/// file is stored under the hash of that file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ValueId {
+    /// The key, which determines the nodes that store the value: those closest to it.
+    pub key: Key,
+    /// The SHA-1 of the value's bytes.
+    pub index: Key,
+}
+
+impl ValueId {
+    /// Returns the id of the value whose key and index are both `key`.
+    #[must_use]
+    pub const fn plain(key: Key) -> Self {
+        Self { key, index: key }
+    }
+
+    /// Returns the id of `bytes` when stored under their own SHA-1 hash.
+    #[must_use]
+    pub fn of(bytes: &[u8]) -> Self {
+        Self::plain(sha1_of(bytes))
+    }
+
+    /// Returns `true` if the SHA-1 hash of `bytes` equals the index.
+    #[must_use]
+    pub fn fits(&self, bytes: &[u8]) -> bool {
+        sha1_of(bytes) == self.index
+    }
+
+    /// Returns `true` if `bytes` match both the index and the key.
+    ///
+    /// The key must be the SHA-1 hash of `bytes`, or of the file that they describe. No other key
+    /// can be verified, so nodes should store no other values.
+    #[must_use]
+    pub fn belongs(&self, bytes: &[u8]) -> bool {
+        let is_of_key = || FileInfo::from_bytes(bytes).is_ok_and(|info| *info.hash() == self.key);
+        self.fits(bytes) && (self.key == self.index || is_of_key())
+    }
+}
+
+impl fmt::Display for ValueId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.key, self.index)
+    }
+}
+
+/// The SHA-1 of these bytes.
+pub(crate) fn sha1_of(bytes: &[u8]) -> Key {
+    Key::new(Sha1::digest(bytes).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::share::vectors::{cases, hex_key};
+
+    #[test]
+    fn a_value_is_named_by_its_sha1() {
+        let id = ValueId::of(b"abc");
+        let key = "a9993e364706816aba3e25717850c26c9cd0d89d";
+        assert_eq!(id.to_string(), format!("{key}/{key}"));
+        assert!(id.fits(b"abc"));
+        assert!(!id.fits(b"abd"));
+    }
+
+    #[test]
+    fn values_fit_their_names_as_in_the_reference() {
+        let all = cases("keys").into_iter();
+        let all: Vec<_> = all.filter(|case| case.value["kind"] == "hash").collect();
+        assert_eq!(all.len(), 3);
+        for case in all {
+            let (value, expect) = (case.bytes("value_hex"), &case.value["expect"]);
+            let id = ValueId::of(&value);
+            assert_eq!(id.key, hex_key(&expect["key_hex"]), "{}", case.id);
+            assert!(id.fits(&value) && !id.fits(&[&value[..], b"x"].concat()), "{}", case.id);
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Tracks the round-trip times of peers, and which peers are suspect.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rs2p_base::Time;
+
+use crate::codec::packet::Contact;
+use crate::dht::machine::Dht;
+
+/// What was measured of the nodes that this one deals with.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    /// Of all answers, for nodes that have not answered yet.
+    overall: Option<RoundTrip>,
+    by_address: BTreeMap<SocketAddr, Peer>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Peer {
+    heard: Time,
+    /// Nothing until it has answered a question.
+    round_trip: Option<RoundTrip>,
+    /// It has not answered a question in time, and nothing was heard of it since.
+    is_overdue: bool,
+    /// When it was last asked whether it is still there.
+    checked: Option<Time>,
+}
+
+/// Time between a question and its answer, as TCP estimates it (RFC 6298).
+#[derive(Clone, Copy, Debug)]
+struct RoundTrip {
+    smoothed: Duration,
+    deviation: Duration,
+}
+
+impl RoundTrip {
+    fn note(known: &mut Option<Self>, took: Duration) {
+        let Some(Self { smoothed, deviation }) = known else {
+            *known = Some(Self { smoothed: took, deviation: took / 2 });
+            return;
+        };
+        *deviation = (*deviation * 3 + smoothed.abs_diff(took)) / 4;
+        *smoothed = (*smoothed * 7 + took) / 8;
+    }
+
+    /// After how long an answer is late.
+    fn timeout(&self) -> Duration {
+        self.smoothed + self.deviation * 4
+    }
+}
+
+impl Peers {
+    /// A datagram came from a contact.
+    pub(crate) fn on_heard(&mut self, now: Time, from: SocketAddr) {
+        let peer = self.entry(from);
+        peer.heard = now;
+        peer.is_overdue = false;
+    }
+
+    /// A node answered a question that was sent so long ago. If the question was repeated, nobody can
+    /// tell which datagram was answered: then the longer time counts, so that a slow node is not
+    /// taken for a silent one for ever.
+    pub(crate) fn on_answer(&mut self, now: Time, from: SocketAddr, took: Duration) {
+        self.on_heard(now, from);
+        RoundTrip::note(&mut self.entry(from).round_trip, took);
+        RoundTrip::note(&mut self.overall, took);
+    }
+
+    /// A node did not answer in time.
+    pub(crate) fn on_overdue(&mut self, address: SocketAddr) {
+        self.entry(address).is_overdue = true;
+    }
+
+    /// Whether a node has not answered in time, and nothing was heard of it since.
+    pub(crate) fn is_overdue(&self, address: &SocketAddr) -> bool {
+        self.by_address.get(address).is_some_and(|peer| peer.is_overdue)
+    }
+
+    /// How long to wait for an answer before the question is repeated, and how long after that until
+    /// the node counts as silent: no longer than stated.
+    pub(crate) fn timeouts(&self, to: &SocketAddr, longest: [Duration; 2]) -> [Duration; 2] {
+        let peer = self.by_address.get(to);
+        let round_trip = peer.and_then(|peer| peer.round_trip).or(self.overall);
+        let Some(round_trip) = round_trip else { return longest };
+        let first = round_trip.timeout().max(SHORTEST).min(longest[0]);
+        if peer.is_some_and(|peer| peer.is_overdue) {
+            return [first, Duration::ZERO];
+        }
+        [first, first.max(SHORTEST_REPEATED).min(longest[1])]
+    }
+
+    /// Whether a contact has to be asked if it is still there before others can rely on it: one that
+    /// has never answered, or was last heard of long ago.
+    fn begin_check(&mut self, now: Time, contact: SocketAddr) -> bool {
+        let peer = self.entry(contact);
+        let age = if peer.round_trip.is_some() { OLD } else { UNPROVEN };
+        let is_due = now.since(peer.heard) >= age
+            && peer.checked.is_none_or(|checked| now.since(checked) >= CHECK_AGAIN);
+        if is_due {
+            peer.checked = Some(now);
+        }
+        is_due
+    }
+
+    fn entry(&mut self, address: SocketAddr) -> &mut Peer {
+        if self.by_address.len() >= MAX_PEERS && !self.by_address.contains_key(&address) {
+            self.by_address.pop_first();
+        }
+        self.by_address.entry(address).or_default()
+    }
+}
+
+impl Dht {
+    /// Asks contacts that another node was told of whether they are still there, unless that is
+    /// certain. So a node that has gone without a word is passed on once, not for hours.
+    pub(crate) fn check_told(&mut self, now: Time, told: &[Contact]) {
+        let known = told.iter().filter(|node| self.table.get(&node.id) == Some(node));
+        let peers = &mut self.peers;
+        let due = known.filter(|node| peers.begin_check(now, node.address));
+        let due: Vec<_> = due.take(CHECKED_AT_ONCE).copied().collect();
+        for node in due {
+            self.check_contact(now, &node);
+        }
+    }
+}
+
+/// Nodes of which something is remembered.
+const MAX_PEERS: usize = 4_096;
+
+/// The shortest wait before a question is repeated.
+const SHORTEST: Duration = Duration::from_millis(100);
+
+/// The shortest wait after that: a process can be held up for that long on a busy machine.
+const SHORTEST_REPEATED: Duration = Duration::from_millis(400);
+
+/// After so long without a datagram from it, a contact may be gone.
+const OLD: Duration = Duration::from_secs(900);
+
+/// The same for a contact that has asked something, but never answered.
+const UNPROVEN: Duration = Duration::from_secs(1);
+
+/// How long a contact is not asked again.
+const CHECK_AGAIN: Duration = Duration::from_secs(10);
+
+/// Contacts that are asked for one answer at most, so that a question does not cause a flood.
+const CHECKED_AT_ONCE: usize = 3;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LONGEST: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
+
+    fn at(port: u16) -> SocketAddr {
+        SocketAddr::from(([192, 0, 2, 1], port))
+    }
+
+    fn millis(timeouts: [Duration; 2]) -> [u128; 2] {
+        timeouts.map(|timeout| timeout.as_millis())
+    }
+
+    #[test]
+    fn timeouts_follow_the_round_trips_of_each_node() {
+        let (mut peers, now) = (Peers::default(), Time::from_secs(1));
+        assert_eq!(peers.timeouts(&at(1), LONGEST), LONGEST, "nothing was measured");
+        for _ in 0..50 {
+            peers.on_answer(now, at(1), Duration::from_millis(150));
+            peers.on_answer(now, at(2), Duration::from_millis(1));
+            peers.on_answer(now, at(3), Duration::from_secs(9));
+        }
+        assert_eq!(millis(peers.timeouts(&at(1), LONGEST)), [150, 400]);
+        assert_eq!(millis(peers.timeouts(&at(2), LONGEST)), [100, 400]);
+        assert_eq!(peers.timeouts(&at(3), LONGEST)[0], LONGEST[0]);
+    }
+
+    #[test]
+    fn a_node_that_was_overdue_gets_one_chance_until_it_is_heard_of() {
+        let (mut peers, now) = (Peers::default(), Time::from_secs(1));
+        peers.on_answer(now, at(1), Duration::from_millis(1));
+        peers.on_overdue(at(2));
+        assert_eq!(millis(peers.timeouts(&at(2), LONGEST)), [100, 0]);
+        peers.on_heard(now, at(2));
+        assert_eq!(millis(peers.timeouts(&at(2), LONGEST)), [100, 400]);
+    }
+
+    #[test]
+    fn contacts_are_checked_that_never_answered_or_are_old() {
+        let (mut peers, now) = (Peers::default(), Time::from_secs(1));
+        peers.on_heard(now, at(1));
+        peers.on_answer(now, at(2), Duration::from_millis(1));
+        let due = |peers: &mut Peers, secs| {
+            [1, 2].map(|port| peers.begin_check(Time::from_secs(secs), at(port)))
+        };
+        assert_eq!(due(&mut peers, 1), [false, false]);
+        assert_eq!(due(&mut peers, 3), [true, false]);
+        assert_eq!(due(&mut peers, 4), [false, false], "it has been asked");
+        assert_eq!(due(&mut peers, 902), [true, true]);
+    }
+
+    #[test]
+    fn memory_is_bounded() {
+        let mut peers = Peers::default();
+        (0..=MAX_PEERS as u16 + 9).for_each(|port| peers.on_overdue(at(port)));
+        assert_eq!(peers.by_address.len(), MAX_PEERS);
+    }
+}

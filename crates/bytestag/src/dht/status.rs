@@ -1,0 +1,87 @@
+//! The state and counters of a node.
+
+use std::net::{IpAddr, SocketAddr};
+
+use rs2p_base::Time;
+
+use crate::dht::machine::Dht;
+
+/// A snapshot of a node's state and counters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DhtStatus {
+    /// The number of nodes in the routing table.
+    pub contacts: usize,
+    /// The time since which no node has responded, although there are seeds or former contacts.
+    pub isolated_since: Option<Time>,
+    /// This node's address as its contacts report it, if they have. A public address is preferred.
+    pub seen_from: Option<IpAddr>,
+    /// The address of another node with this node's id: see
+    /// [`DhtEvent::SameId`](crate::DhtEvent::SameId).
+    pub same_id: Option<SocketAddr>,
+    /// The number of values published by this node, including parts of shared files.
+    pub own_values: usize,
+    /// The number of other nodes' values stored here.
+    pub foreign_values: usize,
+    /// The total size of other nodes' values in bytes.
+    pub foreign_bytes: u64,
+    /// The limit on `foreign_bytes`.
+    pub capacity: u64,
+    /// The number of values being sent.
+    pub uploads: usize,
+    /// The number of values being received.
+    pub downloads: usize,
+    /// The number of requests that await a response.
+    pub questions: usize,
+    /// The number of operations in progress, including background ones.
+    pub operations: usize,
+    /// The number of own values scheduled for publication.
+    pub to_publish: usize,
+    /// The number of own values that no other node is known to have yet.
+    pub unpublished: usize,
+    /// The datagram counters.
+    pub counts: Counts,
+}
+
+/// Counters of datagrams since the node started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counts {
+    /// Datagrams sent.
+    pub sent: u64,
+    /// Datagrams received and parsed, including those that were then dropped.
+    pub received: u64,
+    /// Datagrams dropped because their source exceeded the rate limit.
+    pub over_rate: u64,
+    /// Datagrams dropped because they are not valid in this protocol.
+    pub unreadable: u64,
+    /// Datagrams dropped because they match no request or transfer, such as late responses.
+    pub unexpected: u64,
+    /// Requests that timed out.
+    pub silent: u64,
+}
+
+impl Dht {
+    /// Returns a snapshot of the node's state and counters.
+    #[must_use]
+    pub fn status(&self) -> DhtStatus {
+        let (foreign, foreign_bytes) = self.values.foreign_count();
+        DhtStatus {
+            contacts: self.table.len(),
+            isolated_since: self.joiner.isolated_since(),
+            seen_from: self.own_address.widest(),
+            same_id: self.same_id.other(),
+            own_values: self.values.own_count(),
+            foreign_values: foreign,
+            foreign_bytes,
+            capacity: self.config.capacity,
+            uploads: self.uploads.len() + self.streams.len(),
+            downloads: self.downloads.len(),
+            questions: self.calls.len(),
+            operations: self.operation_count(),
+            to_publish: self.publisher.len(),
+            unpublished: self.publisher.fresh(),
+            counts: self.counts,
+        }
+    }
+}

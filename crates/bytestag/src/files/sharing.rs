@@ -1,0 +1,334 @@
+//! Sharing files and directories from a running node.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, MutexGuard, PoisonError};
+#[cfg(feature = "net")]
+use std::time::Duration;
+
+use rs2p_base::net::Stopped;
+#[cfg(feature = "net")]
+use rs2p_store::{Refused, Writer};
+use thiserror::Error;
+use tracing::info;
+
+use crate::error::PutError;
+use crate::files::share::{
+    InfoError, Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
+    real_path,
+};
+use crate::files::shares::{Changes, ShareSummary, Shares, magnet_of};
+use crate::net::node::{Boxed, DhtError, DhtNode, blocking};
+
+/// Is told how far a scan has come, and can stop it.
+type Progress = dyn FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send;
+
+/// What sharing a path would publish: see [`DhtNode::preview`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SharePreview {
+    /// The file or directory, as an absolute path with symbolic links resolved.
+    pub root: ScanRoot,
+    /// The files found, and the skipped paths.
+    pub found: ScanPreview,
+    /// The files that the node does not share yet.
+    pub new: Vec<PathBuf>,
+}
+
+/// The result of [`DhtNode::share`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Shared {
+    /// The magnet link to the file, or to a collection of the directory's files.
+    pub magnet: Magnet,
+    /// The files, sorted by path, each with its own magnet link.
+    pub files: Vec<(Arc<SharedFile>, Magnet)>,
+    /// The skipped paths with their reasons.
+    pub notes: Vec<ScanNote>,
+    /// The number of notes dropped because there were too many.
+    pub notes_left_out: u64,
+}
+
+/// An error sharing or unsharing files.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ShareError {
+    /// The path contains no file that can be shared.
+    #[error("nothing to share at {}{}", path.display(), first_of(notes))]
+    Nothing {
+        /// The requested path.
+        path: PathBuf,
+        /// The skipped paths with their reasons.
+        notes: Vec<ScanNote>,
+    },
+    /// The path cannot be resolved.
+    #[error("{}: {source}", path.display())]
+    Path {
+        /// The requested path.
+        path: PathBuf,
+        /// The underlying error.
+        source: std::io::Error,
+    },
+    /// The path is still shared, because another shared directory contains it.
+    #[error("{} is still shared as a part of {}: unshare that", path.display(), root.display())]
+    Within {
+        /// The path to unshare.
+        path: PathBuf,
+        /// The shared directory that contains it.
+        root: PathBuf,
+    },
+    /// The files are shared, but do not fit into one collection. Each has its own magnet link.
+    #[error(
+        "the {files} files are shared, but make no collection: {source}. Share smaller directories, or take the link of each file"
+    )]
+    Collection {
+        /// The number of files.
+        files: usize,
+        /// The underlying error.
+        source: InfoError,
+    },
+    /// The scan was stopped.
+    #[error("stopped before all files were hashed; those that were are shared")]
+    Interrupted,
+    /// The node or its store failed.
+    #[error(transparent)]
+    Node(#[from] DhtError),
+}
+
+fn first_of(notes: &[ScanNote]) -> String {
+    notes.first().map_or_else(String::new, |note| format!(": {note}"))
+}
+
+impl From<Stopped> for ShareError {
+    fn from(stopped: Stopped) -> Self {
+        Self::Node(stopped.into())
+    }
+}
+
+impl From<PutError> for ShareError {
+    fn from(error: PutError) -> Self {
+        Self::Node(error.into())
+    }
+}
+
+impl DhtNode {
+    /// Shares a file, or a directory recursively.
+    ///
+    /// The node hashes new and changed files, serves them in place, and publishes them in the
+    /// background; [`published`](Self::published) waits for that. Sharing a path again rescans it,
+    /// and stops sharing files that no longer exist. Other shared paths are not rescanned.
+    ///
+    /// [`Scan::run`] describes which files are shared. Hidden files are skipped, unless you pass a
+    /// [`ScanRoot`] that includes them. To show the files to a user before publishing them, use
+    /// [`preview`](Self::preview).
+    ///
+    /// `progress` is called during hashing, and can stop it by returning [`ControlFlow::Break`]. If
+    /// you drop the future, the scan continues in the background.
+    ///
+    /// # Errors
+    /// Fails if there is nothing to share, the store cannot be written, or a directory has too many
+    /// files for one collection.
+    pub async fn share(
+        &self,
+        root: impl Into<ScanRoot>,
+        progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        self.share_root(real_root(root.into())?, None, Box::new(progress)).await
+    }
+
+    /// Lists the files that [`share`](Self::share) would publish, without reading them.
+    /// [`share_previewed`](Self::share_previewed) then publishes these and no others.
+    ///
+    /// # Errors
+    /// The path is invalid.
+    pub async fn preview(&self, root: impl Into<ScanRoot>) -> Result<SharePreview, ShareError> {
+        let root = real_root(root.into())?;
+        let catalog = Arc::clone(self.lock_shares().catalog());
+        Ok(blocking(move || {
+            let found = Scan::preview(std::slice::from_ref(&root), &ScanConfig::default());
+            let new = found.paths.iter().filter(|path| catalog.file(path).is_none());
+            SharePreview { root, new: new.cloned().collect(), found }
+        })
+        .await)
+    }
+
+    /// Like [`share`](Self::share), but skips files created since the preview.
+    ///
+    /// # Errors
+    /// The same as for [`share`](Self::share).
+    pub async fn share_previewed(
+        &self,
+        preview: SharePreview,
+        progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        self.share_root(preview.root, Some(preview.found.paths), Box::new(progress)).await
+    }
+
+    fn share_root(
+        &self,
+        root: ScanRoot,
+        listed: Option<Vec<PathBuf>>,
+        progress: Box<Progress>,
+    ) -> Boxed<'_, Result<Shared, ShareError>> {
+        Box::pin(async move {
+            let path = root.path.clone();
+            let scanned = self.change_shares(move |node| {
+                let known = node.lock_shares().catalog().known();
+                let (roots, config) = (std::slice::from_ref(&root), ScanConfig::default());
+                let mut scan = Scan::run_listed(roots, listed, &known, &config, progress);
+                let notes = (std::mem::take(&mut scan.notes), scan.notes_left_out);
+                let outcome = (notes, scan.is_complete, scan.files.is_empty());
+                (node.lock_shares().replace(&root, scan), outcome)
+            });
+            let ((notes, notes_left_out), is_complete, is_empty) = scanned.await?;
+            if !is_complete {
+                return Err(ShareError::Interrupted);
+            }
+            let shares = self.lock_shares();
+            let Some(magnet) = shares.magnet(&path).filter(|_| !is_empty) else {
+                return Err(ShareError::Nothing { path, notes });
+            };
+            let files: Vec<_> = shares.catalog().files_under(&path).map(with_magnet).collect();
+            let magnet =
+                magnet.map_err(|source| ShareError::Collection { files: files.len(), source })?;
+            Ok(Shared { magnet, files, notes, notes_left_out })
+        })
+    }
+
+    /// Rescans all shared paths, and returns the skipped paths with their reasons.
+    ///
+    /// The node publishes new and changed files, and stops sharing those that no longer exist. It
+    /// never rescans automatically.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be written, or the scan was stopped.
+    pub async fn rescan(
+        &self,
+        progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
+    ) -> Result<Vec<ScanNote>, ShareError> {
+        let scanned = self.change_shares(move |node| {
+            let roots: Vec<_> = node.lock_shares().roots().collect();
+            let known = node.lock_shares().catalog().known();
+            let mut scan = Scan::run(&roots, &known, &ScanConfig::default(), progress);
+            let outcome = (std::mem::take(&mut scan.notes), scan.is_complete);
+            (node.lock_shares().replace_all(scan), outcome)
+        });
+        let (notes, is_complete) = scanned.await?;
+        if is_complete { Ok(notes) } else { Err(ShareError::Interrupted) }
+    }
+
+    /// Stops sharing a file or directory, and returns `true` if it was shared. Other nodes keep
+    /// their copies of its values until these expire.
+    ///
+    /// # Errors
+    /// Fails if another shared directory contains the path, or the store cannot be written.
+    pub async fn unshare(&self, path: impl AsRef<Path>) -> Result<bool, ShareError> {
+        let root = real_root(path.as_ref().into())?;
+        let path = root.path.clone();
+        let was_shared = self.shared_roots().contains(&path);
+        if was_shared {
+            let nothing = Scan { is_complete: true, ..Scan::default() };
+            self.change_shares(move |node| (node.lock_shares().replace(&root, nothing), ()))
+                .await?;
+        }
+        let shares = self.lock_shares();
+        match shares.roots().find(|root| path.starts_with(&root.path)) {
+            Some(root) if shares.catalog().files_under(&path).next().is_some() => {
+                Err(ShareError::Within { path, root: root.path })
+            }
+            _ => Ok(was_shared),
+        }
+    }
+
+    /// Returns the paths passed to [`share`](Self::share), as absolute paths with symbolic links
+    /// resolved.
+    #[must_use]
+    pub fn shared_roots(&self) -> Vec<PathBuf> {
+        self.lock_shares().roots().map(|root| root.path).collect()
+    }
+
+    /// Returns the shared paths with their sizes and magnet links. A node with a store keeps
+    /// sharing them after a restart, so show them to the user at startup.
+    #[must_use]
+    pub fn shares(&self) -> Vec<ShareSummary> {
+        self.lock_shares().summaries()
+    }
+
+    /// Returns the shared files, each with its magnet link.
+    #[must_use]
+    pub fn shared(&self) -> Vec<(Arc<SharedFile>, Magnet)> {
+        let catalog = Arc::clone(self.lock_shares().catalog());
+        catalog.files().map(with_magnet).collect()
+    }
+
+    fn lock_shares(&self) -> MutexGuard<'_, Shares> {
+        self.shares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `change` where it may block, then serves and saves the result.
+    async fn change_shares<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&Self) -> (Changes, T) + Send + 'static,
+    ) -> Result<T, ShareError> {
+        let node = self.clone();
+        let outcome = blocking(move || {
+            #[cfg_attr(
+                not(feature = "net"),
+                expect(unused_variables, reason = "there is no store")
+            )]
+            let (changes, outcome) = change(&node);
+            node.serve_shares()?;
+            #[cfg(feature = "net")]
+            if let Some(writer) = &node.writer {
+                write_blocking(writer, &changes)?;
+            }
+            Ok::<_, DhtError>(outcome)
+        });
+        let outcome = outcome.await?;
+        let files = self.lock_shares().catalog().files().count();
+        info!(files, "shared files are up to date");
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer {
+            // While the disk fails, it is written later.
+            let _ = writer.flush().await;
+        }
+        Ok(outcome)
+    }
+
+    /// Hands what is shared now to the machine.
+    fn serve_shares(&self) -> Result<(), Stopped> {
+        // Held to the end, so that an earlier state cannot replace a later one.
+        let shares = self.lock_shares();
+        let (library, values) = shares.values();
+        self.node.call(|dht, now| dht.share(now, library, values))
+    }
+
+    /// Continues with what was shared before a restart, if anything was.
+    pub(crate) fn resume_sharing(&self) -> Result<(), Stopped> {
+        let is_sharing = self.lock_shares().catalog().files().next().is_some();
+        if is_sharing { self.serve_shares() } else { Ok(()) }
+    }
+}
+
+fn real_root(ScanRoot { path, hidden }: ScanRoot) -> Result<ScanRoot, ShareError> {
+    let path = real_path(&path).map_err(|source| ShareError::Path { path, source })?;
+    Ok(ScanRoot { path, hidden })
+}
+
+fn with_magnet(file: &Arc<SharedFile>) -> (Arc<SharedFile>, Magnet) {
+    (Arc::clone(file), magnet_of(file))
+}
+
+/// Hands over changes as soon as there is room for them, unless the disk fails.
+#[cfg(feature = "net")]
+fn write_blocking(writer: &Writer, changes: &Changes) -> Result<(), Refused> {
+    let problems = writer.problems();
+    loop {
+        match writer.write(changes.clone()) {
+            Err(Refused::QueueFull { .. }) if problems.borrow().is_none() => {
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            written => return written.map(drop),
+        }
+    }
+}

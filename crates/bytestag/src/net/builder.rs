@@ -1,0 +1,348 @@
+//! Configuring and starting a node.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+#[cfg(feature = "net")]
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+#[cfg(feature = "net")]
+use rs2p_base::Time;
+use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
+use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
+use rs2p_kad::Key;
+#[cfg(feature = "net")]
+use rs2p_store::{Changes, Store, StoreError, Writer};
+use thiserror::Error;
+
+use crate::codec::address::IpVersions;
+use crate::config::DhtConfig;
+#[cfg(feature = "net")]
+use crate::contents::Contents as _;
+use crate::dht::machine::Dht;
+use crate::error::ContentsError;
+use crate::files::shares::Shares;
+#[cfg(feature = "net")]
+use crate::net::background::KnownNodes;
+use crate::net::background::{self, Save};
+#[cfg(feature = "net")]
+use crate::net::disk::DiskContents;
+#[cfg(feature = "net")]
+use crate::net::node::blocking;
+use crate::net::node::{Boxed, DhtNode};
+#[cfg(feature = "upnp")]
+use crate::net::port_mapping::{PortMapping, PortMappingConfig};
+
+/// Configures and starts a node. The order of the options does not matter.
+#[derive(Clone, Debug, Default)]
+pub struct DhtNodeBuilder {
+    listen: Option<Endpoint>,
+    /// What is wrong with an address.
+    invalid: Option<EndpointError>,
+    id: Option<Key>,
+    #[cfg(feature = "net")]
+    store: Option<PathBuf>,
+    seeds: Vec<Endpoint>,
+    is_client: bool,
+    capacity: Option<u64>,
+    config: Option<DhtConfig>,
+    #[cfg(feature = "upnp")]
+    port_mapping: Option<PortMappingConfig>,
+}
+
+impl DhtNodeBuilder {
+    /// Sets the UDP address to listen on. Port 0 picks a free port.
+    ///
+    /// By default, a node with remote seeds listens on all addresses. Any other node listens on
+    /// `127.0.0.1`, and only reaches nodes on the same machine. A node only reaches peers of the IP
+    /// versions that it listens on; `localhost` and `[::]` cover both.
+    #[must_use]
+    pub fn listen(mut self, endpoint: Endpoint) -> Self {
+        self.listen = Some(endpoint);
+        self
+    }
+
+    /// As [`listen`](Self::listen), with text or a socket address. Invalid text makes [`start`](Self::start) fail.
+    #[must_use]
+    pub fn listen_on(mut self, address: impl IntoEndpoint) -> Self {
+        match address.into_endpoint() {
+            Ok(endpoint) => self.listen = Some(endpoint),
+            Err(error) => self.invalid = Some(error),
+        }
+        self
+    }
+
+    /// Sets the node's id. Default: the id in the store, or else a random one.
+    #[must_use]
+    pub fn id(mut self, id: Key) -> Self {
+        self.id = Some(id);
+        self
+    }
+
+    /// Adds seed nodes to join through: see [`DhtConfig::seeds`].
+    ///
+    /// The node retries them indefinitely, at least every 20 s while no other node responds. Seeds
+    /// need not be running yet, and may list each other. [`DhtNode::joined`] waits for the first
+    /// response.
+    ///
+    /// Each seed is a socket address or a string such as `"dht.example.org:38664"`. An invalid
+    /// string makes [`start`](Self::start) fail.
+    #[must_use]
+    pub fn seeds<T>(mut self, seeds: impl IntoIterator<Item = T>) -> Self
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        for seed in seeds {
+            match seed.try_into() {
+                Ok(seed) => self.seeds.push(seed),
+                Err(error) => self.invalid = Some(error.into()),
+            }
+        }
+        self
+    }
+
+    /// Makes the node a client, which uses the network without serving it: see
+    /// [`DhtConfig::is_client`].
+    #[must_use]
+    pub fn client(mut self) -> Self {
+        self.is_client = true;
+        self
+    }
+
+    /// Sets the number of bytes available for other nodes' values.
+    ///
+    /// Default: 256 MiB in memory. With a [store](Self::store), the default is a tenth of the free
+    /// disk space. It never uses the last GiB, or the last tenth of a disk smaller than 10 GiB.
+    #[must_use]
+    pub fn capacity(mut self, bytes: u64) -> Self {
+        self.capacity = Some(bytes);
+        self
+    }
+
+    /// Sets all protocol options. [`seeds`](Self::seeds) adds to its seeds; [`capacity`](Self::capacity) and
+    /// [`client`](Self::client) take precedence.
+    #[must_use]
+    pub fn config(mut self, config: DhtConfig) -> Self {
+        self.config = Some(config);
+        self
+    }
+
+    /// Persists values, the node's id, its contacts and its shares in a file, which is created if
+    /// missing. Opening verifies the whole file, so it takes time proportional to its size.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
+        self.store = Some(path.into());
+        self
+    }
+
+    /// Asks a router to forward the node's port by UPnP, so that nodes outside the local network
+    /// can reach it. Disabled by default.
+    ///
+    /// The request runs in the background, and the node runs even if it fails:
+    /// [`DhtNode::port_mapping`] reports the state. It fails for a loopback address, which is the
+    /// default of [`listen`](Self::listen) without remote seeds.
+    #[cfg(feature = "upnp")]
+    #[must_use]
+    pub fn port_mapping(mut self, config: PortMappingConfig) -> Self {
+        self.port_mapping = Some(config);
+        self
+    }
+
+    /// Binds the socket and starts the node on the current tokio runtime.
+    ///
+    /// The node joins in the background, through its seeds and its saved contacts.
+    /// [`DhtNode::joined`] waits for that.
+    ///
+    /// # Errors
+    /// Fails if the address is in use or not local, the system provides no random numbers, or the
+    /// store cannot be used. A damaged store is moved aside, and the error names its new path. The
+    /// next start then creates an empty store.
+    pub async fn start(self) -> Result<DhtNode, DhtStartError> {
+        self.bind().await
+    }
+
+    fn bind(self) -> Boxed<'static, Result<DhtNode, DhtStartError>> {
+        Box::pin(async move {
+            let Self { listen, invalid, id, seeds, is_client, capacity, config, .. } = self;
+            #[cfg(feature = "net")]
+            let has_capacity = capacity.is_some() || config.is_some();
+            let mut config = config.unwrap_or_default();
+            config.seeds.extend(seeds);
+            config.is_client |= is_client;
+            config.capacity = capacity.unwrap_or(config.capacity);
+            if let Some(error) = invalid {
+                return Err(error.into());
+            }
+            let listen = listen.unwrap_or_else(|| listen_for(&config.seeds));
+            let mut random = [0; 28];
+            getrandom::fill(&mut random)?;
+            let (seed, drawn) = random.split_at(8);
+            let seed = u64::from_be_bytes(seed.try_into().unwrap_or_default());
+            let drawn = Key::try_from(drawn).unwrap_or(Key::new([0; 20]));
+            #[cfg(feature = "net")]
+            let saved = match self.store {
+                Some(path) => Some(Saved::open(path).await?),
+                None => None,
+            };
+            #[cfg(feature = "net")]
+            let id = id.or(saved.as_ref().and_then(|saved| saved.id));
+            let id = id.unwrap_or(drawn);
+            let mut builder = NodeBuilder::new(Tcp);
+            let address = builder.listen_for_datagrams(listen).await?;
+            let addresses = builder.datagram_addresses();
+            config.ip_versions = IpVersions {
+                v4: addresses.iter().any(SocketAddr::is_ipv4),
+                v6: addresses.iter().any(SocketAddr::is_ipv6),
+            };
+            let dht = Dht::new(id, config, seed);
+            let (shares, save): (Shares, Save) = (Shares::default(), Box::new(|_| {}));
+            #[cfg(feature = "net")]
+            let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
+            #[cfg(feature = "net")]
+            let (dht, shares, save) = match saved {
+                Some(saved) => saved.restore(dht, id, has_capacity).await?,
+                None => (dht, shares, save),
+            };
+            let node = Arc::new(builder.start(dht));
+            background::start(&node, save)?;
+            let node = DhtNode {
+                node,
+                id,
+                address,
+                #[cfg(feature = "net")]
+                writer,
+                shares: Arc::new(Mutex::new(shares)),
+                sources: Arc::default(),
+                #[cfg(feature = "upnp")]
+                port_mapping: self
+                    .port_mapping
+                    .map(|config| Arc::new(PortMapping::open(address, config))),
+            };
+            node.resume_sharing()?;
+            node.node.call(|dht, now| dht.start(now))?;
+            Ok(node)
+        })
+    }
+}
+
+/// Where a node listens that is to reach these others.
+fn listen_for(seeds: &[Endpoint]) -> Endpoint {
+    let is_local = |seed: &Endpoint| match seed {
+        Endpoint::Socket(address) => address.ip().is_loopback(),
+        Endpoint::Name(name, _) => &**name == "localhost",
+    };
+    let is_ipv6 = |seed: &Endpoint| matches!(seed, Endpoint::Socket(SocketAddr::V6(_)));
+    let (is_local, is_ipv6) = (seeds.iter().all(is_local), seeds.iter().any(is_ipv6));
+    match (is_local, is_ipv6) {
+        (true, false) => SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into(),
+        (true, true) => Endpoint::Name("localhost".into(), 0),
+        (false, false) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into(),
+        (false, true) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)).into(),
+    }
+}
+
+/// What a file holds of an earlier run, beside values.
+#[cfg(feature = "net")]
+struct Saved {
+    contents: DiskContents,
+    id: Option<Key>,
+    known: KnownNodes,
+    shares: Shares,
+}
+
+#[cfg(feature = "net")]
+impl Saved {
+    async fn open(path: PathBuf) -> Result<Self, DhtStartError> {
+        blocking(move || {
+            let store = Store::open(path, DiskContents::KIND).map_err(name_newer_format)?;
+            let id = store.meta(ID)?.and_then(|id| Key::try_from(&id[..]).ok());
+            let (known, shares) = (KnownNodes::load(&store)?, Shares::load(&store)?);
+            Ok(Self { contents: DiskContents::new(store)?, id, known, shares })
+        })
+        .await
+    }
+
+    /// Gives the machine its values and the nodes that it knew.
+    async fn restore(
+        self,
+        mut dht: Dht,
+        id: Key,
+        has_capacity: bool,
+    ) -> Result<(Dht, Shares, Save), ContentsError> {
+        let Self { contents, mut known, shares, .. } = self;
+        let writer = contents.writer().clone();
+        if self.id != Some(id) {
+            save_id(&writer, id).await;
+        }
+        let contents = if has_capacity { contents } else { contents.reserving() };
+        dht = blocking(move || {
+            let stored = contents.records()?.into_iter().map(|(_, record)| record);
+            let stored = stored.filter(|record| !record.original).map(|record| record.size);
+            if let Some(room) = contents.room(stored.sum()).filter(|_| !has_capacity) {
+                dht.config.capacity = room;
+            }
+            // A node without a clock yet has published nothing: whatever is due is due at once.
+            dht.with_contents(Time::default(), Box::new(contents))
+        })
+        .await?;
+        dht.remember(known.addresses());
+        Ok((dht, shares, Box::new(move |node| known.save(node, &writer))))
+    }
+}
+
+/// Distinguishes the file of a later release from that of another kind of node.
+#[cfg(feature = "net")]
+fn name_newer_format(error: StoreError) -> StoreError {
+    let format = |kind: &str| kind.strip_prefix("bytestag ")?.split(':').next()?.parse().ok();
+    match error {
+        StoreError::OtherKind { path, found, expected } => {
+            match (format(&found), format(&expected)) {
+                (Some(found), Some(known)) if found > known => {
+                    StoreError::NewerFormat { path, found, known }
+                }
+                _ => StoreError::OtherKind { path, found, expected },
+            }
+        }
+        error => error,
+    }
+}
+
+/// A node that is killed next must not come back as another one. A disk that fails is no reason not
+/// to start: the writer goes on trying.
+#[cfg(feature = "net")]
+async fn save_id(writer: &Writer, id: Key) {
+    let mut changes = Changes::new();
+    changes.set_meta(ID, id.as_bytes().to_vec());
+    if writer.write(changes).is_ok() {
+        let _ = writer.flush().await;
+    }
+}
+
+/// The node's id, beside the entries of its file.
+#[cfg(feature = "net")]
+const ID: &str = "id";
+
+/// An error starting a node.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum DhtStartError {
+    /// A seed or the listening address is neither an IP address nor a name with a port.
+    #[error(transparent)]
+    Seed(#[from] EndpointError),
+    /// The address cannot be bound.
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    /// The system's random number generator failed.
+    #[error("no random numbers: {0}")]
+    Random(#[from] getrandom::Error),
+    /// The store cannot be opened or used.
+    #[cfg(feature = "net")]
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The values in the store cannot be read.
+    #[error(transparent)]
+    Contents(#[from] ContentsError),
+    /// The node stopped during startup.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}

@@ -1,0 +1,220 @@
+//! The storage backend that keeps values in a file.
+
+use std::path::Path;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use rs2p_kad::Key;
+use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
+
+use crate::codec::value::ValueId;
+use crate::contents::Contents;
+use crate::dht::values::Record;
+use crate::error::ContentsError;
+
+/// A backend that stores values in a file.
+///
+/// A value's record and bytes are separate entries, so republishing does not rewrite the bytes. A
+/// background thread does the writing, so a value becomes durable a few milliseconds after it is
+/// accepted.
+///
+/// While writes fail, the backend rejects other nodes' values, which are then stored elsewhere. It
+/// keeps the node's own values in memory, and writes them when the disk recovers.
+pub struct DiskContents {
+    writer: Writer,
+    /// Closed with the writer.
+    store: Weak<Store>,
+    /// Whether values of others leave some of the disk free.
+    is_reserving: bool,
+}
+
+impl DiskContents {
+    /// The store kind of this backend: see [`Store::open`].
+    pub const KIND: &str = "bytestag 1";
+
+    /// Creates a backend on `store`. Closing [its writer](Self::writer) closes the file.
+    ///
+    /// # Errors
+    /// Fails if the writer thread cannot be spawned.
+    pub fn new(store: Store) -> Result<Self, StoreError> {
+        let store = Arc::new(store);
+        let opened = Arc::downgrade(&store);
+        let writer = Writer::start(store, WriterConfig::default())?;
+        Ok(Self { writer, store: opened, is_reserving: false })
+    }
+
+    /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
+    #[must_use]
+    pub const fn reserving(mut self) -> Self {
+        self.is_reserving = true;
+        self
+    }
+
+    /// Returns a capacity in bytes for other nodes' values, given that `stored` bytes are in use.
+    ///
+    /// The capacity is at most a tenth of `stored` plus the free space. Returns `None` if the
+    /// system does not report free space.
+    #[must_use]
+    pub fn room(&self, stored: u64) -> Option<u64> {
+        let disk = Disk::of(self.writer.path())?;
+        let room = stored.saturating_add(disk.free.saturating_sub(disk.reserved()));
+        Some(room.min(stored.saturating_add(disk.free) / 10))
+    }
+
+    fn is_short_of_space(&self, value: &Bytes) -> bool {
+        let disk = Disk::of(self.writer.path()).filter(|_| self.is_reserving);
+        disk.is_some_and(|disk| disk.free < disk.reserved() + value.len() as u64)
+    }
+
+    /// Returns the writer of the file.
+    #[must_use]
+    pub const fn writer(&self) -> &Writer {
+        &self.writer
+    }
+}
+
+impl Contents for DiskContents {
+    fn records(&self) -> Result<Vec<(ValueId, Record)>, ContentsError> {
+        let mut records = Vec::new();
+        let Some(store) = self.store.upgrade() else { return Ok(records) };
+        let visited = store.entries_of(&[RECORD], |name, record| {
+            records.extend(id_of(name).zip(Record::decode(record)));
+        });
+        visited.map_err(|error| ContentsError::Store(error.to_string()))?;
+        Ok(records)
+    }
+
+    fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ContentsError> {
+        let value = self.writer.get(&name_of(VALUE, id));
+        let value = value.map_err(|error| ContentsError::Store(error.to_string()))?;
+        Ok(value.map(Bytes::from))
+    }
+
+    fn write(
+        &mut self,
+        id: &ValueId,
+        record: &Record,
+        value: Option<&Bytes>,
+    ) -> Result<(), ContentsError> {
+        if let Some(value) = value.filter(|_| !record.original) {
+            if let Some(problem) = &*self.writer.problems().borrow() {
+                return Err(ContentsError::Store(problem.to_string()));
+            }
+            if self.is_short_of_space(value) {
+                return Err(ContentsError::Store("the disk is almost full".into()));
+            }
+        }
+        let mut changes = Changes::new();
+        changes.put(name_of(RECORD, id), record.encode());
+        if let Some(value) = value {
+            changes.put(name_of(VALUE, id), value.to_vec());
+        }
+        let written = self.writer.write(changes);
+        written.map(drop).map_err(|error| ContentsError::Store(error.to_string()))
+    }
+
+    fn remove(&mut self, id: &ValueId) {
+        let mut changes = Changes::new();
+        changes.remove(name_of(RECORD, id)).remove(name_of(VALUE, id));
+        // What cannot be removed now expires again when the node comes back.
+        let _ = self.writer.write(changes);
+    }
+}
+
+/// The bytes of the disk that a file is on.
+#[derive(Clone, Copy, Debug)]
+struct Disk {
+    all: u64,
+    free: u64,
+}
+
+impl Disk {
+    #[cfg(unix)]
+    fn of(file: &Path) -> Option<Self> {
+        let disk = rustix::fs::statvfs(file).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+        Some(Self { all: bytes(disk.f_blocks), free: bytes(disk.f_bavail) })
+    }
+
+    #[cfg(not(unix))]
+    const fn of(_: &Path) -> Option<Self> {
+        None
+    }
+
+    /// What values of others leave free.
+    fn reserved(self) -> u64 {
+        (self.all / 10).min(1 << 30)
+    }
+}
+
+/// Entries begin with a letter for what they hold, then the value's name.
+const RECORD: u8 = b'r';
+
+const VALUE: u8 = b'v';
+
+fn name_of(kind: u8, id: &ValueId) -> Vec<u8> {
+    let mut name = Vec::with_capacity(41);
+    name.push(kind);
+    name.extend_from_slice(id.key.as_bytes());
+    name.extend_from_slice(id.index.as_bytes());
+    name
+}
+
+fn id_of(name: &[u8]) -> Option<ValueId> {
+    let (key, index) = name.get(1..)?.split_at_checked(20)?;
+    Some(ValueId { key: Key::try_from(key).ok()?, index: Key::try_from(index).ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rs2p_base::Time;
+
+    use super::*;
+
+    fn open(directory: &tempfile::TempDir) -> DiskContents {
+        let path = directory.path().join("values");
+        DiskContents::new(Store::open(path, DiskContents::KIND).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_tenth_of_the_free_disk_is_used_and_never_the_last_gib() {
+        const GIB: u64 = 1 << 30;
+        let disk = |all, free| Disk { all, free };
+        assert_eq!(disk(100 * GIB, 0).reserved(), GIB);
+        assert_eq!(disk(40 << 20, 0).reserved(), 4 << 20);
+        let directory = tempfile::tempdir().unwrap();
+        let contents = open(&directory);
+        if let Some(room) = contents.room(0) {
+            let free = Disk::of(contents.writer.path()).unwrap().free;
+            assert!(room <= free / 9, "{room} of {free}");
+            assert!(contents.room(10 * GIB).unwrap() > room);
+        }
+    }
+
+    #[test]
+    fn values_are_read_at_once_and_after_a_restart_until_they_are_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let value = Bytes::from_static(b"some bytes");
+        let (kept, gone) = (ValueId::of(&value), ValueId::of(b"x"));
+        let stamp = Time::from_millis(1_234_567);
+        let lives = Duration::from_secs(99);
+        let record = Record { size: 10, stamp, lives, original: false };
+        let later = Record { stamp: Time::from_millis(9_999_999), ..record };
+        {
+            let mut contents = open(&directory);
+            contents.write(&kept, &record, Some(&value)).unwrap();
+            contents.write(&gone, &record, Some(&value)).unwrap();
+            assert_eq!(contents.read(&kept).unwrap(), Some(value.clone()));
+            contents.write(&kept, &later, None).unwrap();
+            contents.remove(&gone);
+            assert_eq!(contents.read(&gone).unwrap(), None);
+            contents.writer().close_blocking().unwrap();
+        }
+        let contents = open(&directory);
+        assert_eq!(contents.records().unwrap(), [(kept, later)]);
+        assert_eq!(contents.read(&kept).unwrap(), Some(value));
+        assert_eq!(contents.read(&gone).unwrap(), None);
+    }
+}

@@ -1,0 +1,9 @@
+//! The async side: a node on real sockets, and its store.
+
+pub(crate) mod background;
+pub(crate) mod builder;
+#[cfg(feature = "net")]
+pub(crate) mod disk;
+pub(crate) mod node;
+#[cfg(feature = "upnp")]
+pub(crate) mod port_mapping;

@@ -1,0 +1,457 @@
+//! The async handle to a node.
+
+use std::fmt;
+use std::net::SocketAddr;
+#[cfg(feature = "net")]
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rs2p_base::net::{EventStream, Node, Stopped};
+use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
+use rs2p_kad::Key;
+#[cfg(feature = "net")]
+use rs2p_store::{Refused, StoreError, Writer};
+use thiserror::Error;
+#[cfg(feature = "net")]
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::codec::packet::Contact;
+use crate::codec::value::ValueId;
+use crate::dht::machine::Dht;
+use crate::dht::status::DhtStatus;
+use crate::error::{GetError, PutError, ReachError};
+use crate::event::{Copies, DhtEvent, Found, Got};
+use crate::files::fetch::Sources;
+use crate::files::shares::Shares;
+use crate::net::background;
+#[cfg(feature = "net")]
+use crate::net::background::KnownNodes;
+use crate::net::builder::DhtNodeBuilder;
+#[cfg(feature = "upnp")]
+use crate::net::port_mapping::PortMapping;
+
+/// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last
+/// one is dropped.
+///
+/// ```
+/// use rs2p_bytestag::DhtNode;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let one = DhtNode::builder().start().await?;
+/// let two = DhtNode::builder().start().await?;
+/// two.join([one.address()]).await?;
+/// one.ready().await?;
+///
+/// let (id, copies) = one.put("a value").await?;
+/// assert_eq!(copies.stored, 1);
+/// assert_eq!(two.get(id.key, Some(id.index)).await?.value, "a value");
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct DhtNode {
+    pub(crate) node: Arc<Node<Dht>>,
+    pub(crate) id: Key,
+    pub(crate) address: SocketAddr,
+    #[cfg(feature = "net")]
+    pub(crate) writer: Option<Writer>,
+    pub(crate) shares: Arc<Mutex<Shares>>,
+    pub(crate) sources: Arc<Sources>,
+    #[cfg(feature = "upnp")]
+    pub(crate) port_mapping: Option<Arc<PortMapping>>,
+}
+
+impl DhtNode {
+    /// Returns a builder. Call [`start`](DhtNodeBuilder::start) on it to start the node.
+    #[must_use]
+    pub fn builder() -> DhtNodeBuilder {
+        DhtNodeBuilder::default()
+    }
+
+    /// Returns the node's id, which is its position in the key space.
+    #[must_use]
+    pub const fn id(&self) -> Key {
+        self.id
+    }
+
+    /// Returns the bound UDP address, including the assigned port.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Pings `address` and returns the node that responds. Cancel safe.
+    ///
+    /// # Errors
+    /// Fails if no node responds.
+    pub async fn ping(&self, address: SocketAddr) -> Result<Contact, DhtError> {
+        match self.request(|dht, now| dht.ping(now, address)).await? {
+            DhtEvent::Pinged { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// Joins the network through `addresses`, and returns the resulting number of contacts.
+    ///
+    /// At least one address must respond. They are tried once; [`add_seed`](Self::add_seed) retries
+    /// indefinitely. Dropping the future does not cancel the join. The other nodes add this one to
+    /// their contacts when it has answered their ping, which can be just after the return.
+    ///
+    /// # Errors
+    /// Fails if no node responds, or the names cannot be resolved.
+    pub async fn join<T>(&self, addresses: impl IntoIterator<Item = T>) -> Result<usize, DhtError>
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        let names = addresses.into_iter().map(|it| it.try_into().map_err(Into::into));
+        let names = names.collect::<Result<Vec<Endpoint>, _>>()?;
+        let addresses = background::resolve(names.iter().cloned()).await;
+        if addresses.is_empty() && !names.is_empty() {
+            return Err(ReachError::Unresolved(names).into());
+        }
+        match self.request(|dht, now| dht.join(now, addresses)).await? {
+            DhtEvent::Joined { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// Adds a seed, like [`DhtNodeBuilder::seeds`].
+    ///
+    /// # Errors
+    /// Fails if the node has stopped, or `seed` is not a valid endpoint.
+    pub fn add_seed<T>(&self, seed: T) -> Result<(), DhtError>
+    where
+        T: TryInto<Endpoint, Error: Into<EndpointError>>,
+    {
+        let seed = seed.try_into().map_err(Into::into)?;
+        Ok(self.node.call(|dht, now| dht.add_seed(now, seed))?)
+    }
+
+    /// Waits up to 10 s for the node to have a contact. Cancel safe.
+    ///
+    /// After a timeout, the node keeps trying, and you can call this again.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped, or with the reason why it has not reached another node.
+    pub async fn joined(&self) -> Result<(), DhtError> {
+        let is_known = |dht: &mut Dht, _| (!dht.table().is_empty()).then_some(());
+        if let Ok(joined) = timeout(JOINING, self.node.wait_for(is_known)).await {
+            return Ok(joined?);
+        }
+        let own = self.address;
+        Err(self.node.call(|dht, _| dht.unreached(&own))?.into())
+    }
+
+    /// As [`joined`](Self::joined), under the name that all kinds of nodes have.
+    ///
+    /// # Errors
+    /// As [`joined`](Self::joined).
+    pub async fn ready(&self) -> Result<(), DhtError> {
+        self.joined().await
+    }
+
+    /// Looks up the nodes closest to `key`. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn find(&self, key: Key) -> Result<Found, DhtError> {
+        self.found(self.request(|dht, now| dht.find(now, key)).await?)
+    }
+
+    /// Looks up the values under `key`, optionally only the one with `index`: see
+    /// [`Found::values`]. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn find_value(&self, key: Key, index: Option<Key>) -> Result<Found, DhtError> {
+        self.found(self.request(|dht, now| dht.find_value(now, key, index)).await?)
+    }
+
+    fn found(&self, event: DhtEvent) -> Result<Found, DhtError> {
+        match event {
+            DhtEvent::Found { found, .. } => Ok(found),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
+    ///
+    /// The bytes are verified against the value's index. Pass the index if you have it: a request
+    /// without one can hang a legacy peer that shares a file with this key. Dropping the future
+    /// does not cancel the lookup.
+    ///
+    /// # Errors
+    /// Fails if the node has no contacts, no node has the value, or none sends a correct copy.
+    pub async fn get(&self, key: Key, index: Option<Key>) -> Result<Got, DhtError> {
+        self.get_from(key, index, []).await
+    }
+
+    /// Like [`get`](Self::get), but first tries the nodes in `from`, such as those that had another
+    /// part of the same file.
+    ///
+    /// # Errors
+    /// The same as for [`get`](Self::get).
+    pub async fn get_from(
+        &self,
+        key: Key,
+        index: Option<Key>,
+        from: impl IntoIterator<Item = Contact>,
+    ) -> Result<Got, DhtError> {
+        let from: Vec<_> = from.into_iter().collect();
+        match self.request(|dht, now| dht.get(now, key, index, from)).await? {
+            DhtEvent::Got { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
+    }
+
+    /// Publishes a value under its SHA-1 hash. The node also keeps it, and republishes it daily.
+    /// Dropping the future does not cancel the operation.
+    ///
+    /// # Errors
+    /// Fails if the value exceeds [`MAX_VALUE`](crate::MAX_VALUE), cannot be stored locally, or is
+    /// accepted by no other node. In the last case, the node retries in the background.
+    pub async fn put(&self, value: impl Into<Bytes>) -> Result<(ValueId, Copies), DhtError> {
+        self.put_under(None, value).await
+    }
+
+    /// Like [`put`](Self::put), but publishes under `key`, if given. Peers reject the value unless
+    /// it describes the file with that key.
+    ///
+    /// # Errors
+    /// The same as for [`put`](Self::put).
+    pub async fn put_under(
+        &self,
+        key: Option<Key>,
+        value: impl Into<Bytes>,
+    ) -> Result<(ValueId, Copies), DhtError> {
+        let value = value.into();
+        let mut id = None;
+        let begun = self.node.request(|dht, now| {
+            let (request, named) = dht.put(now, key, value)?;
+            id = Some(named);
+            Ok::<_, PutError>(request)
+        })?;
+        let (DhtEvent::Published { result, .. }, Some(id)) = (begun?.await?, id) else {
+            return Err(Stopped.into());
+        };
+        // A value that other nodes have can wait for the disk.
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer
+            && let (Err(PutError::Nowhere { .. }), Err(problem)) = (&result, writer.flush().await)
+        {
+            return Err(DhtError::Unsaved(problem));
+        }
+        Ok((id, result?))
+    }
+
+    /// Stops publishing a value and removes the local copy. Returns `true` if there was one.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn withdraw(&self, id: ValueId) -> Result<bool, DhtError> {
+        Ok(self.node.call(|dht, _| dht.withdraw(&id))?)
+    }
+
+    /// Waits until each of this node's values, including those of shared files, has been published
+    /// at least once. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn published(&self) -> Result<(), DhtError> {
+        let is_done = |dht: &mut Dht, _| (dht.status().unpublished == 0).then_some(());
+        Ok(self.node.wait_for(is_done).await?)
+    }
+
+    /// Returns the contacts by bucket. Those in bucket `n` share `n` leading bits with this node.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn table(&self) -> Result<Vec<Vec<Contact>>, DhtError> {
+        let nodes = |dht: &mut Dht, _| {
+            let buckets = dht.table().buckets().iter();
+            buckets.map(|bucket| bucket.nodes().copied().collect()).collect()
+        };
+        Ok(self.node.call(nodes)?)
+    }
+
+    /// Returns the contacts that use another protocol version: see [`Dht::other_versions`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, DhtError> {
+        Ok(self.node.call(|dht, _| dht.other_versions())?)
+    }
+
+    /// Watches for errors writing the store. The value is `None` while writes succeed, and for a
+    /// node without a store.
+    ///
+    /// While writes fail, the node rejects other nodes' values. It keeps its own values and shares
+    /// in memory, and writes them as soon as possible.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        match &self.writer {
+            Some(writer) => writer.problems(),
+            None => watch::channel(None).1,
+        }
+    }
+
+    /// Returns the size of the store in bytes, or `None` if the node has no store.
+    #[cfg(feature = "net")]
+    #[must_use]
+    pub fn store_size(&self) -> Option<u64> {
+        self.writer.as_ref()?.file_size()
+    }
+
+    /// Copies the store of the running node to `path`, and returns the size of the copy.
+    ///
+    /// The copy is a [store](DhtNodeBuilder::store) with the node's id, values, contacts and list
+    /// of shared files, but without the content of those files. Cancel safe: a started copy runs to
+    /// completion.
+    ///
+    /// # Errors
+    /// Fails if the node has no store, `path` exists, or the copy cannot be written.
+    #[cfg(feature = "net")]
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
+        let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
+        KnownNodes::default().save(&self.node, writer);
+        writer.backup(path).await.map_err(DhtError::Backup)
+    }
+
+    /// Returns a snapshot of the node's state and counters.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn status(&self) -> Result<DhtStatus, DhtError> {
+        Ok(self.node.call(|dht, _| dht.status())?)
+    }
+
+    /// Returns the limits that have refused peers or their values within the last 15 minutes.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn limits(&self) -> Result<Vec<LimitReport>, DhtError> {
+        Ok(self.node.call(|dht, now| dht.limits(now))?)
+    }
+
+    /// Subscribes to all future events. A lagging reader receives the number of missed events.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn events(&self) -> Result<EventStream<DhtEvent>, DhtError> {
+        Ok(self.node.events()?)
+    }
+
+    /// Returns the driver of the state machine, for operations that this handle does not offer.
+    #[must_use]
+    pub fn machine(&self) -> &Node<Dht> {
+        &self.node
+    }
+
+    /// Returns the port mapping, if [`DhtNodeBuilder::port_mapping`] enabled one.
+    #[cfg(feature = "upnp")]
+    #[must_use]
+    pub fn port_mapping(&self) -> Option<&PortMapping> {
+        self.port_mapping.as_deref()
+    }
+
+    /// Stops the node, notifies its rs2p peers, and releases any port mapping.
+    ///
+    /// If the node has a store, this flushes and closes it. A failing disk gets a few seconds to
+    /// recover.
+    ///
+    /// # Errors
+    /// Returns [`DhtError::Unsaved`] if some changes could not be written and are lost.
+    pub async fn close(&self) -> Result<(), DhtError> {
+        #[cfg(feature = "upnp")]
+        if let Some(mapping) = &self.port_mapping {
+            mapping.close().await;
+        }
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer {
+            KnownNodes::default().save(&self.node, writer);
+        }
+        let _ = self.node.call(|dht, _| dht.leave());
+        self.node.shutdown().await;
+        #[cfg(feature = "net")]
+        if let Some(writer) = &self.writer {
+            writer.close().await.map_err(DhtError::Unsaved)?;
+        }
+        Ok(())
+    }
+
+    async fn request(
+        &self,
+        start: impl FnOnce(&mut Dht, Time) -> RequestId,
+    ) -> Result<DhtEvent, Stopped> {
+        let begun = self.node.request(|dht, now| Ok::<_, Stopped>(start(dht, now)))?;
+        begun?.await
+    }
+}
+
+impl fmt::Debug for DhtNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { id, address, .. } = self;
+        f.debug_struct("DhtNode").field("id", id).field("address", address).finish_non_exhaustive()
+    }
+}
+
+/// How long a node waits for the first other one. Seeds that were lost datagrams are tried again
+/// within that time.
+const JOINING: Duration = Duration::from_secs(10);
+
+/// A future whose code is compiled once, with this crate, and not again in each crate that awaits it.
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Calls `act` where it may wait for the disk.
+pub(crate) async fn blocking<R: Send + 'static>(act: impl FnOnce() -> R + Send + 'static) -> R {
+    match tokio::task::spawn_blocking(act).await {
+        Ok(result) => result,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The runtime is shutting down, so no task can receive the result.
+            Err(_) => std::future::pending().await,
+        },
+    }
+}
+
+/// An error from an operation of a node.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum DhtError {
+    /// No node could be reached.
+    #[error(transparent)]
+    Reach(#[from] ReachError),
+    /// An address to join through is invalid.
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
+    /// A value could not be fetched.
+    #[error(transparent)]
+    Get(#[from] GetError),
+    /// A value could not be published.
+    #[error(transparent)]
+    Put(#[from] PutError),
+    /// Changes exist only in memory, and are lost if the node stops before the store recovers.
+    #[cfg(feature = "net")]
+    #[error("not saved: {0}")]
+    Unsaved(Arc<StoreError>),
+    /// The store's writer accepts no more changes.
+    #[cfg(feature = "net")]
+    #[error("not saved: {0}")]
+    Refused(#[from] Refused),
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+    /// A backup was requested, but the node has no store.
+    #[error("the node has no store to copy: it keeps its values in memory")]
+    NoStore,
+    /// The backup could not be written. The store is unchanged.
+    #[cfg(feature = "net")]
+    #[error("no backup was made: {0}")]
+    Backup(Arc<StoreError>),
+}
