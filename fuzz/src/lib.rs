@@ -1,5 +1,6 @@
 //! What the fuzz targets run. The functions live beside the tests of `rs2p-wire`, `rs2p-sync`,
-//! `rs2p-chord` and `rs2p-bytestag`, which run them over the committed seeds and over arbitrary input without a fuzzer.
+//! `rs2p-chord`, `rs2p-bytestag` and `rs2p-files`, which run them over the committed seeds and over
+//! arbitrary input without a fuzzer.
 
 #[expect(dead_code, reason = "the tests beside it use more of it")]
 #[path = "../../crates/sync/tests/sync/bench.rs"]
@@ -7,6 +8,7 @@ mod bench;
 #[path = "../../crates/wire/tests/bodies/mod.rs"]
 mod bodies;
 mod dht;
+mod files;
 #[path = "../../crates/sync/tests/sync/fuzzed.rs"]
 mod fuzzed;
 mod kademlia;
@@ -44,4 +46,9 @@ pub fn chord(input: &[u8]) {
 /// Steps of a user of the DHT of Bytestag and of peers of every kind.
 pub fn bytestag(input: &[u8]) {
     kademlia::fuzzed::bytestag(input);
+}
+
+/// The manifest of a shared file or folder.
+pub fn manifest(input: &[u8]) {
+    files::fuzzed::manifest(input);
 }

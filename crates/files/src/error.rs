@@ -1,0 +1,94 @@
+//! The errors of sharing and fetching.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use crate::manifest::ManifestError;
+
+/// Why something cannot be shared.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum ShareError {
+    /// The network has no key, so links are neither encrypted nor authenticated.
+    #[error("{NO_KEY}")]
+    NoKey,
+    /// A file or directory cannot be read.
+    #[error("cannot read {path:?}: {source}")]
+    Io {
+        /// What was read.
+        path: PathBuf,
+        /// The error of the system.
+        source: Arc<io::Error>,
+    },
+    /// A file was changed, replaced or removed after it was found.
+    #[error("{path:?} has changed or is gone: share it again")]
+    Changed {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The content exceeds a limit of manifests.
+    #[error("cannot share it as a whole: {0}")]
+    Manifest(#[from] ManifestError),
+    /// The caller has stopped the scan.
+    #[error("the scan was cancelled")]
+    Cancelled,
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+/// Why a fetch has failed. What it has written stays, and a later fetch to the same place resumes.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum FetchError {
+    /// The network has no key, so links are neither encrypted nor authenticated.
+    #[error("{NO_KEY}")]
+    NoKey,
+    /// No holder has answered.
+    #[error(
+        "no node has offered this link within {seconds} s: check that a node of this network still shares it, and that the link is complete"
+    )]
+    NotFound {
+        /// How long the node has waited.
+        seconds: u64,
+    },
+    /// All holders have left, or have stopped answering.
+    #[error(
+        "no holder has sent anything for {seconds} s: fetch again when one is back, which resumes"
+    )]
+    HoldersLost {
+        /// How long the node has waited.
+        seconds: u64,
+    },
+    /// The remaining holders cannot read their files, or send other bytes than the link names.
+    #[error("the shared files have changed, or their holder cannot read them: ask for a new link")]
+    Changed,
+    /// The link names a manifest that is invalid, or exceeds a limit.
+    #[error("the link is refused, and nothing was written: {0}")]
+    Manifest(#[from] ManifestError),
+    /// Something else has the name of the destination.
+    #[error("{path:?} exists already: choose another path, or remove it")]
+    Occupied {
+        /// The destination.
+        path: PathBuf,
+    },
+    /// A file or directory cannot be written.
+    #[error("cannot write {path:?}: {source}")]
+    Io {
+        /// What was written.
+        path: PathBuf,
+        /// The error of the system.
+        source: Arc<io::Error>,
+    },
+    /// The caller has cancelled the fetch.
+    #[error("the fetch was cancelled")]
+    Cancelled,
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+const NO_KEY: &str = "private sharing needs a network key: start all nodes with the same one";

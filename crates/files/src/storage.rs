@@ -1,0 +1,93 @@
+//! Where the bytes of a share are read and written.
+//!
+//! Offsets refer to the *stream* of a [`Manifest`]: the data of its files in order, without their holes. All
+//! methods can block, and are called outside the node's lock.
+
+use std::fmt::Debug;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::error::{FetchError, ShareError};
+use crate::manifest::Manifest;
+
+/// The stream of something that a node holds.
+pub trait Source: Debug + Send + Sync {
+    /// Fills `into` with the bytes at `offset`. The range is within the stream.
+    ///
+    /// # Errors
+    /// [`ShareError::Changed`] ends the share. Other errors fail only this request.
+    fn read(&self, offset: u64, into: &mut [u8]) -> Result<(), ShareError>;
+}
+
+/// Where a fetch stores its result.
+pub trait Destination: Debug + Send {
+    /// Prepares to receive the stream of a manifest.
+    ///
+    /// # Errors
+    /// The destination is occupied, lacks space, or cannot be written.
+    fn open(self: Box<Self>, manifest: Arc<Manifest>) -> Result<Opened, FetchError>;
+}
+
+/// The state in which a [`Destination`] was found.
+#[derive(Debug)]
+pub enum Opened {
+    /// Nothing is written yet.
+    Empty(Box<dyn Sink>),
+    /// An earlier fetch of the same manifest may have written some parts.
+    Resumed(Box<dyn Sink>),
+    /// It has exactly this content already.
+    Complete(Stored),
+}
+
+/// An incomplete copy of a stream. Dropping it keeps what was written, for a later fetch.
+pub trait Sink: Debug + Send {
+    /// Fills `into` with the bytes at `offset`. Bytes that were never written are zeros.
+    ///
+    /// # Errors
+    /// The copy cannot be read.
+    fn read(&mut self, offset: u64, into: &mut [u8]) -> Result<(), FetchError>;
+
+    /// Writes verified bytes. Parts arrive in any order.
+    ///
+    /// # Errors
+    /// The copy cannot be written.
+    fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), FetchError>;
+
+    /// Makes the complete copy durable, and gives it its name.
+    ///
+    /// # Errors
+    /// The copy cannot be written, or its name is taken.
+    fn finish(self: Box<Self>) -> Result<Stored, FetchError>;
+}
+
+/// A complete copy.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Stored {
+    /// Its path, as the user should see it.
+    pub path: PathBuf,
+    /// Its absolute path without links, by which it can be unshared.
+    pub real_path: PathBuf,
+    /// Reads it for other nodes.
+    pub source: Arc<dyn Source>,
+    /// The number of entries whose name this system cannot hold, and which got another one.
+    pub renamed: u64,
+}
+
+impl Stored {
+    /// A copy at a real path, in which all entries have their names.
+    #[must_use]
+    pub fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
+        Self { real_path: path.clone(), path, source, renamed: 0 }
+    }
+}
+
+/// How far a scan or a transfer has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Progress {
+    /// Bytes that are done.
+    pub done: u64,
+    /// Bytes in all, without holes.
+    pub total: u64,
+}
