@@ -1,14 +1,17 @@
 //! The clock of the driver.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use rs2p_machine::Time;
 
 /// Time of day that never goes backwards.
 ///
-/// It runs with the monotonic clock, so setting the system's clock back stops no deadline. When
-/// the system's clock is found ahead, after a suspend or because it was set, this one jumps.
+/// It runs with the monotonic clock, so setting the system's clock back stops no deadline. When the
+/// system's clock is ahead, this one jumps. A jump cannot be taken back, so a step of the system's
+/// clock has to last for two seconds first. The time of a suspend counts at once, because leases
+/// have expired meanwhile. Where the system does not report suspends, every step counts as one.
 #[derive(Debug)]
 pub(crate) struct Clock {
     started: Instant,
@@ -16,35 +19,76 @@ pub(crate) struct Clock {
     offset: AtomicU64,
     /// When to look at the system's clock again, in milliseconds since `started`.
     look: AtomicU64,
+    steps: Mutex<Steps>,
 }
 
 impl Clock {
-    const JUMP: Duration = Duration::from_secs(1);
-    /// Looking at two clocks takes twice as long as looking at one.
-    const LOOK_EVERY: Duration = Duration::from_millis(100);
-
     #[expect(clippy::disallowed_methods, reason = "drivers make the time")]
     pub(crate) fn new() -> Self {
+        let steps = Steps { booted: uptime_millis(), pending: None };
         Self {
             started: Instant::now(),
             offset: AtomicU64::new(wall_millis()),
             look: AtomicU64::new(0),
+            steps: Mutex::new(steps),
         }
     }
 
     pub(crate) fn now(&self) -> Time {
         let elapsed = self.started.elapsed().as_millis() as u64;
-        let offset = self.offset.load(Ordering::Relaxed);
-        if elapsed < self.look.load(Ordering::Relaxed) {
-            return Time::from_millis(offset + elapsed);
+        if elapsed >= self.look.load(Ordering::Relaxed) {
+            self.compare(elapsed);
         }
-        self.look.store(elapsed + Self::LOOK_EVERY.as_millis() as u64, Ordering::Relaxed);
+        Time::from_millis(self.offset.load(Ordering::Relaxed) + elapsed)
+    }
+
+    #[cold]
+    fn compare(&self, elapsed: u64) {
+        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        self.look.store(elapsed + LOOK_EVERY, Ordering::Relaxed);
+        // In this order, a thread that is interrupted in between does not see a step.
         let wall = wall_millis();
-        if wall > offset + elapsed + Self::JUMP.as_millis() as u64 {
-            let offset = self.offset.fetch_max(wall - elapsed, Ordering::Relaxed);
-            return Time::from_millis(elapsed + offset.max(wall - elapsed));
+        let elapsed = self.started.elapsed().as_millis() as u64;
+        let ahead = wall.saturating_sub(self.offset.load(Ordering::Relaxed) + elapsed);
+        self.offset.fetch_add(steps.jump(elapsed, ahead, uptime_millis), Ordering::Relaxed);
+    }
+}
+
+/// Decides which steps of the system's clock to follow. All times are in milliseconds.
+#[derive(Debug)]
+struct Steps {
+    /// The system's uptime less the monotonic clock, which grows with each suspend.
+    booted: Option<u64>,
+    /// When the system's clock was first found ahead, and by how much.
+    pending: Option<(u64, u64)>,
+}
+
+impl Steps {
+    /// Returns how far to jump at `elapsed`, if the system's clock is `ahead` by so much.
+    fn jump(&mut self, elapsed: u64, ahead: u64, uptime: impl FnOnce() -> Option<u64>) -> u64 {
+        let pending = self.pending.take();
+        if ahead <= STEP {
+            return 0;
         }
-        Time::from_millis(offset + elapsed)
+        if let Some((since, _)) = pending.filter(|(_, step)| step.abs_diff(ahead) <= STEP) {
+            if elapsed.saturating_sub(since) >= LASTING {
+                return ahead;
+            }
+            self.pending = pending;
+            return 0;
+        }
+        let booted = uptime().map(|uptime| uptime.saturating_sub(elapsed));
+        let (Some(before), Some(booted)) = (std::mem::replace(&mut self.booted, booted), booted)
+        else {
+            return ahead;
+        };
+        let slept = booted.saturating_sub(before);
+        if ahead <= slept + STEP {
+            return ahead;
+        }
+        let slept = if slept > STEP { slept } else { 0 };
+        self.pending = Some((elapsed, ahead - slept));
+        slept
     }
 }
 
@@ -53,18 +97,72 @@ fn wall_millis() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
+/// The time since the system started, including suspends: see proc_uptime(5).
+fn uptime_millis() -> Option<u64> {
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+    let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
+    let seconds: f64 = uptime.split(' ').next()?.parse().ok()?;
+    Some((seconds * 1_000.0) as u64)
+}
+
+/// Smaller differences between the clocks are ignored, in milliseconds.
+const STEP: u64 = 1_000;
+
+/// How long a step has to last, in milliseconds.
+const LASTING: u64 = 2_000;
+
+/// In milliseconds. Looking at two clocks takes twice as long as looking at one.
+const LOOK_EVERY: u64 = 100;
+
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+
+    const HOUR: u64 = 3_600_000;
+
+    /// The jumps for these looks: the monotonic time, the lead of the system's clock, and the time
+    /// that the system has slept so far.
+    fn jumps<const N: usize>(looks: [(u64, u64, u64); N]) -> [u64; N] {
+        let mut steps = Steps { booted: Some(500), pending: None };
+        looks.map(|(at, ahead, slept)| steps.jump(at, ahead, || Some(500 + at + slept)))
+    }
+
+    #[test]
+    fn a_short_step_is_ignored_however_often_it_occurs() {
+        let looks = [(0, HOUR, 0), (300, HOUR, 0), (400, 0, 0), (5_000, HOUR, 0), (5_100, 0, 0)];
+        assert_eq!(jumps(looks), [0; 5]);
+    }
+
+    #[test]
+    fn a_lasting_step_is_followed_after_two_seconds() {
+        assert_eq!(jumps([(0, HOUR, 0), (1_999, HOUR, 0), (2_000, HOUR, 0)]), [0, 0, HOUR]);
+        assert_eq!(jumps([(0, HOUR, 0), (2_000, 9 * HOUR, 0)]), [0, 0], "another step");
+    }
+
+    #[test]
+    fn a_suspend_counts_at_once_and_excuses_no_other_step() {
+        assert_eq!(jumps([(0, HOUR, HOUR), (100, HOUR, HOUR)]), [HOUR, 0]);
+        assert_eq!(jumps([(0, 3 * HOUR, HOUR), (2_000, 2 * HOUR, HOUR)]), [HOUR, 2 * HOUR]);
+    }
+
+    #[test]
+    fn without_an_uptime_every_step_counts_as_a_suspend() {
+        assert_eq!(Steps { booted: None, pending: None }.jump(0, HOUR, || None), HOUR);
+    }
 
     #[test]
     fn a_clock_found_behind_jumps_and_one_found_ahead_goes_on() {
         let clock = Clock::new();
         let start = clock.now();
+        clock.steps.lock().unwrap().booted = None;
         clock.offset.fetch_sub(60_000, Ordering::Relaxed);
         clock.look.store(0, Ordering::Relaxed);
-        assert!(clock.now() >= start);
-        clock.offset.fetch_add(60_000, Ordering::Relaxed);
+        assert!(clock.now() >= start - Duration::from_secs(30));
+        clock.offset.fetch_add(120_000, Ordering::Relaxed);
         clock.look.store(0, Ordering::Relaxed);
         let ahead = clock.now();
         assert!(ahead >= start + Duration::from_secs(60) && clock.now() >= ahead);
