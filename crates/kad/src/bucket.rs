@@ -20,6 +20,7 @@ pub struct Bucket<A, const N: usize = 20> {
     spares: VecDeque<Node<A, N>>,
     check: Option<Check<A, N>>,
     changed: Option<Duration>,
+    number: Option<u32>,
 }
 
 /// A ping under way, and who takes the place if it comes to nothing.
@@ -52,7 +53,25 @@ impl<A: Clone + PartialEq, const N: usize> Bucket<A, N> {
     /// Creates an empty bucket.
     #[must_use]
     pub const fn new() -> Self {
-        Self { nodes: VecDeque::new(), spares: VecDeque::new(), check: None, changed: None }
+        Self {
+            nodes: VecDeque::new(),
+            spares: VecDeque::new(),
+            check: None,
+            changed: None,
+            number: None,
+        }
+    }
+
+    /// An empty bucket of a table.
+    pub(crate) fn numbered(number: u32) -> Self {
+        Self { number: Some(number), ..Self::new() }
+    }
+
+    /// Returns the bucket's index in its table: the number of leading bits that its nodes share with
+    /// the table's key. Returns `None` for a bucket from [`new`](Self::new), which has no table.
+    #[must_use]
+    pub const fn number(&self) -> Option<u32> {
+        self.number
     }
 
     /// Records a datagram received from `node`. Do not call it for nodes that a peer only reported.

@@ -164,6 +164,19 @@ impl<A: Address, const N: usize> Lookup<A, N> {
         }
     }
 
+    /// Adds candidates from another source than a response, such as a cache. They count as start
+    /// nodes, and are dealt out to the paths in turn. A lookup that was done can continue with them.
+    ///
+    /// The lookup ignores excluded nodes and failed addresses, and does not query a node again that
+    /// has responded. Each path keeps its `8 * k` closest candidates.
+    pub fn add(&mut self, nodes: impl IntoIterator<Item = Node<A, N>>) {
+        let limit = self.config.k.get().saturating_mul(CANDIDATES_PER_K);
+        for (node, path) in nodes.into_iter().zip((0..self.paths.len()).cycle()) {
+            self.learn(path, node, 1);
+            self.paths[path].shed(limit);
+        }
+    }
+
     /// Returns the next node to query, and marks the query as in flight.
     ///
     /// Returns `None` if every path has `alpha` queries in flight, has no candidate to query, or
@@ -235,6 +248,17 @@ impl<A: Address, const N: usize> Lookup<A, N> {
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.paths.iter().all(|path| path.is_done(&self.questions, &self.config))
+    }
+
+    /// Returns the candidates that have not failed, closest first, whether or not they have been
+    /// queried. Kademlia calls them the shortlist.
+    pub fn candidates(&self) -> impl Iterator<Item = Node<A, N>> {
+        let all = self.paths.iter().flat_map(|path| &path.candidates);
+        let alive = all.filter_map(|(distance, candidate)| {
+            let (address, _) = candidate.progress(self.questions.get(distance))?;
+            Some((distance, Node::new(candidate.id, address.clone())))
+        });
+        alive.collect::<BTreeMap<_, _>>().into_values()
     }
 
     /// Returns the nodes that responded, closest first, each with its first working address.

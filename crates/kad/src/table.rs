@@ -75,9 +75,8 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
         if is_crowded && self.get(&node.id).is_none() {
             return Update::Refused;
         }
-        if self.buckets.len() <= number {
-            self.buckets.resize_with(number + 1, Bucket::new);
-        }
+        let missing = self.buckets.len()..number + 1;
+        self.buckets.extend(missing.map(|number| Bucket::numbered(number as u32)));
         let prefix = node.address.prefix();
         let update = self.buckets[number].update(now, node, self.config.k.get());
         if update == Update::Added {
@@ -163,8 +162,20 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
     /// Returns the node with this id, if the table contains it.
     #[must_use]
     pub fn get(&self, id: &Key<N>) -> Option<&Node<A, N>> {
-        let bucket = self.buckets.get(self.bucket_of(id)?)?;
-        bucket.nodes().find(|node| node.id == *id)
+        self.bucket(id)?.nodes().find(|node| node.id == *id)
+    }
+
+    /// Returns the index of the bucket for `id`, or `None` for the table's own key.
+    #[must_use]
+    pub fn bucket_number(&self, id: &Key<N>) -> Option<u32> {
+        Some(self.own.common_prefix(id)).filter(|number| *number < Key::<N>::BITS)
+    }
+
+    /// Returns the bucket for `id`. Returns `None` for the table's own key, and for a key that is
+    /// closer than all [buckets](Self::buckets) that have ever held a node.
+    #[must_use]
+    pub fn bucket(&self, id: &Key<N>) -> Option<&Bucket<A, N>> {
+        self.buckets.get(self.bucket_of(id)?)
     }
 
     /// Returns the buckets, from the farthest to the closest one that has ever held a node.
@@ -206,8 +217,7 @@ impl<A: Address, const N: usize> RoutingTable<A, N> {
     }
 
     fn bucket_of(&self, id: &Key<N>) -> Option<usize> {
-        let number = self.own.common_prefix(id);
-        (number < Key::<N>::BITS).then_some(number as usize)
+        self.bucket_number(id).map(|number| number as usize)
     }
 
     fn existing(&self, id: &Key<N>) -> Option<usize> {

@@ -241,3 +241,34 @@ fn paths_share_no_node() {
     assert_eq!(lookup.closest().map(number).collect::<Vec<_>>(), [1, 2, 10, 20]);
     assert_eq!(lookup.hops(), 2);
 }
+
+fn candidates(lookup: &TestLookup) -> Vec<u16> {
+    lookup.candidates().map(|node| number(&node)).collect()
+}
+
+#[test]
+fn added_nodes_continue_a_lookup_unless_they_are_excluded_or_have_been_queried() {
+    let mut lookup = lookup(3, 1, &[5, 6]);
+    lookup.exclude(key(1));
+    assert_eq!(asked(&mut lookup), [5, 6]);
+    lookup.answered(&key(5), []);
+    lookup.failed(&key(6));
+    assert!(lookup.is_done());
+    lookup.add([6, 5, 2, 1].map(node));
+    assert_eq!(candidates(&lookup), [2, 5]);
+    assert!(!lookup.is_done());
+    assert_eq!(asked(&mut lookup), [2]);
+    lookup.answered(&key(2), []);
+    assert!(lookup.is_done());
+    assert_eq!(lookup.hops(), 1);
+}
+
+#[test]
+fn each_path_keeps_the_closest_of_the_added_nodes() {
+    let mut lookup = lookup(1, 2, &[]);
+    lookup.add((1..=100).rev().map(node));
+    assert_eq!(candidates(&lookup), Vec::from_iter(1..=16));
+    assert_eq!(asked(&mut lookup), [2, 1]);
+    lookup.add([node(1), node(1)]);
+    assert_eq!(candidates(&lookup), Vec::from_iter(1..=15), "a node of two paths is listed once");
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_kad::{Key, Node, RoutingTable, TableConfig, Update};
+use rs2p_kad::{Bucket, Key, Node, RoutingTable, TableConfig, Update};
 use serde_json::Value as Json;
 
 use crate::{cases, key, list, names, text};
@@ -16,6 +16,7 @@ fn nodes_lie_in_the_buckets_of_the_reference_and_the_closest_are_exact() {
         let table = offered(case);
         assert_eq!(table.len() as u64, case["contacts"].as_u64().unwrap());
         for (number, bucket) in table.buckets().iter().enumerate() {
+            assert_eq!(bucket.number(), Some(number as u32));
             let expected = case["buckets"].get(number.to_string());
             let ids: Vec<_> = bucket.nodes().map(|node| node.id.to_string()).collect();
             assert_eq!(ids, expected.map(names).unwrap_or_default(), "bucket {number}");
@@ -23,10 +24,12 @@ fn nodes_lie_in_the_buckets_of_the_reference_and_the_closest_are_exact() {
         for target in list(case, "targets") {
             let wanted = key(text(target, "target_hex"));
             let bucket = target["bucket"].as_u64().unwrap();
-            assert_eq!(u64::from(table.own().common_prefix(&wanted)), bucket);
+            assert_eq!(table.bucket_number(&wanted), Some(bucket as u32));
             // What Bytestag counts: it looks into the target's bucket alone, ...
             let own = table.own().distance(&wanted);
-            let there = table.buckets().get(bucket as usize);
+            let there = table.bucket(&wanted);
+            let exists = (bucket as usize) < table.buckets().len();
+            assert_eq!(there.and_then(Bucket::number), exists.then_some(bucket as u32));
             let near = there.into_iter().flat_map(|bucket| bucket.nodes());
             let near = near.filter(|node| node.id.distance(&wanted) < own).count();
             assert_eq!(near as u64, target["count_close"].as_u64().unwrap());
@@ -82,4 +85,6 @@ fn a_table_refuses_its_own_key_and_tells_who_is_close_to_it() {
     }
     let ids: Vec<_> = table.closest(&own).map(|node| *node.id.as_bytes()).collect();
     assert_eq!(ids, [near, far]);
+    assert_eq!(table.bucket_number(&own), None);
+    assert!(table.bucket(&own).is_none());
 }
