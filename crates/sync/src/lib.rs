@@ -122,7 +122,7 @@ pub use replica::persist::RestoreError;
 pub use replica::persist::{Changes, RecordError};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "plain")]
-pub use socket::{Items, Saved, SyncError, SyncSocket};
+pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};
 pub use status::{SyncCounts, SyncStatus};
 #[cfg(all(feature = "plain", feature = "serde"))]
 pub use typed::TypedError;

@@ -1,5 +1,6 @@
 //! The async handle to a node of a replicated dictionary.
 
+mod clear;
 mod conditional;
 mod error;
 mod leases;
@@ -34,7 +35,7 @@ use crate::status::SyncStatus;
 use crate::write::Edit;
 
 pub use self::error::SyncError;
-pub use self::scan::Items;
+pub use self::scan::{Items, Keys};
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
 /// the last one is dropped.
@@ -175,7 +176,7 @@ impl SyncSocket {
         self.sync.read(Replica::is_empty)
     }
 
-    /// All keys, in the order of their bytes.
+    /// A copy of all keys, in the order of their bytes. [`keys_with`](Self::keys_with) iterates instead.
     ///
     /// # Errors
     /// The node has stopped.
@@ -192,6 +193,7 @@ impl SyncSocket {
     }
 
     /// All keys and values as they are at this moment, in the order of the keys: a snapshot.
+    /// [`scan`](Self::scan) iterates instead.
     ///
     /// # Errors
     /// The node has stopped.

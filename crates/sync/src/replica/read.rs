@@ -66,6 +66,11 @@ impl Replica {
         self.store.table.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
     }
 
+    /// All keys and their [stored values](Self::get_raw), in the order of the keys. It copies and decodes nothing.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &RawValue)> {
+        self.store.table.range(&[], None).map(|(key, value)| (&key[..], value))
+    }
+
     /// All values, in the order of their keys.
     #[must_use]
     pub fn values(&self) -> Vec<Value> {

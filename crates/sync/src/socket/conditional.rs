@@ -6,6 +6,27 @@ use super::{SyncError, SyncSocket};
 use crate::options::WriteOptions;
 
 impl SyncSocket {
+    /// The value of a key. If it has none, sets it to `default` and returns that. Two nodes that do this at the same
+    /// time can return different values; the replicas then converge to one of them.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub async fn setdefault(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Into<Value>,
+    ) -> Result<Value, SyncError> {
+        let (key, default) = (key.as_ref(), default.into());
+        let options = self.options(WriteOptions::new());
+        self.write(|sync, cx| {
+            if !sync.contains(key) {
+                sync.writer().write_value(cx, key, &default, &options)?;
+            }
+            Ok(sync.get(key).unwrap_or(Value::Nil))
+        })
+        .await
+    }
+
     /// As [`set_with`](Self::set_with), if `condition` accepts the key's value on this node, which is `None` for an
     /// absent key. Returns whether the key was set. `condition` runs while the node is locked, and can run again.
     ///

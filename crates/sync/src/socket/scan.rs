@@ -1,4 +1,4 @@
-//! The entries of a dictionary as a stream.
+//! The keys and entries of a dictionary as streams.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,23 +14,38 @@ use rs2p_wire::Value;
 use super::SyncSocket;
 use crate::replica::Replica;
 
-/// A stream of keys and their values: see [`SyncSocket::scan`].
+/// A stream of keys: see [`SyncSocket::keys_with`].
 #[derive(Debug)]
-pub struct Items {
+pub struct Keys {
     replica: Handle<Replica>,
-    /// The keys that remain, or the error that ends the stream.
-    keys: Result<vec::IntoIter<Bytes>, Stopped>,
+    prefix: Bytes,
+    page: vec::IntoIter<Bytes>,
+    /// The last key of the latest page.
+    after: Option<Bytes>,
+    /// Whether no page follows.
+    is_last: bool,
 }
 
+/// A stream of keys and their values: see [`SyncSocket::scan`].
+#[derive(Debug)]
+pub struct Items(Keys);
+
 impl SyncSocket {
-    /// All keys that begin with a prefix, in order, with their values. An empty prefix stands for all keys.
+    /// All keys that begin with a prefix, in order. An empty prefix stands for all keys.
     ///
-    /// Unlike [`items`](Self::items), it decodes one value at a time, and is no snapshot: it omits keys that
-    /// are added or deleted meanwhile.
+    /// Unlike [`keys`](Self::keys), it copies 256 keys at a time, and is no snapshot: keys that are added or
+    /// deleted meanwhile may or may not appear. Every other key appears once.
+    #[must_use]
+    pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Keys {
+        let (replica, prefix) = (self.sync.clone(), Bytes::copy_from_slice(prefix.as_ref()));
+        Keys { replica, prefix, page: vec::IntoIter::default(), after: None, is_last: false }
+    }
+
+    /// As [`keys_with`](Self::keys_with), with their values. It reads each value when its turn comes, and omits
+    /// keys that are deleted by then.
     #[must_use]
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
-        let keys = self.keys_from(prefix.as_ref(), None, usize::MAX).map(Vec::into_iter);
-        Items { replica: self.sync.clone(), keys }
+        Items(self.keys_with(prefix))
     }
 
     /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`].
@@ -47,6 +62,38 @@ impl SyncSocket {
     }
 }
 
+impl Keys {
+    /// The next key; `None` at the end. If the node has stopped, the last item is an error. Cancel safe.
+    pub async fn next(&mut self) -> Option<Result<Bytes, Stopped>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    fn read_next(&mut self) -> Result<Option<Bytes>, Stopped> {
+        if self.page.len() == 0 && !self.is_last {
+            let (prefix, after) = (&self.prefix, self.after.as_deref());
+            let page = self.replica.read(|replica| replica.keys_from(prefix, after, PAGE));
+            let page = page.inspect_err(|_| self.end())?;
+            self.is_last = page.len() < PAGE;
+            self.after = page.last().cloned();
+            self.page = page.into_iter();
+        }
+        Ok(self.page.next())
+    }
+
+    fn end(&mut self) {
+        self.page = vec::IntoIter::default();
+        self.is_last = true;
+    }
+}
+
+impl Stream for Keys {
+    type Item = Result<Bytes, Stopped>;
+
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        Poll::Ready(self.read_next().transpose())
+    }
+}
+
 impl Items {
     /// The next key and its value; `None` at the end. If the node has stopped, the last item is an error.
     /// Cancel safe.
@@ -55,9 +102,9 @@ impl Items {
     }
 
     fn read_next(&mut self) -> Result<Option<(Bytes, Value)>, Stopped> {
-        let Ok(keys) = &mut self.keys else { return Err(Stopped) };
-        for key in keys {
-            if let Some(value) = self.replica.read(|replica| replica.get(&key))? {
+        while let Some(key) = self.0.read_next()? {
+            let value = self.0.replica.read(|replica| replica.get(&key));
+            if let Some(value) = value.inspect_err(|_| self.0.end())? {
                 return Ok(Some((key, value)));
             }
         }
@@ -69,10 +116,9 @@ impl Stream for Items {
     type Item = Result<(Bytes, Value), Stopped>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let item = self.read_next();
-        if item.is_err() {
-            self.keys = Ok(vec::IntoIter::default());
-        }
-        Poll::Ready(item.transpose())
+        Poll::Ready(self.read_next().transpose())
     }
 }
+
+/// Keys that a stream copies at a time.
+const PAGE: usize = 256;

@@ -1,0 +1,44 @@
+//! Deletes all keys, or those with a prefix.
+
+use rs2p_mesh::Context;
+
+use super::{SyncError, SyncSocket};
+use crate::key::position;
+use crate::options::WriteOptions;
+use crate::replica::Replica;
+use crate::write::Edit;
+
+impl SyncSocket {
+    /// Deletes all keys, one after the other, and returns their number. Keys whose [lock](Self::lock) this node
+    /// holds stay, and so can keys that are set meanwhile. If the future is dropped, some of the keys may be deleted.
+    ///
+    /// # Errors
+    /// As [`set`](Self::set), for the first key that fails; the keys before it are deleted. With
+    /// [`force`](Self::force), leases of other nodes are no obstacle.
+    pub async fn clear(&self) -> Result<usize, SyncError> {
+        self.clear_prefix("").await
+    }
+
+    /// As [`clear`](Self::clear), for the keys that begin with a prefix.
+    ///
+    /// # Errors
+    /// As [`clear`](Self::clear).
+    pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, SyncError> {
+        let (mut keys, options) = (self.keys_with(prefix), self.options(WriteOptions::new()));
+        let (mut deleted, mut changes) = (0, 0);
+        while let Some(key) = keys.next().await.transpose()? {
+            let delete = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
+                // A deletion would end the lease on which the lock rests.
+                if !sync.contains(&key) || sync.writer().store.locked.contains_key(&position(&key))
+                {
+                    return Ok(0);
+                }
+                sync.writer().write(cx, &key, &Edit::Delete, &options).map(|()| 1)
+            };
+            let (count, so_far) = self.make(delete).await?;
+            (deleted, changes) = (deleted + count, so_far);
+        }
+        self.saved(changes).wait().await?;
+        Ok(deleted)
+    }
+}
