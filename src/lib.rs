@@ -14,7 +14,7 @@
 //! | `kad` | [`kad`] | Kademlia without I/O: keys, buckets, a routing table, a lookup |
 //! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and shared files |
 //! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the DHT |
-//! | `upnp` | `bytestag::PortMapping` | a router forwards the port of a Kademlia node |
+//! | `upnp` | `mesh::PortMapping`, `bytestag::PortMapping` | a router forwards the port of a node |
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
 //! | `plain` | `base::net` | as `net`, without network keys and stores: it needs no C compiler |
 

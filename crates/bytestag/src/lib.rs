@@ -102,7 +102,7 @@ pub use net::disk::DiskContents;
 #[cfg(feature = "plain")]
 pub use net::node::{DhtError, DhtNode};
 #[cfg(feature = "upnp")]
-pub use net::port_mapping::{
+pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };

@@ -28,6 +28,7 @@
 //! | [`Mesh`] | the same node without I/O |
 //! | [`Protocol`] | your own protocol on the mesh, on sockets and in the simulator |
 //! | [`Topics`] | a protocol for messages by topic |
+//! | `PortMapping` (feature `port-mapping`) | has a router forward the node's port |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
 //! network keys, and needs no C compiler. The feature `store` adds a file for the node and its
@@ -97,6 +98,8 @@ pub use net::handle::Handle;
 pub use net::lock_guard::LockGuard;
 #[cfg(feature = "plain")]
 pub use net::locking::{LockPhase, LockProtocol};
+#[cfg(feature = "port-mapping")]
+pub use net::port_mapping::PortMapping;
 #[cfg(feature = "plain")]
 pub use net::saving::SaveError;
 #[cfg(feature = "plain")]

@@ -2,11 +2,11 @@
 //!
 //! | the router | use |
 //! | --- | --- |
-//! | can be asked to forward a port | [`PortMapping`], for nodes over TCP |
+//! | can be asked to forward a port | [`PortMapping`], for nodes over TCP; `rs2p-mesh` has it without iroh |
 //! | cannot, or there are several | [`Iroh`], a transport with relays, on all nodes of the network |
 
 mod iroh;
-mod port_mapping;
+
+pub use rs2p_mesh::PortMapping;
 
 pub use crate::iroh::Iroh;
-pub use port_mapping::PortMapping;

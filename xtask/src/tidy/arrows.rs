@@ -10,13 +10,14 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-machine", &[]),
     ("rs2p-wire", &[]),
     ("rs2p-base", &["rs2p-machine", "rs2p-wire"]),
+    ("rs2p-portmap", &[]),
     ("rs2p-store", &["rs2p-base"]),
-    ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-store"]),
+    ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-files", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
     ("rs2p-kad", &["rs2p-machine"]),
-    ("rs2p-bytestag", &["rs2p-base", "rs2p-files", "rs2p-kad", "rs2p-store"]),
+    ("rs2p-bytestag", &["rs2p-base", "rs2p-files", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-simnet", &["rs2p-machine"]),
     ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet"]),
     ("rs2p-nat", &["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord"]),
@@ -73,7 +74,8 @@ const EVERYTHING: &[&str] = &[
 
 /// Crates that may use tokio whatever their features. In all others it is optional and comes
 /// with one feature only: machines know no runtime.
-const RUN_ON_TOKIO: &[&str] = &["rs2p", "rs2p-benches", "rs2p-cli", "rs2p-nat", "xtask"];
+const RUN_ON_TOKIO: &[&str] =
+    &["rs2p", "rs2p-benches", "rs2p-cli", "rs2p-nat", "rs2p-portmap", "xtask"];
 
 pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     let mut findings = Vec::new();

@@ -37,7 +37,7 @@ const MESH: Layers = &[
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["lan", "locking", "saving"],
+    &["lan", "locking", "port_mapping", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],

@@ -5,11 +5,13 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-#[cfg(feature = "net")]
 use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
 use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
 use rs2p_kad::Key;
+#[cfg(feature = "net")]
+#[cfg(feature = "upnp")]
+use rs2p_portmap::{PortMapping, PortMappingConfig};
 #[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use thiserror::Error;
@@ -29,8 +31,6 @@ use crate::net::disk::DiskContents;
 #[cfg(feature = "net")]
 use crate::net::node::blocking;
 use crate::net::node::{Boxed, DhtNode};
-#[cfg(feature = "upnp")]
-use crate::net::port_mapping::{PortMapping, PortMappingConfig};
 
 /// Configures and starts a node. The order of the options does not matter.
 #[derive(Clone, Debug, Default)]
@@ -135,7 +135,7 @@ impl DhtNodeBuilder {
         self
     }
 
-    /// Asks a router to forward the node's port by UPnP, so that nodes outside the local network
+    /// Asks a router to forward the node's UDP port, so that nodes outside the local network
     /// can reach it. Disabled by default.
     ///
     /// The request runs in the background, and the node runs even if it fails:

@@ -5,5 +5,3 @@ pub(crate) mod builder;
 #[cfg(feature = "net")]
 pub(crate) mod disk;
 pub(crate) mod node;
-#[cfg(feature = "upnp")]
-pub(crate) mod port_mapping;

@@ -12,6 +12,8 @@ use bytes::Bytes;
 use rs2p_base::net::{EventStream, Node, Stopped};
 use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
+#[cfg(feature = "upnp")]
+use rs2p_portmap::PortMapping;
 #[cfg(feature = "net")]
 use rs2p_store::{Refused, StoreError, Writer};
 use thiserror::Error;
@@ -31,8 +33,6 @@ use crate::net::background;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
 use crate::net::builder::DhtNodeBuilder;
-#[cfg(feature = "upnp")]
-use crate::net::port_mapping::PortMapping;
 
 /// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last
 /// one is dropped.

@@ -15,6 +15,8 @@ pub(crate) mod locking;
 #[cfg(feature = "store")]
 mod part;
 mod pending;
+#[cfg(feature = "port-mapping")]
+pub(crate) mod port_mapping;
 mod ready;
 pub(crate) mod saving;
 mod share;

@@ -1,12 +1,11 @@
 //! Tests with a relay and a router of their own.
 //!
-//! iroh and the port mapper contact the machine's router and name servers. Each test therefore runs in a
+//! iroh contacts the machine's router and name servers. Each test therefore runs in a
 //! network namespace from which no packet can leave.
 
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod port_mapping;
 mod relay;
 mod router;
 

@@ -14,8 +14,7 @@ use rs2p_nat::{Iroh, PortMapping};
 use rs2p_sync::SyncSocket;
 use tokio::time::timeout;
 
-use crate::router::Router;
-use crate::{SOON, isolated};
+use crate::{SOON, isolated, router};
 
 async fn relay() -> (Server, String) {
     let mut config = ServerConfig::default();
@@ -149,17 +148,17 @@ fn a_failed_handshake_is_no_fault_of_the_listener() {
 #[test]
 fn the_router_is_only_asked_for_a_port_on_request() {
     isolated(async {
-        let router = Router::start(None, 0).await;
+        let mut searches = router::searches().await;
         let (_relay, url) = relay().await;
         let (one, two) = (start(&url, None).await, start(&url, None).await);
         // It is meant for nodes over TCP.
         let _mapping = PortMapping::open(one.mesh());
         let address = one.mesh().advertised().unwrap().unwrap();
         timeout(SOON, two.connect(address)).await.unwrap().unwrap();
-        assert_eq!(router.0.borrow().searches, 0);
+        assert_eq!(*searches.borrow(), 0);
 
         let transport = Iroh::with_relay(&url).unwrap().port_mapping(true);
         let _three = MeshSocket::builder().transport(transport).start().await.unwrap();
-        router.wait(|router| router.searches > 0).await;
+        timeout(SOON, searches.wait_for(|searches| *searches > 0)).await.unwrap().unwrap();
     });
 }

@@ -1,28 +1,17 @@
-//! Ports forwarded by a router, which here is a program on the same machine.
-
-#![cfg(feature = "upnp")]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
-
-mod gateway;
+//! Ports forwarded by UPnP, with a router on loopback.
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use rs2p_bytestag::{DhtNode, PortMapping, PortMappingConfig, PortMappingError, PortMappingState};
+use rs2p::bytestag::{DhtNode, PortMapping, PortMappingConfig, PortMappingError, PortMappingState};
 use tokio::net::UdpSocket;
 
 use crate::gateway::{Gateway, config, description, http, refusal, searched, willing};
-
-/// How long anything may take; far more than it does.
-const DEADLINE: Duration = Duration::from_secs(40);
+use crate::within;
 
 const LOCAL: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 40_000);
-
-async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(DEADLINE, future).await.unwrap()
-}
 
 async fn failure(config: PortMappingConfig) -> (PortMappingError, PortMapping) {
     let mapping = PortMapping::open(LOCAL.into(), config);
@@ -56,6 +45,27 @@ async fn a_port_is_forwarded_renewed_and_given_back() {
     assert_eq!(call.argument("NewProtocol"), "UDP");
     assert!(matches!(mapping.state(), PortMappingState::Closed));
     assert!(matches!(*mapping.settled().await.unwrap_err(), PortMappingError::Closed));
+}
+
+#[tokio::test]
+async fn a_tcp_port_that_is_taken_is_replaced_by_one_that_is_renewed_and_released() {
+    let mut gateway = Gateway::new(|call| {
+        let is_taken = call.action == "AddPortMapping" && call.argument("NewExternalPort") == "443";
+        if is_taken { refusal(718, "ConflictInMappingEntry") } else { willing(call) }
+    })
+    .await;
+    let mapping = PortMapping::open_tcp((Ipv4Addr::LOCALHOST, 443).into(), gateway.config());
+    let port = within(mapping.settled()).await.unwrap().port.to_string();
+    for external in ["443", &port, &port] {
+        let call = within(gateway.call("AddPortMapping")).await;
+        assert_eq!(call.argument("NewExternalPort"), external);
+        assert_eq!(call.argument("NewInternalPort"), "443");
+        assert_eq!(call.argument("NewProtocol"), "TCP");
+    }
+    within(mapping.close()).await;
+    let call = within(gateway.call("DeletePortMapping")).await;
+    assert_eq!(call.argument("NewExternalPort"), port);
+    assert_eq!(call.argument("NewProtocol"), "TCP");
 }
 
 #[tokio::test]
@@ -113,7 +123,7 @@ async fn a_router_that_hides_its_address_forwards_all_the_same() {
 #[tokio::test]
 async fn a_refusal_says_why_and_takes_nothing_from_others() {
     for (code, text, expected) in [
-        (718, "ConflictInMappingEntry", "forwards UDP port 40000 already, to another machine"),
+        (718, "ConflictInMappingEntry", "forwards port 40000 already, to another machine"),
         (606, "Action\u{7} not &lt;authorized&gt;", "(error 606: Action\\u{7} not <authorized>)"),
     ] {
         let mut gateway = Gateway::new(move |_| refusal(code, text)).await;
@@ -131,7 +141,7 @@ async fn silence_is_told_after_a_while() {
     let short = Duration::from_millis(100);
     let (error, _) = failure(PortMappingConfig { search: short, ..config(silent) }).await;
     assert!(error.to_string().contains("no router has answered within 100ms"), "{error}");
-    assert!(error.to_string().contains("UDP port 40000"), "{error}");
+    assert!(error.to_string().contains("port 40000"), "{error}");
 
     let gateway = Gateway::new(|_| None).await;
     let (error, _) = failure(PortMappingConfig { answer: short, ..gateway.config() }).await;

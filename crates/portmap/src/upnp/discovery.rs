@@ -10,16 +10,14 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::service::{AskError, KINDS, Service, document};
-use super::{PortMappingConfig, PortMappingError, soap};
+use super::soap;
+use crate::config::PortMappingConfig;
+use crate::error::PortMappingError;
+use crate::request::Request;
 
 /// The services of the first router that has any.
-pub(super) async fn services(
-    local: SocketAddrV4,
-    config: &PortMappingConfig,
-) -> Result<Vec<Service>, PortMappingError> {
-    if local.ip().is_loopback() && !config.search_address.ip().is_loopback() {
-        return Err(PortMappingError::Loopback(local));
-    }
+pub(crate) async fn services(request: &Request) -> Result<Vec<Service>, PortMappingError> {
+    let Request { local, config, .. } = request;
     let (from, port) = (*local.ip(), local.port());
     let failed = |error| PortMappingError::Search { from, error };
     let mut search = Search::begin(from, config).await.map_err(failed)?;
@@ -34,17 +32,7 @@ pub(super) async fn services(
             Err(error) => failure = failure.or(Some(error.told_by(location.address, port))),
         }
     }
-    Err(failure.unwrap_or(PortMappingError::NoGateway { waited: config.search, port }))
-}
-
-/// The address by which this machine reaches another. Sends nothing.
-pub(super) async fn own_address(other: SocketAddrV4) -> io::Result<Ipv4Addr> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
-    socket.connect(other).await?;
-    match socket.local_addr()? {
-        SocketAddr::V4(own) => Ok(*own.ip()),
-        SocketAddr::V6(_) => Err(io::ErrorKind::AddrNotAvailable.into()),
-    }
+    Err(failure.unwrap_or_else(|| request.unanswered()))
 }
 
 struct Search {

@@ -13,11 +13,13 @@ use thiserror::Error;
 use tokio::time::timeout;
 
 use super::soap;
+use crate::error::PortMappingError;
+use crate::request::Protocol;
 
 /// Where a router takes calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Service {
-    pub(super) gateway: SocketAddrV4,
+pub(crate) struct Service {
+    pub(crate) gateway: SocketAddrV4,
     /// Its name in calls, one of [`KINDS`].
     pub(super) kind: &'static str,
     pub(super) control: Uri,
@@ -37,19 +39,20 @@ const DESCRIPTION: &str = "rs2p";
 const MAX_ANSWER: usize = 256 * 1024;
 
 impl Service {
-    /// Asks to forward the port of `internal`, which stays when it lasts no time at all.
+    /// Asks to forward an external port to `internal`. A lease of zero is permanent.
     pub(super) async fn add(
         &self,
+        protocol: Protocol,
+        port: u16,
         internal: SocketAddrV4,
         lease: Duration,
         timeouts: Duration,
     ) -> Result<(), AskError> {
-        let port = internal.port().to_string();
         let arguments = [
             ("NewRemoteHost", ""),
-            ("NewExternalPort", &port),
-            ("NewProtocol", "UDP"),
-            ("NewInternalPort", &port),
+            ("NewExternalPort", &port.to_string()),
+            ("NewProtocol", name(protocol)),
+            ("NewInternalPort", &internal.port().to_string()),
             ("NewInternalClient", &internal.ip().to_string()),
             ("NewEnabled", "1"),
             ("NewPortMappingDescription", DESCRIPTION),
@@ -58,11 +61,12 @@ impl Service {
         self.call("AddPortMapping", &arguments, timeouts).await.map(drop)
     }
 
-    pub(super) async fn remove(&self, port: u16, timeouts: Duration) -> Result<(), AskError> {
+    /// Asks to remove the mapping of an external port, and waits for any response.
+    pub(crate) async fn remove(&self, protocol: Protocol, port: u16, timeouts: Duration) {
         let port = port.to_string();
         let arguments =
-            [("NewRemoteHost", ""), ("NewExternalPort", &*port), ("NewProtocol", "UDP")];
-        self.call("DeletePortMapping", &arguments, timeouts).await.map(drop)
+            [("NewRemoteHost", ""), ("NewExternalPort", &*port), ("NewProtocol", name(protocol))];
+        let _ = self.call("DeletePortMapping", &arguments, timeouts).await;
     }
 
     /// The router's address outside.
@@ -101,6 +105,13 @@ impl Service {
         let text = soap::element(&answer, "errorDescription").unwrap_or_default();
         let text = soap::unescaped(text).escape_debug().take(100).collect();
         Err(AskError::Refused { code, text })
+    }
+}
+
+fn name(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::Tcp => "TCP",
+        Protocol::Udp => "UDP",
     }
 }
 
@@ -149,6 +160,19 @@ pub(super) enum AskError {
     #[error("refuses with error {code}: {text}")]
     Refused { code: u16, text: String },
 }
+
+impl AskError {
+    pub(super) fn told_by(self, gateway: SocketAddrV4, port: u16) -> PortMappingError {
+        match self {
+            Self::Refused { code: TAKEN, .. } => PortMappingError::Taken { gateway, port },
+            Self::Refused { code, text } => PortMappingError::Refused { gateway, port, code, text },
+            other => PortMappingError::Unusable { gateway, port, what: other.to_string() },
+        }
+    }
+}
+
+/// The error code of a router that forwards the port to another machine or program.
+const TAKEN: u16 = 718;
 
 /// An error with its causes, of which the outermost says least.
 fn chain(error: &legacy::Error) -> String {
