@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
-use rs2p_wire::{MainFlag, MessageId, Value};
+use rs2p_wire::{MainFlag, MessageId, MessageWriter, Value};
 
 use self::durable::Durability;
 use crate::error::{DeliverError, SendError};
@@ -249,6 +249,29 @@ impl<P: Protocol> Context<'_, P> {
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<RequestId, SendError> {
         self.mesh.send_payload(self.now, to, payload::<P>(packets))
+    }
+
+    /// Sends a message to this protocol on a peer, for bulk data: `write` encodes `packets` values of about `bytes`
+    /// bytes in place. The send queue is not checked, and no event follows.
+    ///
+    /// # Errors
+    /// The node is no peer, or the message exceeds a limit. Nothing was sent.
+    #[doc(hidden)]
+    pub fn write_to(
+        &mut self,
+        peer: NodeId,
+        packets: usize,
+        bytes: usize,
+        write: impl FnOnce(&mut MessageWriter),
+    ) -> Result<(), SendError> {
+        let link = self.mesh.link_to(peer).ok_or(SendError::NoPeers)?;
+        let writer =
+            self.mesh.begin_whisper(self.now, link, packets + 2, bytes + P::NAME.len() + 3);
+        let mut writer = writer.ok_or(SendError::NoPeers)?;
+        writer.unsigned(PROTOCOL.into());
+        writer.text(P::NAME);
+        write(&mut writer);
+        self.mesh.finish_whisper(self.now, link, writer)
     }
 
     /// Schedules a call of [`Protocol::on_timer`] after this time, at least one millisecond. It
