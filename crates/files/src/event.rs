@@ -1,0 +1,83 @@
+//! What a node reports about its shares and fetches.
+
+use std::path::PathBuf;
+
+use rs2p_base::{NodeId, RequestId};
+
+use crate::error::{FetchError, ShareError};
+use crate::link::Link;
+use crate::storage::Progress;
+
+/// An event of [`Files`](crate::Files).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum FilesEvent {
+    /// A fetch has ended.
+    #[non_exhaustive]
+    Fetched {
+        /// The id that [`Files::fetch`](crate::Files::fetch) returned.
+        request: RequestId,
+        /// The copy, or the error.
+        result: Result<Fetched, FetchError>,
+    },
+    /// A peer reports that it has all of something that this node holds.
+    #[non_exhaustive]
+    Sent {
+        /// The peer.
+        peer: NodeId,
+        /// What it has fetched.
+        path: PathBuf,
+    },
+    /// The node has stopped serving something, because it has changed on the disk.
+    #[non_exhaustive]
+    Withdrawn {
+        /// What was shared or fetched.
+        path: PathBuf,
+        /// The file that has changed.
+        reason: ShareError,
+    },
+    /// Jobs wait for [`Files::take_jobs`](crate::Files::take_jobs). A node with a `FilesSocket` never emits it.
+    Jobs,
+}
+
+/// A complete copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Fetched {
+    /// Where it is.
+    pub path: PathBuf,
+    /// The size of its files in bytes, with their holes.
+    pub size: u64,
+    /// The number of its regular files.
+    pub files: u64,
+    /// Bytes of the manifest and the files that this fetch has received.
+    pub received: u64,
+    /// The number of entries whose name this system cannot hold, and which got another one.
+    pub renamed: u64,
+}
+
+/// Something that a node serves, because it has shared or fetched it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Held {
+    /// Its link.
+    pub link: Link,
+    /// Where it is.
+    pub path: PathBuf,
+    /// The size of its files in bytes, with their holes.
+    pub size: u64,
+    /// The number of its regular files.
+    pub files: u64,
+}
+
+/// A peer that fetches from this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Upload {
+    /// The peer.
+    pub peer: NodeId,
+    /// What it fetches.
+    pub path: PathBuf,
+    /// How much it has, from all holders, by its own account.
+    pub progress: Progress,
+}

@@ -1,0 +1,155 @@
+//! The parts of one area on their way from the holders to a sink.
+//!
+//! All pieces of a part come from one holder, so a wrong hash shows who is to blame.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+
+use super::plan::Plan;
+use super::step::{Part, Step, Written};
+use crate::layout::Layout;
+use crate::storage::{Progress, Sink};
+
+pub(super) struct Transfer {
+    layout: Layout,
+    plan: Plan,
+    /// `None` while a step has it.
+    sink: Option<Box<dyn Sink>>,
+    assembling: BTreeMap<u32, Assembly>,
+    /// The part of each holder that is not fully requested.
+    begun: BTreeMap<NodeId, u32>,
+    arrived: Vec<Part>,
+    /// The number of parts in the running step.
+    writing: usize,
+    /// Bytes that are in the sink.
+    stored: u64,
+}
+
+struct Assembly {
+    holder: NodeId,
+    /// The number of its first request. Answers to earlier ones belong to an attempt that was given up.
+    first: u64,
+    requested: usize,
+    received: usize,
+    pieces: Vec<Bytes>,
+}
+
+impl Transfer {
+    /// Bytes of the parts that are requested and not yet written.
+    const MAX_BYTES: usize = 16 << 20;
+
+    pub(super) fn new(layout: Layout, sink: Box<dyn Sink>, plan: Plan) -> Self {
+        Self {
+            stored: layout.len() - plan.bytes(),
+            layout,
+            plan,
+            sink: Some(sink),
+            assembling: BTreeMap::new(),
+            begun: BTreeMap::new(),
+            arrived: Vec::new(),
+            writing: 0,
+        }
+    }
+
+    pub(super) const fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    pub(super) const fn stored(&self) -> u64 {
+        self.stored
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        let received: usize = self.assembling.values().map(|it| it.received).sum();
+        Progress { done: self.stored + received as u64, total: self.layout.len() }
+    }
+
+    /// Whether the next event has to come from a holder, and not from the disk.
+    pub(super) const fn awaits_holders(&self) -> bool {
+        self.sink.is_some()
+    }
+
+    /// The offset and length of the next piece for a holder, which is requested with this number.
+    pub(super) fn request(
+        &mut self,
+        holder: NodeId,
+        number: u64,
+        room: usize,
+    ) -> Option<(u64, usize)> {
+        let part = match self.begun.get(&holder) {
+            Some(part) => *part,
+            None => self.begin_part(holder, number)?,
+        };
+        let assembly = self.assembling.get_mut(&part)?;
+        let left = self.layout.length(part) - assembly.requested;
+        let (offset, length) =
+            (self.layout.offset(part) + assembly.requested as u64, left.min(room));
+        assembly.requested += length;
+        if length == left {
+            self.begun.remove(&holder);
+        }
+        Some((offset, length))
+    }
+
+    fn begin_part(&mut self, holder: NodeId, first: u64) -> Option<u32> {
+        let parts = self.assembling.len() + self.arrived.len() + self.writing;
+        if parts * self.layout.part_size() >= Self::MAX_BYTES {
+            return None;
+        }
+        let part = self.plan.take()?;
+        let assembly = Assembly { holder, first, requested: 0, received: 0, pieces: Vec::new() };
+        self.assembling.insert(part, assembly);
+        self.begun.insert(holder, part);
+        Some(part)
+    }
+
+    /// `bytes` have the requested length.
+    pub(super) fn on_piece(&mut self, holder: NodeId, number: u64, offset: u64, bytes: Bytes) {
+        let index = (offset / self.layout.part_size() as u64) as u32;
+        let Some(assembly) = self.assembling.get_mut(&index) else { return };
+        if assembly.holder != holder || number < assembly.first {
+            return;
+        }
+        assembly.received += bytes.len();
+        assembly.pieces.push(bytes);
+        if assembly.received == self.layout.length(index)
+            && let Some(Assembly { pieces, .. }) = self.assembling.remove(&index)
+        {
+            self.arrived.push(Part { index, holder, pieces, places: self.plan.places(index) });
+        }
+    }
+
+    /// Leaves the incomplete parts of a holder to the others.
+    pub(super) fn forget(&mut self, holder: NodeId) {
+        self.begun.remove(&holder);
+        let parts = self.assembling.extract_if(.., |_, assembly| assembly.holder == holder);
+        for (part, _) in parts.collect::<Vec<_>>().into_iter().rev() {
+            self.plan.put_back(part);
+        }
+    }
+
+    pub(super) fn next_write(&mut self) -> Option<Step> {
+        let sink = self.sink.take_if(|_| !self.arrived.is_empty())?;
+        self.writing = self.arrived.len();
+        Some(Step::Write(self.layout.clone(), sink, std::mem::take(&mut self.arrived)))
+    }
+
+    /// Returns the holders that have sent wrong parts.
+    pub(super) fn on_written(&mut self, written: Written) -> Vec<NodeId> {
+        let Written { sink, bytes, unfinished, wrong } = written;
+        (self.sink, self.writing) = (Some(sink), 0);
+        self.stored += bytes;
+        self.arrived.splice(..0, unfinished);
+        wrong.iter().for_each(|part| self.plan.put_back(part.index));
+        wrong.iter().map(|part| part.holder).collect()
+    }
+
+    /// The sink, once it has all parts.
+    pub(super) fn take_complete(&mut self) -> Option<Box<dyn Sink>> {
+        let is_complete =
+            self.plan.is_empty() && self.assembling.is_empty() && self.arrived.is_empty();
+        self.sink.take_if(|_| is_complete)
+    }
+}

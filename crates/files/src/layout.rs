@@ -1,0 +1,116 @@
+//! How the manifest and the stream of a share are divided into parts.
+//!
+//! A link names a head, the head names the parts of the manifest, and the manifest those of the stream. So every
+//! part is verified as it arrives.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::link::Secret;
+use crate::manifest::Manifest;
+
+/// A salt, the length of a manifest, and the hashes of its parts.
+#[derive(Clone)]
+pub(crate) struct Head {
+    bytes: Bytes,
+    length: u32,
+}
+
+impl Head {
+    const SALT: usize = 32;
+    const HASHES: usize = Self::SALT + 4;
+    const PART: usize = 256 << 10;
+    pub(crate) const MAX_BYTES: usize =
+        Self::HASHES + 32 * Manifest::MAX_BYTES.div_ceil(Self::PART);
+
+    /// The salt depends on `key`, so that nobody else can compute the link from the content.
+    pub(crate) fn of(manifest: &Manifest, key: &[u8; 32]) -> Self {
+        let length = manifest.as_bytes().len() as u32;
+        let mut rest = length.to_be_bytes().to_vec();
+        for part in manifest.as_bytes().chunks(Self::PART) {
+            rest.extend(blake3::hash(part).as_bytes());
+        }
+        let salt = blake3::keyed_hash(key, &rest);
+        Self { bytes: [salt.as_bytes(), &rest[..]].concat().into(), length }
+    }
+
+    /// `None` if it is invalid, or its manifest exceeds the limit.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        let (length, hashes) = bytes.get(Self::SALT..)?.split_first_chunk()?;
+        let length = u32::from_be_bytes(*length);
+        let is_valid = length as usize <= Manifest::MAX_BYTES
+            && hashes.len() == 32 * (length as usize).div_ceil(Self::PART);
+        is_valid.then(|| Self { bytes: Bytes::copy_from_slice(bytes), length })
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    pub(crate) fn secret(&self) -> Secret {
+        Secret::of_head(&self.bytes)
+    }
+}
+
+/// Which bytes of a share a request refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Area {
+    Manifest = 0,
+    Stream = 1,
+}
+
+/// The parts of an area.
+#[derive(Clone)]
+pub(crate) enum Layout {
+    Manifest(Head),
+    Stream(Arc<Manifest>),
+}
+
+impl Layout {
+    pub(crate) const fn area(&self) -> Area {
+        match self {
+            Self::Manifest(_) => Area::Manifest,
+            Self::Stream(_) => Area::Stream,
+        }
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        match self {
+            Self::Manifest(head) => head.length.into(),
+            Self::Stream(manifest) => manifest.stream_len(),
+        }
+    }
+
+    pub(crate) fn part_size(&self) -> usize {
+        match self {
+            Self::Manifest(_) => Head::PART,
+            Self::Stream(manifest) => manifest.part_size() as usize,
+        }
+    }
+
+    pub(crate) fn hashes(&self) -> &[[u8; 32]] {
+        match self {
+            Self::Manifest(head) => head.bytes[Head::HASHES..].as_chunks().0,
+            Self::Stream(manifest) => manifest.hashes(),
+        }
+    }
+
+    pub(crate) fn parts(&self) -> Range<u32> {
+        0..self.hashes().len() as u32
+    }
+
+    pub(crate) fn hash(&self, part: u32) -> &[u8; 32] {
+        &self.hashes()[part as usize]
+    }
+
+    pub(crate) fn offset(&self, part: u32) -> u64 {
+        u64::from(part) * self.part_size() as u64
+    }
+
+    /// Only the last part can be shorter than the others.
+    pub(crate) fn length(&self, part: u32) -> usize {
+        (self.len() - self.offset(part)).min(self.part_size() as u64) as usize
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads the pieces that a peer has requested. It runs outside the node's lock.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rs2p_base::NodeId;
+
+use super::shelf::Item;
+use crate::error::ShareError;
+use crate::layout::Area;
+use crate::link::Topic;
+use crate::message::{Message, Refusal, Want};
+use crate::storage::Source;
+
+/// The next requests of one peer.
+pub(crate) struct Read {
+    pub(super) peer: NodeId,
+    pub(super) pieces: Vec<Piece>,
+}
+
+pub(super) enum Piece {
+    Known(Message),
+    Unread(Want, Arc<dyn Source>),
+}
+
+pub(crate) struct ReadDone {
+    pub(super) peer: NodeId,
+    pub(super) answers: Vec<Message>,
+    pub(super) failures: Vec<(Topic, Arc<dyn Source>, ShareError)>,
+}
+
+impl Piece {
+    /// `item` is `None` if the peer has no access.
+    pub(super) fn new(want: Want, item: Option<&Item>) -> Self {
+        let Want { number, area, offset, length, .. } = want;
+        let is_within = |len: u64| offset.checked_add(length as u64).is_some_and(|end| end <= len);
+        match (item, area) {
+            (Some(item), Area::Stream) if is_within(item.manifest.stream_len()) => {
+                Self::Unread(want, item.source.clone())
+            }
+            (Some(item), Area::Manifest) if is_within(item.manifest.as_bytes().len() as u64) => {
+                let bytes = item.manifest.as_bytes().slice(offset as usize..).split_to(length);
+                Self::Known(Message::Data { number, bytes })
+            }
+            _ => Self::Known(Message::Refused { number, reason: Refusal::Unknown }),
+        }
+    }
+}
+
+impl Read {
+    pub(crate) fn run(self) -> ReadDone {
+        let mut failures = Vec::new();
+        let answer = |piece| match piece {
+            Piece::Known(answer) => answer,
+            Piece::Unread(Want { access, number, offset, length, .. }, source) => {
+                let mut bytes = vec![0; length];
+                match source.read(offset, &mut bytes) {
+                    Ok(()) => Message::Data { number, bytes: Bytes::from(bytes) },
+                    Err(error) => {
+                        failures.push((access.topic, source, error));
+                        Message::Refused { number, reason: Refusal::Unreadable }
+                    }
+                }
+            }
+        };
+        let answers = self.pieces.into_iter().map(answer).collect();
+        ReadDone { peer: self.peer, answers, failures }
+    }
+}

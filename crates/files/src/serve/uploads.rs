@@ -1,0 +1,217 @@
+//! Answers the requests of peers in their order, and shares the disk and the memory among the peers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rs2p_base::{Link, NodeId, PeerLimit};
+use rs2p_mesh::Context;
+
+use super::read::{Piece, Read, ReadDone};
+use super::shelf::Shelf;
+use crate::context::{Host, keep_ticking, ticks};
+use crate::error::ShareError;
+use crate::event::{FilesEvent, Upload};
+use crate::link::Topic;
+use crate::message::{Access, MAX_PIECE, MAX_REQUESTS, Message, Refusal, Want};
+use crate::storage::Progress;
+
+#[derive(Default)]
+pub(crate) struct Uploads {
+    peers: BTreeMap<NodeId, Queue>,
+    /// The bytes of each running read. A peer has one at a time, also if it has reconnected meanwhile.
+    reading: BTreeMap<NodeId, usize>,
+    /// The peer whose read began last.
+    last: Option<NodeId>,
+}
+
+#[derive(Default)]
+struct Queue {
+    wants: VecDeque<Want>,
+    /// Answers that wait for room on the link, and their bytes.
+    answers: VecDeque<Message>,
+    bytes: usize,
+    /// Ticks since an answer was sent.
+    idle: u64,
+    /// What the peer has of each share, and the ticks since its last request for it.
+    progress: BTreeMap<Topic, (Progress, u64)>,
+}
+
+impl Uploads {
+    /// Reads at the same time, each on a thread.
+    const MAX_READS: usize = 8;
+    /// Bytes that are read ahead, for one peer and for all.
+    const MAX_AHEAD: usize = 1 << 20;
+    const MAX_BYTES: usize = 16 << 20;
+    /// An answer waits while its link has more bytes queued. So the queue keeps room for other protocols.
+    const MAX_QUEUED: usize = 64 << 10;
+    /// A peer that reads nothing for this time loses its requests, and frees their memory.
+    const IDLE: u64 = ticks(Duration::from_secs(10));
+
+    pub(crate) fn on_want(
+        &mut self,
+        cx: &mut Context<'_, impl Host>,
+        shelf: &Shelf,
+        peer: NodeId,
+        want: Want,
+    ) {
+        let item = shelf.open(peer, &want.access);
+        if item.is_none() && !self.peers.contains_key(&peer) {
+            // A peer without a link gets no queue.
+            if cx.mesh().has_room_for(peer) {
+                Message::Refused { number: want.number, reason: Refusal::Unknown }.send(cx, peer);
+            }
+            return;
+        }
+        let queue = self.peers.entry(peer).or_default();
+        // A peer that has given up on its requests sends new ones.
+        if queue.wants.len() + queue.answers.len() >= 2 * MAX_REQUESTS {
+            let now = cx.now();
+            return cx.mesh().report_limit(now, &REQUESTS, Some(peer));
+        }
+        if let Some(item) = item {
+            queue
+                .progress
+                .insert(want.access.topic, (want.progress(item.manifest.stream_len()), 0));
+        }
+        queue.wants.push_back(want);
+        keep_ticking(cx);
+    }
+
+    pub(crate) fn on_done(
+        &mut self,
+        cx: &mut Context<'_, impl Host>,
+        shelf: &Shelf,
+        peer: NodeId,
+        access: &Access,
+    ) {
+        let Some(item) = shelf.open(peer, access) else { return };
+        if let Some(queue) = self.peers.get_mut(&peer) {
+            queue.progress.remove(&access.topic);
+        }
+        cx.emit(FilesEvent::Sent { peer, path: item.path.clone() });
+    }
+
+    pub(crate) fn on_read(
+        &mut self,
+        cx: &mut Context<'_, impl Host>,
+        shelf: &mut Shelf,
+        ReadDone { peer, answers, failures }: ReadDone,
+    ) {
+        self.reading.remove(&peer);
+        if let Some(queue) = self.peers.get_mut(&peer) {
+            queue.bytes += answers.iter().map(length).sum::<usize>();
+            queue.answers.extend(answers);
+        }
+        for (topic, source, reason) in failures {
+            // The path may have been shared again since the read began.
+            if !shelf.get(&topic).is_some_and(|item| Arc::ptr_eq(&item.source, &source)) {
+                continue;
+            }
+            if !matches!(reason, ShareError::Changed { .. }) {
+                tracing::debug!(%peer, "refused a request for a shared file: {reason}");
+            } else if let Some(item) = shelf.remove(&topic) {
+                cx.emit(FilesEvent::Withdrawn { path: item.path, reason });
+            }
+        }
+    }
+
+    pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.peers.remove(&peer);
+    }
+
+    pub(crate) fn on_tick(&mut self, cx: &mut Context<'_, impl Host>) {
+        self.peers.retain(|_, queue| {
+            queue.progress.retain(|_, (_, idle)| {
+                *idle += 1;
+                *idle < Self::IDLE
+            });
+            // The wait for the disk, or for memory, is not the peer's fault.
+            queue.idle += u64::from(!queue.answers.is_empty() || queue.wants.is_empty());
+            queue.idle < Self::IDLE
+        });
+        if !self.peers.is_empty() {
+            keep_ticking(cx);
+        }
+    }
+
+    /// Sends what the links have room for, and begins reads.
+    pub(crate) fn flush(
+        &mut self,
+        cx: &mut Context<'_, impl Host>,
+        shelf: &Shelf,
+        own: &mut Vec<Message>,
+        mut begin: impl FnMut(Read),
+    ) {
+        for (peer, queue) in &mut self.peers {
+            while !queue.answers.is_empty()
+                && has_room(cx, *peer)
+                && let Some(answer) = queue.answers.pop_front()
+            {
+                (queue.bytes, queue.idle) = (queue.bytes - length(&answer), 0);
+                answer.route(cx, *peer, own);
+            }
+        }
+        while let Some(read) = self.next_read(shelf) {
+            begin(read);
+        }
+    }
+
+    /// Peers take turns.
+    fn next_read(&mut self, shelf: &Shelf) -> Option<Read> {
+        if self.peers.is_empty() || self.reading.len() >= Self::MAX_READS {
+            return None;
+        }
+        let ahead = (Self::MAX_BYTES / self.peers.len()).clamp(MAX_PIECE, Self::MAX_AHEAD);
+        let later = self.peers.range((self.last.map_or(Unbounded, Excluded), Unbounded));
+        let (&peer, _) = later.chain(&self.peers).find(|(peer, queue)| {
+            !queue.wants.is_empty() && queue.bytes <= ahead / 2 && !self.reading.contains_key(peer)
+        })?;
+        let used = self.peers.values().map(|it| it.bytes).chain(self.reading.values().copied());
+        if used.sum::<usize>() + ahead > Self::MAX_BYTES {
+            return None;
+        }
+        let queue = self.peers.get_mut(&peer)?;
+        let (mut pieces, mut bytes) = (Vec::new(), 0);
+        while bytes < ahead / 2
+            && let Some(want) = queue.wants.pop_front()
+        {
+            bytes += want.length;
+            pieces.push(Piece::new(want, shelf.open(peer, &want.access)));
+        }
+        queue.idle = 0;
+        self.reading.insert(peer, bytes);
+        self.last = Some(peer);
+        Some(Read { peer, pieces })
+    }
+
+    pub(crate) fn list(&self, shelf: &Shelf) -> Vec<Upload> {
+        let of_peer = |(&peer, queue): (&NodeId, &Queue)| {
+            let upload = |(topic, &(progress, _)): (&Topic, &(Progress, u64))| {
+                Some(Upload { peer, path: shelf.get(topic)?.path.clone(), progress })
+            };
+            queue.progress.iter().filter_map(upload).collect::<Vec<_>>()
+        };
+        self.peers.iter().flat_map(of_peer).collect()
+    }
+}
+
+fn has_room(cx: &mut Context<'_, impl Host>, peer: NodeId) -> bool {
+    let mesh = cx.mesh();
+    let link = mesh.link_to(peer).and_then(|link| mesh.link(link));
+    link.map(Link::queued).is_none_or(|queued| queued <= Uploads::MAX_QUEUED)
+}
+
+fn length(answer: &Message) -> usize {
+    match answer {
+        Message::Data { bytes, .. } => bytes.len(),
+        _ => 0,
+    }
+}
+
+const REQUESTS: PeerLimit = PeerLimit::new(
+    "files.requests",
+    "dropped a request for a shared file, because the peer has too many unanswered ones",
+    "check the disk of the shared files; the peer repeats its requests",
+);

@@ -1,0 +1,121 @@
+//! What crosses the wire between one holder and one receiver.
+
+use std::path::Path;
+
+use rs2p_files::{FetchError, FilesEvent, Manifest, Memory};
+
+use crate::network::{Net, PART, SECOND, content};
+
+fn manifest_len(bytes: &[u8]) -> u64 {
+    Manifest::of_bytes("file", bytes, PART as u32).unwrap().as_bytes().len() as u64
+}
+
+#[test]
+fn files_of_any_length_arrive_and_each_byte_is_sent_once() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    for length in [0, 1, PART - 1, PART, PART + 1, 20 * PART + 7] {
+        let bytes = content(length);
+        let link = net.share(holder, &bytes);
+        let fetched = net.fetch(receiver, &link, &bytes);
+        assert_eq!((fetched.size, fetched.files), (length as u64, 1));
+        assert_eq!(fetched.received, length as u64 + manifest_len(&bytes));
+    }
+}
+
+#[test]
+fn equal_parts_are_sent_once_and_parts_of_zeros_never() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    // The copies exceed what one step writes.
+    let bytes = [content(PART).repeat(2_100), vec![0; 3 * PART + 5]].concat();
+    let link = net.share(holder, &bytes);
+    assert_eq!(net.fetch(receiver, &link, &bytes).received, PART as u64 + manifest_len(&bytes));
+}
+
+#[test]
+fn a_resumed_fetch_receives_only_missing_and_damaged_parts() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let bytes = [content(10 * PART), vec![0; 2 * PART]].concat();
+    let link = net.share(holder, &bytes);
+    let mut staged = bytes.clone();
+    staged[8 * PART..10 * PART].fill(0);
+    staged[PART + 1] ^= 1;
+    staged[11 * PART] = 1;
+    let copy = Memory::new(staged);
+    net.begin(receiver, &link, &copy);
+    assert_eq!(net.finish(receiver).unwrap().received, 4 * PART as u64 + manifest_len(&bytes));
+    assert!(copy.to_vec() == bytes);
+}
+
+#[test]
+fn a_cancelled_fetch_ends_and_another_one_resumes_it() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let (bytes, copy) = (content(2 << 20), Memory::default());
+    let link = net.share(holder, &bytes);
+    let request = net.begin(receiver, &link, &copy);
+    net.run(SECOND);
+    let progress = net.call(receiver, |files, _| files.progress(request)).unwrap();
+    assert!(0 < progress.done && progress.done < progress.total, "{progress:?}");
+    let [upload] = &net.call(holder, |files, _| files.uploads())[..] else { panic!() };
+    assert_eq!((upload.peer, upload.progress.total), (net.id(receiver), progress.total));
+    assert!((1..=progress.done).contains(&upload.progress.done));
+
+    assert!(net.call(receiver, |files, cx| files.cancel(cx, request)));
+    assert!(matches!(net.finish(receiver), Err(FetchError::Cancelled)));
+    net.begin(receiver, &link, &copy);
+    assert!(net.finish(receiver).unwrap().received < progress.total - progress.done / 2);
+    assert!(copy.to_vec() == bytes);
+    net.run(SECOND);
+    assert_eq!(net.call(holder, |files, _| files.uploads()), []);
+    assert!(
+        matches!(&net.events[..], [(_, FilesEvent::Sent { path, .. })] if path == Path::new("file"))
+    );
+}
+
+#[test]
+fn fetches_from_one_holder_take_turns() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let (large, small) = (content(4 << 20), content(5 * PART));
+    let link = net.share(holder, &large);
+    let request = net.begin(receiver, &link, &Memory::default());
+    let manifest = Manifest::of_bytes("small", &small, PART as u32).unwrap().into();
+    let source = std::sync::Arc::new(Memory::new(small.clone()));
+    let link = net.call(holder, |files, _| files.share(manifest, source, "small".into())).unwrap();
+    net.fetch(receiver, &link, &small);
+    let progress = net.call(receiver, |files, _| files.progress(request)).unwrap();
+    assert!(progress.done < progress.total / 4, "{progress:?}");
+}
+
+#[test]
+fn a_node_fetches_its_own_share_without_peers() {
+    let mut net = Net::new();
+    let [node] = net.add();
+    let bytes = content(20 * PART);
+    let link = net.share(node, &bytes);
+    net.fetch(node, &link, &bytes);
+    assert_eq!(net.call(node, |files, _| files.shared())[0].path, Path::new("file"));
+}
+
+#[test]
+fn a_slow_disk_pauses_a_fetch_at_either_end() {
+    let mut net = Net::with(100_000_000, SECOND / 100);
+    let [holder, receiver] = net.add();
+    let (bytes, copy) = (content(24 << 20), Memory::default());
+    let link = net.share(holder, &bytes);
+    let request = net.begin(receiver, &link, &copy);
+    net.run(SECOND / 10);
+    for (node, pause) in [(holder, 30), (receiver, 120)] {
+        net.slow_disks = vec![node];
+        net.run(pause * SECOND);
+        assert!(net.call(receiver, |files, _| files.progress(request)).is_some());
+        assert_eq!(net.call(holder, |files, _| files.shared()).len(), 1);
+        net.slow_disks.clear();
+        net.run_jobs(node);
+    }
+    net.finish(receiver).unwrap();
+    assert!(copy.to_vec() == bytes);
+}
