@@ -66,7 +66,7 @@ pub(super) fn forwarding(state: &PortMappingState) -> Option<Output> {
             Some(output.field("external", outside).line([(Style::Good, text)]))
         }
         PortMappingState::Failed(error) => {
-            let text = format!("no port is forwarded: {error}");
+            let text = format!("no UDP port is forwarded: {error}");
             let output = Output::event("unforwarded").field("reason", error.to_string());
             Some(output.line([(Style::Bad, text)]))
         }

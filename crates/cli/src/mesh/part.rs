@@ -9,7 +9,7 @@ use std::time::Duration;
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_base::{Endpoint, NetworkKey, NodeId};
 use rs2p_chord::{Bootstrap, Enlisted};
-use rs2p_mesh::{AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, Received};
+use rs2p_mesh::{AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Received};
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -107,8 +107,7 @@ pub(crate) struct MeshPart {
     /// The entry in the bootstrap network, if there is one.
     enlisted: AsyncMutex<Option<Enlisted>>,
     /// The router's port that leads here.
-    #[cfg(feature = "nat")]
-    port_mapping: AsyncMutex<Option<rs2p_nat::PortMapping>>,
+    port_mapping: AsyncMutex<Option<PortMapping>>,
 }
 
 #[derive(Default)]
@@ -169,13 +168,12 @@ impl MeshPart {
         let read = |path: &PathBuf| Ok((path.clone(), network::read_key(path)?));
         let key = options.key.as_ref().map(read).transpose()?;
         let encryption = network::encryption(options);
-        #[cfg(feature = "nat")]
+        let maps_port = options.port_forwarding;
         // iroh maps its own port.
-        let port_mapping = (options.port_forwarding
-            && options.transport != crate::settings::TransportName::Iroh)
-            .then(|| rs2p_nat::PortMapping::open(&socket));
+        #[cfg(feature = "nat")]
+        let maps_port = maps_port && options.transport != crate::settings::TransportName::Iroh;
+        let port_mapping = maps_port.then(|| PortMapping::open(&socket));
         Ok(Self {
-            #[cfg(feature = "nat")]
             port_mapping: port_mapping.into(),
             command,
             started,
@@ -315,7 +313,6 @@ impl MeshPart {
     /// Stops the node in an orderly way.
     pub(crate) async fn close(&self) -> Result<(), Failure> {
         self.leave().await;
-        #[cfg(feature = "nat")]
         if let Some(mapping) = self.port_mapping.lock().await.take() {
             mapping.close().await;
         }

@@ -152,8 +152,7 @@ pub(crate) struct MeshOptions {
     pub(crate) relay: Option<String>,
 
     /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP), and announce the address outside;
-    /// listen on 0.0.0.0 for that, or use --transport iroh
-    #[cfg(feature = "nat")]
+    /// listen on 0.0.0.0 for that
     #[arg(long, env = "RS2P_PORT_FORWARDING")]
     pub(crate) port_forwarding: bool,
 
@@ -443,7 +442,7 @@ pub(crate) struct KadOptions {
     #[arg(skip)]
     pub(crate) is_listen_given: bool,
 
-    /// Ask the router to forward the node's port (UPnP); listen on 0.0.0.0 for that
+    /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP); listen on 0.0.0.0 for that
     #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "DHT")]
     pub(crate) port_forwarding: bool,
 }
