@@ -10,9 +10,23 @@ type Tree = (&'static str, &'static str, Layers);
 
 const TREES: &[Tree] = &[
     ("crates/chord/src/", "crate::", CHORD),
+    ("crates/files/src/", "crate::", FILES),
     ("crates/mesh/src/", "crate::", MESH),
     ("crates/mesh/src/net/", "crate::net::", MESH_NET),
     ("crates/sync/src/", "crate::", SYNC),
+];
+
+const FILES: Layers = &[
+    &["net"],
+    &["machine"],
+    &["job"],
+    &["disk", "fetch", "serve"],
+    &["context", "memory", "message"],
+    &["config", "event", "layout"],
+    &["link", "storage"],
+    &["error"],
+    &["manifest"],
+    &["fs"],
 ];
 
 const MESH: Layers = &[
