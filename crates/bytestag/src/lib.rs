@@ -64,6 +64,8 @@ mod event;
 mod files;
 #[cfg(feature = "plain")]
 mod net;
+mod recent;
+mod status;
 mod transfer;
 
 pub use codec::address::IpVersions;
@@ -71,12 +73,10 @@ pub use codec::address::IpVersions;
 pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
 pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK};
 pub use codec::value::ValueId;
+pub use codec::version::PROTOCOL_VERSION;
 pub use config::{DhtConfig, MAX_VALUE};
-pub use contents::{Contents, Library, MemoryContents};
+pub use contents::{Contents, Library, MemoryContents, Record};
 pub use dht::machine::Dht;
-pub use dht::status::{Counts, DhtStatus};
-pub use dht::values::Record;
-pub use dht::versions::PROTOCOL_VERSION;
 pub use error::{ContentsError, GetError, PutError, ReachError};
 pub use event::{Copies, DhtEvent, Found, Got};
 #[cfg(feature = "plain")]
@@ -106,6 +106,7 @@ pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };
+pub use status::{Counts, DhtStatus};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]

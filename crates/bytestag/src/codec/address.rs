@@ -3,8 +3,7 @@
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
 use rs2p_base::{IpPrefix, IpScope};
-
-use crate::codec::packet::Contact;
+use rs2p_kad::Node;
 
 /// The IP versions that a node can send over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +65,11 @@ pub(crate) fn is_for(node: &SocketAddr, to: &SocketAddr, versions: IpVersions) -
 /// Converts a contact reported by the peer at `from` to an address that this node can use, or
 /// `None` if it is invalid (D18 in `docs/protocol/bytestag.md`). Zones are local to a machine and
 /// never sent, so a link-local contact gets the zone of the reporting peer.
-pub(crate) fn reported(node: &Contact, from: &SocketAddr, versions: IpVersions) -> Option<Contact> {
+pub(crate) fn reported(
+    node: &Node<SocketAddr>,
+    from: &SocketAddr,
+    versions: IpVersions,
+) -> Option<Node<SocketAddr>> {
     let mut address = canonical(node.address);
     if let SocketAddr::V6(v6) = &mut address
         && v6.ip().is_unicast_link_local()
@@ -79,7 +82,7 @@ pub(crate) fn reported(node: &Contact, from: &SocketAddr, versions: IpVersions) 
     };
     // What concerns a peer at this address concerns this node, too.
     let concerns_us = is_for(&address, from, versions);
-    (is_possible && concerns_us).then(|| Contact::new(node.id, address))
+    (is_possible && concerns_us).then(|| Node::new(node.id, address))
 }
 
 /// Who sends, as far as limits are concerned: one machine has any number of ports, and as many IPv6
@@ -109,7 +112,7 @@ mod tests {
     }
 
     fn reported_from(node: &str, from: &str) -> Option<String> {
-        let node = Contact::new(Key::new([1; 20]), at(node));
+        let node = Node::new(Key::new([1; 20]), at(node));
         reported(&node, &at(from), IpVersions::BOTH).map(|node| node.address.to_string())
     }
 

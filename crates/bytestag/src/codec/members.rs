@@ -7,12 +7,10 @@ use std::fmt;
 
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
-
-use crate::codec::datagram::Object;
+use serde_json::{Map, Value};
 
 /// The members of a datagram, without unknown ones; nothing if it is not one JSON object.
-pub(crate) fn read(text: &[u8]) -> Option<Object> {
+pub(crate) fn read(text: &[u8]) -> Option<Map<String, Value>> {
     let mut deserializer = serde_json::Deserializer::from_str(std::str::from_utf8(text).ok()?);
     let object = Shape::Datagram.deserialize(&mut deserializer).ok()?;
     deserializer.end().ok()?;
@@ -101,7 +99,7 @@ impl<'de> Visitor<'de> for Shape {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Value, A::Error> {
-        let mut read = Object::new();
+        let mut read = Map::new();
         while let Some(name) = members.next_key_seed(Name(self.members()))? {
             match name {
                 Some(name) => {
@@ -205,6 +203,6 @@ mod tests {
         for wrong in ["", "[]", "1", "{", "{}x", r#"{"a":}"#, r#"{"rpc":nul}"#, r#"{"a":[1,]}"#] {
             assert_eq!(read(wrong.as_bytes()), None, "{wrong}");
         }
-        assert_eq!(read(b" {} ").unwrap(), Object::new());
+        assert_eq!(read(b" {} ").unwrap(), Map::new());
     }
 }

@@ -3,7 +3,8 @@
 pub(crate) mod address;
 pub(crate) mod datagram;
 pub(crate) mod frame;
-pub(crate) mod members;
+mod members;
 pub(crate) mod packet;
 pub(crate) mod tokens;
 pub(crate) mod value;
+pub(crate) mod version;

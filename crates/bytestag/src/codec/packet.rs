@@ -16,7 +16,7 @@ use crate::codec::datagram::{self, Object};
 use crate::codec::members::MAX_ITEMS;
 use crate::codec::tokens::Token;
 use crate::codec::value::ValueId;
-use crate::dht::versions::{self, PROTOCOL_VERSION};
+use crate::codec::version::{self, EXTENDED, PROTOCOL_VERSION, SEEN_FROM};
 
 /// The id and socket address of a node.
 pub type Contact = Node<SocketAddr>;
@@ -33,9 +33,6 @@ pub(crate) const MAX_ENTRIES: usize = 20;
 
 /// The maximum size in bytes of a value that rs2p nodes embed in a request or reply.
 pub const MAX_INLINE: usize = 700;
-
-/// The member with the sender's version of the extension. Legacy peers skip unknown members.
-pub(crate) const EXTENDED: &str = "rs2p";
 
 /// The member with a whole value, in packets between nodes that know the extensions.
 const INLINE: &str = "rs2p_value";
@@ -56,9 +53,6 @@ const KEPT: &str = "rs2p_kept";
 
 /// The member of a request whose sender is not to be entered in routing tables.
 const CLIENT: &str = "rs2p_client";
-
-/// The member of an answer with the address from which the question came.
-pub(crate) const SEEN_FROM: &str = "rs2p_from";
 
 /// The member of an answer with a token, which later requests to the same node return.
 const TOKEN: &str = "rs2p_token";
@@ -194,7 +188,7 @@ impl Request {
         Some(Self {
             sender: object.get("nodeid").and_then(key),
             request_id,
-            version: versions::announced(object),
+            version: version::announced(object),
             is_client: object.contains_key(CLIENT),
             both_ip_versions: object.contains_key(BOTH),
             token: object.get(TOKEN).and_then(read_token),
@@ -450,7 +444,7 @@ impl Answer {
     /// Parses a reply. `nodes` and `entries` are `None` if they are missing or contain an invalid
     /// item: like legacy peers, the node discards the whole list.
     pub(crate) fn read(body: &Object) -> Self {
-        let version = versions::of_answer(body);
+        let version = version::of_answer(body);
         // A later version may give these members another meaning.
         let is_later = version > Some(PROTOCOL_VERSION);
         let extension = |member| body.get(member).filter(|_| !is_later);

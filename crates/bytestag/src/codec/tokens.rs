@@ -4,7 +4,6 @@
 //! owner of the address receives. It only does expensive work for requests that contain the token,
 //! as in BEP 5. It keeps no state per address.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -68,40 +67,8 @@ fn periods(now: Time) -> impl Iterator<Item = u64> {
     [Some(period), period.checked_sub(1)].into_iter().flatten()
 }
 
-/// Nodes that support the extensions, with the tokens that they have issued for this node.
-#[derive(Debug, Default)]
-pub(crate) struct ExtendedPeers(BTreeMap<SocketAddr, Option<(Time, Token)>>);
-
-impl ExtendedPeers {
-    /// A node has announced the extensions, and possibly sent a token.
-    pub(crate) fn note(&mut self, now: Time, peer: SocketAddr, token: Option<Token>) {
-        let known = self.0.entry(peer).or_default();
-        *known = token.map(|token| (now, token)).or(*known);
-        if self.0.len() > MAX_PEERS {
-            self.0.pop_first();
-        }
-    }
-
-    pub(crate) fn contains(&self, peer: &SocketAddr) -> bool {
-        self.0.contains_key(peer)
-    }
-
-    /// The token for requests to a node, if it is still valid there.
-    pub(crate) fn token(&self, now: Time, peer: &SocketAddr) -> Option<Token> {
-        let (received, token) = (*self.0.get(peer)?)?;
-        (now.since(received) < PERIOD).then_some(token)
-    }
-
-    pub(crate) fn remove(&mut self, peer: &SocketAddr) {
-        self.0.remove(peer);
-    }
-}
-
 /// How long the same token is issued. It remains valid for as long again.
-const PERIOD: Duration = Duration::from_secs(300);
-
-/// Addresses that are known to support the extensions.
-const MAX_PEERS: usize = 4_096;
+pub(crate) const PERIOD: Duration = Duration::from_secs(300);
 
 #[cfg(test)]
 mod tests {
@@ -122,15 +89,5 @@ mod tests {
         assert!(!tokens.is_valid(now, at("192.0.2.1:8"), token));
         assert!(!tokens.is_valid(now, at("192.0.2.2:7"), token));
         assert!(!others.is_valid(now, own, token));
-    }
-
-    #[test]
-    fn a_token_is_used_for_as_long_as_its_issuer_accepts_it() {
-        let (mut peers, peer) = (ExtendedPeers::default(), at("192.0.2.1:7"));
-        peers.note(Time::from_secs(10), peer, Some(5));
-        peers.note(Time::from_secs(11), peer, None);
-        assert_eq!(peers.token(Time::from_secs(309), &peer), Some(5));
-        assert_eq!(peers.token(Time::from_secs(310), &peer), None);
-        assert!(peers.contains(&peer));
     }
 }

@@ -60,8 +60,10 @@ impl Call {
 /// What an answer is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// An operation wanted to know who is there.
+    /// The user pings an address.
     Ping(RequestId),
+    /// A join tries an address.
+    Join(RequestId),
     /// An address outside the table was tried.
     Probe,
     /// Nothing was heard for a while.
@@ -71,11 +73,21 @@ pub(crate) enum Purpose {
     /// A bucket is full, and this is its oldest node.
     Check,
     /// A lookup asks.
-    Search(RequestId),
+    Search(Searcher, RequestId),
     /// A node was asked to store a value.
     Store(RequestId),
     /// A node that was sent a value was asked whether it has it.
     Verify(RequestId),
+}
+
+/// The part that a lookup belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Searcher {
+    Join,
+    Refresh,
+    Lookup,
+    Get,
+    Put,
 }
 
 /// What a deadline means.
@@ -92,7 +104,7 @@ pub(crate) enum Late {
 impl Purpose {
     /// Whether the question is a ping, which has no room for the extensions.
     pub(crate) const fn is_ping(self) -> bool {
-        matches!(self, Self::Ping(_) | Self::Probe | Self::Check | Self::SameId)
+        matches!(self, Self::Ping(_) | Self::Join(_) | Self::Probe | Self::Check | Self::SameId)
     }
 
     /// Whether a node answers at once, whatever else it does.

@@ -1,6 +1,8 @@
 //! Joining and rejoining a network.
 
-use std::collections::BTreeSet;
+mod bootstrap;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,30 +10,22 @@ use rand::RngExt as _;
 use rs2p_base::{Endpoint, RequestId, Time};
 use tracing::{debug, info, warn};
 
+use self::bootstrap::Bootstrap;
 use crate::codec::address;
-use crate::codec::packet::{Ask, Contact};
+use crate::codec::packet::Contact;
 use crate::config::DhtConfig;
-use crate::dht::bootstrap::Bootstrap;
-use crate::dht::calls::Purpose;
-use crate::dht::machine::{Dht, Operation};
-use crate::dht::search::{Search, Wants};
+use crate::dht::calls::{Purpose, Searcher};
+use crate::dht::context::Context;
+use crate::dht::refresh::Refresh;
+use crate::dht::search::{Response, Search, Wants};
 use crate::error::ReachError;
 use crate::event::DhtEvent;
 
-/// A join under way.
-#[derive(Debug)]
-pub(crate) struct Join {
-    /// Nothing when the node joins by itself.
-    request: Option<RequestId>,
-    addresses: Vec<SocketAddr>,
-    /// Who is still to answer.
-    waiting: BTreeSet<SocketAddr>,
-    pub(crate) search: Option<Search>,
-}
-
-/// What a node does by itself to get into its network and to stay in it.
+/// The joins of the user, and what a node does by itself to get into its network and to stay in it.
+/// Each successful join starts a [`Refresh`].
 #[derive(Debug)]
 pub(crate) struct Joiner {
+    running: BTreeMap<RequestId, Join>,
     bootstrap: Bootstrap,
     /// A join has found other nodes, and not all of them have been lost since.
     is_member: bool,
@@ -42,9 +36,21 @@ pub(crate) struct Joiner {
     backoff: Duration,
 }
 
+/// A join under way.
+#[derive(Debug, Default)]
+struct Join {
+    /// Nothing when the node joins by itself.
+    request: Option<RequestId>,
+    addresses: Vec<SocketAddr>,
+    /// Who is still to answer.
+    waiting: BTreeSet<SocketAddr>,
+    search: Option<Search>,
+}
+
 impl Joiner {
     pub(crate) fn new(config: &DhtConfig) -> Self {
         Self {
+            running: BTreeMap::new(),
             bootstrap: Bootstrap::new(config.seeds.clone(), config.ip_versions),
             is_member: false,
             isolated_since: None,
@@ -62,95 +68,60 @@ impl Joiner {
     pub(crate) const fn isolated_since(&self) -> Option<Time> {
         self.isolated_since
     }
-}
 
-impl Dht {
-    /// Pings `address` to learn the id of its node. The result is a [`DhtEvent::Pinged`].
-    pub fn ping(&mut self, now: Time, address: SocketAddr) -> RequestId {
-        let request = self.next_request();
-        let address = address::canonical(address);
-        if let Err(error) = self.check_reach(&[address]) {
-            self.tell(DhtEvent::Pinged { request, result: Err(error) });
-            return request;
-        }
-        let timeouts = self.config.timeouts;
-        self.call(now, (address, None), &Ask::Ping, timeouts, Purpose::Ping(request));
-        self.keep(request, Operation::Ping);
-        request
+    /// The number of joins in progress.
+    pub(crate) fn len(&self) -> usize {
+        self.running.len()
     }
 
-    /// Joins the network through `addresses`, at least one of which must respond.
-    ///
-    /// The node then looks up its own id and refreshes its buckets. The result is a
-    /// [`DhtEvent::Joined`]. The addresses are not retried: use [`add_seed`](Self::add_seed) for
-    /// that.
-    pub fn join(
-        &mut self,
-        now: Time,
-        addresses: impl IntoIterator<Item = SocketAddr>,
-    ) -> RequestId {
-        let request = self.next_request();
-        let addresses = addresses.into_iter().map(address::canonical);
-        let mut addresses: Vec<_> = addresses.take(MAX_ADDRESSES).collect();
-        if let Err(error) = self.check_reach(&addresses) {
-            self.tell(DhtEvent::Joined { request: Some(request), result: Err(error) });
-            return request;
-        }
-        addresses.retain(|address| self.config.ip_versions.reach(address));
-        self.begin_join(now, request, Some(request), addresses);
-        request
+    /// Begins a join of the user.
+    pub(crate) fn start(&mut self, cx: &mut Context, request: RequestId, addresses: &[SocketAddr]) {
+        self.running.insert(request, Join { request: Some(request), ..Join::default() });
+        self.extend(cx, request, addresses);
     }
 
-    /// Adds a seed, as in [`DhtConfig::seeds`]. The node retries it while no other node responds,
-    /// and occasionally afterwards.
-    pub fn add_seed(&mut self, now: Time, seed: Endpoint) {
-        if self.joiner.bootstrap.add_seed(seed) && !self.joiner.is_member {
-            self.joiner.next = Some(now);
+    pub(crate) fn add_seed(&mut self, now: Time, seed: Endpoint) {
+        if self.bootstrap.add_seed(seed) && !self.is_member {
+            self.next = Some(now);
         }
     }
 
-    /// Supplies the addresses for a [`DhtEvent::Resolve`]. Pass none if resolution failed.
-    pub fn resolved(&mut self, now: Time, addresses: &[SocketAddr]) {
-        self.joiner.bootstrap.set_resolved(addresses);
-        if !self.table.is_empty() {
+    /// The names of seeds were resolved.
+    pub(crate) fn on_resolved(&mut self, cx: &mut Context, addresses: &[SocketAddr]) {
+        self.bootstrap.set_resolved(addresses);
+        if !cx.table.is_empty() {
             return;
         }
-        if let Some(id) = self.joiner.in_flight {
-            self.extend_join(now, id, addresses);
-        } else if !self.try_addresses(now) {
-            self.on_nobody_answers(now, 0);
+        if let Some(id) = self.in_flight {
+            self.extend(cx, id, addresses);
+        } else if !self.try_addresses(cx) {
+            self.on_nobody_answers(cx, 0);
         }
     }
 
-    /// Returns addresses through which this node can rejoin after a restart: its closest contacts,
-    /// one contact per bucket and, if these are few, contacts that stopped responding.
-    #[must_use]
-    pub fn known_addresses(&self) -> BTreeSet<SocketAddr> {
-        let nearest = self.table.closest(&self.id).take(SAVED / 2);
-        let buckets = self.table.buckets().iter();
+    /// The addresses to save for the next run.
+    pub(crate) fn known_addresses(&self, cx: &Context) -> BTreeSet<SocketAddr> {
+        let nearest = cx.table.closest(&cx.id).take(SAVED / 2);
+        let buckets = cx.table.buckets().iter();
         let of_each = buckets.filter_map(|bucket| bucket.nodes().next()).take(SAVED / 2);
         let mut known: BTreeSet<_> = nearest.chain(of_each).map(|node| node.address).collect();
         let missing = (SAVED / 2).saturating_sub(known.len());
-        known.extend(self.joiner.bootstrap.lost().take(missing));
+        known.extend(self.bootstrap.lost().take(missing));
         known
     }
 
-    /// Adds the [addresses](Self::known_addresses) of an earlier run, to be tried with the seeds.
-    pub fn remember(&mut self, addresses: impl IntoIterator<Item = SocketAddr>) {
+    pub(crate) fn remember(&mut self, addresses: impl IntoIterator<Item = SocketAddr>) {
         for address in addresses {
-            self.joiner.bootstrap.note_lost(address::canonical(address));
+            self.bootstrap.note_lost(address::canonical(address));
         }
     }
 
-    /// Returns the reason why no seed or former contact has been reached so far. `own` is this
-    /// node's listen address.
-    #[must_use]
-    pub fn unreached(&self, own: &SocketAddr) -> ReachError {
-        let bootstrap = &self.joiner.bootstrap;
-        let names: Vec<_> = bootstrap.names().cloned().collect();
-        let addresses: Vec<_> = bootstrap.addresses().collect();
+    /// Why a node that listens on `own` has reached no other.
+    pub(crate) fn unreached(&self, cx: &Context, own: &SocketAddr) -> ReachError {
+        let names: Vec<_> = self.bootstrap.names().cloned().collect();
+        let addresses: Vec<_> = self.bootstrap.addresses().collect();
         let reaches = |address: &SocketAddr| {
-            self.config.ip_versions.reach(address)
+            cx.config.ip_versions.reach(address)
                 && (address.ip().is_loopback() || !own.ip().is_loopback())
         };
         match (addresses.is_empty(), names.is_empty()) {
@@ -161,240 +132,237 @@ impl Dht {
         }
     }
 
-    fn check_reach(&self, addresses: &[SocketAddr]) -> Result<(), ReachError> {
-        let ip_versions = self.config.ip_versions;
-        match self.is_busy() {
-            Some(limit) => Err(ReachError::Busy(limit)),
-            None if addresses.is_empty() => Err(ReachError::NoAddress),
-            None if !addresses.iter().any(|address| ip_versions.reach(address)) => {
-                Err(ReachError::IpVersion(addresses.to_vec()))
-            }
-            None => Ok(()),
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, refresh: &mut Refresh) {
+        if self.next.is_some_and(|at| at <= cx.now) {
+            self.look_for_others(cx, refresh);
         }
-    }
-
-    fn begin_join(
-        &mut self,
-        now: Time,
-        id: RequestId,
-        request: Option<RequestId>,
-        addresses: Vec<SocketAddr>,
-    ) {
-        let join = Join { request, addresses: Vec::new(), waiting: BTreeSet::new(), search: None };
-        self.keep(id, Operation::Join(Box::new(join)));
-        self.extend_join(now, id, &addresses);
-    }
-
-    /// Adds these addresses to a running join, unless a node has already answered.
-    fn extend_join(&mut self, now: Time, id: RequestId, addresses: &[SocketAddr]) {
-        let Some(Operation::Join(mut join)) = self.take(id) else { return };
-        let ip_versions = self.config.ip_versions;
-        for address in addresses.iter().copied().map(address::canonical) {
-            let is_new = !join.addresses.contains(&address) && join.addresses.len() < MAX_ADDRESSES;
-            if is_new && join.search.is_none() && ip_versions.reach(&address) {
-                join.addresses.push(address);
-                join.waiting.insert(address);
-                let timeouts = self.config.timeouts;
-                self.call(now, (address, None), &Ask::Ping, timeouts, Purpose::Ping(id));
-            }
-        }
-        self.keep(id, Operation::Join(join));
     }
 
     /// Does what is due to be in the network. While no node is known, it tries addresses; as a member
     /// it looks whether nodes outside the table answer, which could be of a part of the network that
     /// an outage has cut off.
-    pub(crate) fn look_for_others(&mut self, now: Time) {
-        self.joiner.next = None;
-        if self.joiner.in_flight.is_some() {
+    pub(crate) fn look_for_others(&mut self, cx: &mut Context, refresh: &mut Refresh) {
+        self.next = None;
+        if self.in_flight.is_some() {
             return;
         }
-        let names: Vec<_> = self.joiner.bootstrap.names().cloned().collect();
+        let names: Vec<_> = self.bootstrap.names().cloned().collect();
         let has_names = !names.is_empty();
         if has_names {
-            self.tell(DhtEvent::Resolve { names });
+            cx.out.emit(DhtEvent::Resolve { names });
         }
-        if !self.table.is_empty() {
-            if self.joiner.is_member { self.probe(now) } else { self.rejoin(now, None) }
-        } else if !self.try_addresses(now) {
+        if !cx.table.is_empty() {
+            if self.is_member { self.probe(cx) } else { self.rejoin(cx, refresh, None) }
+        } else if !self.try_addresses(cx) {
             if has_names {
                 // What they stand for comes later, if the driver resolves names at all.
-                self.schedule_retry(now);
-            } else if !self.joiner.bootstrap.is_empty() {
-                self.on_nobody_answers(now, 0);
+                self.schedule_retry(cx);
+            } else if !self.bootstrap.is_empty() {
+                self.on_nobody_answers(cx, 0);
             }
         }
-    }
-
-    /// Joins by some of the addresses there are, if there are any.
-    fn try_addresses(&mut self, now: Time) -> bool {
-        let addresses = self.joiner.bootstrap.choose(MAX_ADDRESSES, &mut self.rng, |_| true);
-        if addresses.is_empty() {
-            return false;
-        }
-        let id = self.next_request();
-        self.joiner.in_flight = Some(id);
-        self.begin_join(now, id, None, addresses);
-        true
     }
 
     /// Looks up the own neighbourhood by the nodes that are known, so that it knows of this one.
     /// `first` is asked whether it is near or not.
-    pub(crate) fn rejoin(&mut self, now: Time, first: Option<&Contact>) {
-        if self.joiner.in_flight.is_some() || self.table.is_empty() {
+    pub(crate) fn rejoin(
+        &mut self,
+        cx: &mut Context,
+        refresh: &mut Refresh,
+        first: Option<&Contact>,
+    ) {
+        if self.in_flight.is_some() || cx.table.is_empty() {
             return;
         }
-        let id = self.next_request();
-        self.joiner.in_flight = Some(id);
-        let mut search = Search::new(self, self.id, Wants::Nodes);
+        let id = cx.next_request();
+        self.in_flight = Some(id);
+        let mut search = own_search(cx, id);
         if let Some(first) = first {
-            search.ask_also(self, now, id, first);
+            search.ask_also(cx, first);
         }
-        let (search, addresses, waiting) = (Some(search), Vec::new(), BTreeSet::new());
-        self.advance_join(now, id, Box::new(Join { request: None, addresses, waiting, search }));
+        self.running.insert(id, Join { search: Some(search), ..Join::default() });
+        self.advance(cx, refresh, id);
     }
 
-    fn probe(&mut self, now: Time) {
-        let known: BTreeSet<_> = self.contacts().map(|node| node.address).collect();
-        let is_outside = |address: &SocketAddr| !known.contains(address);
-        for address in self.joiner.bootstrap.choose(PROBES, &mut self.rng, is_outside) {
-            let timeouts = self.config.timeouts;
-            self.call(now, (address, None), &Ask::Ping, timeouts, Purpose::Probe);
+    /// The node has another address, or its connectivity has returned: the next attempt follows at
+    /// once.
+    pub(crate) fn on_network_changed(&mut self, cx: &mut Context, refresh: &mut Refresh) {
+        self.backoff = FIRST_RETRY;
+        if self.isolated_since.is_some() {
+            self.next = Some(cx.now);
         }
-        self.schedule_probe(now);
-    }
-
-    /// A node outside the table answered a [`probe`](Self::probe).
-    pub(crate) fn on_probed(&mut self, now: Time, node: &Contact) {
-        self.rejoin(now, Some(node));
-    }
-
-    fn schedule_probe(&mut self, now: Time) {
-        let is_small = self.table.len() < self.config.lookup.k.get();
-        let interval = if is_small { PROBE_OF_FEW } else { PROBE_OF_MANY };
-        let wait = interval.mul_f64(self.rng.random_range(0.5..1.0));
-        self.joiner.next = Some(now + wait).filter(|_| !self.joiner.bootstrap.is_empty());
-    }
-
-    fn schedule_retry(&mut self, now: Time) {
-        let wait = self.joiner.backoff.mul_f64(self.rng.random_range(0.5..1.0));
-        self.joiner.next = Some(now + wait);
-    }
-
-    /// Something has changed for the better: the next attempt follows at once.
-    pub(crate) fn reset_backoff(&mut self, now: Time) {
-        self.joiner.backoff = FIRST_RETRY;
-        if self.joiner.isolated_since.is_some() {
-            self.joiner.next = Some(now);
-        }
+        self.rejoin(cx, refresh, None);
     }
 
     /// A node is known, and none was before.
     pub(crate) fn on_first_contact(&mut self, now: Time) {
-        let is_joining = self.joiner.in_flight.is_some() || self.is_joining();
-        if !self.joiner.is_member && !self.joiner.bootstrap.is_empty() && !is_joining {
-            self.joiner.next = Some(now);
+        if !self.is_member && !self.bootstrap.is_empty() && self.running.is_empty() {
+            self.next = Some(now);
         }
     }
 
     /// A contact does not answer, and is not in the table any more.
-    pub(crate) fn on_lost(&mut self, now: Time, address: SocketAddr) {
-        self.joiner.bootstrap.note_lost(address);
-        self.on_removed(now);
+    pub(crate) fn on_lost(&mut self, cx: &Context, address: SocketAddr) {
+        self.bootstrap.note_lost(address);
+        self.on_removed(cx);
     }
 
     /// A contact is not in the table any more, because it does not answer or has left.
-    pub(crate) fn on_removed(&mut self, now: Time) {
-        if self.table.is_empty() {
-            self.joiner.is_member = false;
-            self.joiner.next = Some(now);
+    pub(crate) fn on_removed(&mut self, cx: &Context) {
+        if cx.table.is_empty() {
+            self.is_member = false;
+            self.next = Some(cx.now);
         }
     }
 
-    fn on_nobody_answers(&mut self, now: Time, tried: usize) {
-        self.schedule_retry(now);
-        self.joiner.backoff = (self.joiner.backoff * 2).min(LONGEST_RETRY);
-        debug!(tried, "no other node answers");
-        if self.joiner.isolated_since.is_none() {
-            self.joiner.isolated_since = Some(now);
-            warn!(tried, "isolated: no other node answers, trying again until one does");
-            self.tell(DhtEvent::Isolated { tried });
-        }
-    }
-
-    /// Somebody answered, or nobody, at an address that was pinged.
-    pub(crate) fn on_ping_ended(
+    /// A node has responded at an address of a join, or none.
+    pub(crate) fn on_pinged(
         &mut self,
-        now: Time,
-        request: RequestId,
+        cx: &mut Context,
+        refresh: &mut Refresh,
+        id: RequestId,
         address: SocketAddr,
         node: Option<Contact>,
     ) {
-        match self.take(request) {
-            Some(Operation::Ping) => {
-                let result = node.ok_or_else(|| ReachError::Silent(vec![address]));
-                self.tell(DhtEvent::Pinged { request, result });
-            }
-            Some(Operation::Join(mut join)) => {
-                join.waiting.remove(&address);
-                // A node that is told to join by its own address, too, has not met anybody by that.
-                if join.search.is_none() && node.is_some_and(|node| node.id != self.id) {
-                    join.search = Some(Search::new(self, self.id, Wants::Nodes));
-                }
-                self.advance_join(now, request, join);
-            }
-            Some(other) => self.keep(request, other),
-            None => {}
+        let Some(join) = self.running.get_mut(&id) else { return };
+        join.waiting.remove(&address);
+        // The node's own address may be among them.
+        if join.search.is_none() && node.is_some_and(|node| node.id != cx.id) {
+            join.search = Some(own_search(cx, id));
+        }
+        self.advance(cx, refresh, id);
+    }
+
+    pub(crate) fn on_response(
+        &mut self,
+        cx: &mut Context,
+        refresh: &mut Refresh,
+        id: RequestId,
+        node: &Contact,
+        response: Response<'_>,
+    ) {
+        if let Some(Join { search: Some(search), .. }) = self.running.get_mut(&id) {
+            search.on_response(cx, node, response);
+            self.advance(cx, refresh, id);
         }
     }
 
-    pub(crate) fn advance_join(&mut self, now: Time, id: RequestId, mut join: Box<Join>) {
+    /// Joins by some of the addresses there are, if there are any.
+    fn try_addresses(&mut self, cx: &mut Context) -> bool {
+        let addresses = self.bootstrap.choose(MAX_ADDRESSES, &mut cx.rng, |_| true);
+        if addresses.is_empty() {
+            return false;
+        }
+        let id = cx.next_request();
+        self.in_flight = Some(id);
+        self.running.insert(id, Join::default());
+        self.extend(cx, id, &addresses);
+        true
+    }
+
+    /// Adds these addresses to a running join, unless a node has already answered.
+    fn extend(&mut self, cx: &mut Context, id: RequestId, addresses: &[SocketAddr]) {
+        let Some(join) = self.running.get_mut(&id) else { return };
+        let ip_versions = cx.config.ip_versions;
+        for address in addresses.iter().copied().map(address::canonical) {
+            let is_new = !join.addresses.contains(&address) && join.addresses.len() < MAX_ADDRESSES;
+            if is_new && join.search.is_none() && ip_versions.reach(&address) {
+                join.addresses.push(address);
+                join.waiting.insert(address);
+                cx.ping(address, Purpose::Join(id));
+            }
+        }
+    }
+
+    fn advance(&mut self, cx: &mut Context, refresh: &mut Refresh, id: RequestId) {
+        let Some(join) = self.running.get_mut(&id) else { return };
         let is_over = match &mut join.search {
             Some(search) => {
-                search.step(self, now, id);
+                search.step(cx);
                 search.is_done()
             }
             None => join.waiting.is_empty(),
         };
-        if !is_over {
-            return self.keep(id, Operation::Join(join));
+        if is_over && let Some(join) = self.running.remove(&id) {
+            self.end(cx, refresh, id, join);
         }
-        if self.joiner.in_flight == Some(id) {
-            self.joiner.in_flight = None;
+    }
+
+    fn end(&mut self, cx: &mut Context, refresh: &mut Refresh, id: RequestId, join: Join) {
+        if self.in_flight == Some(id) {
+            self.in_flight = None;
         }
-        let was_member = self.joiner.is_member;
+        let was_member = self.is_member;
         let has_joined = join.search.as_ref().is_some_and(|search| search.answers() > 0);
-        let contacts = self.table.len();
+        let contacts = cx.table.len();
         if has_joined {
-            self.on_joined(now, contacts);
-        } else if self.table.is_empty() && join.request.is_none() && !join.addresses.is_empty() {
-            self.on_nobody_answers(now, join.addresses.len());
-        } else if !was_member && !self.joiner.bootstrap.is_empty() {
-            self.joiner.next.get_or_insert(now);
+            self.on_joined(cx, contacts);
+            refresh.start(cx);
+        } else if cx.table.is_empty() && join.request.is_none() && !join.addresses.is_empty() {
+            self.on_nobody_answers(cx, join.addresses.len());
+        } else if !was_member && !self.bootstrap.is_empty() {
+            self.next.get_or_insert(cx.now);
         }
         let result =
             if has_joined { Ok(contacts) } else { Err(ReachError::Silent(join.addresses)) };
         if join.request.is_some() || has_joined && !was_member {
-            self.tell(DhtEvent::Joined { request: join.request, result });
+            cx.out.emit(DhtEvent::Joined { request: join.request, result });
         }
     }
 
-    fn on_joined(&mut self, now: Time, contacts: usize) {
-        let since = self.joiner.isolated_since.take();
-        if !self.joiner.is_member {
-            let isolated_secs = since.map(|since| now.since(since).as_secs());
+    fn on_joined(&mut self, cx: &mut Context, contacts: usize) {
+        let since = self.isolated_since.take();
+        if !self.is_member {
+            let isolated_secs = since.map(|since| cx.now.since(since).as_secs());
             info!(contacts, isolated_secs, "joined the network");
-            self.publisher.retry_failed(now);
+            cx.store.retry_failed(cx.now);
         }
-        self.joiner.is_member = true;
-        self.joiner.backoff = FIRST_RETRY;
-        self.schedule_probe(now);
-        self.refresh_all(now);
+        self.is_member = true;
+        self.backoff = FIRST_RETRY;
+        self.schedule_probe(cx);
+    }
+
+    fn on_nobody_answers(&mut self, cx: &mut Context, tried: usize) {
+        self.schedule_retry(cx);
+        self.backoff = (self.backoff * 2).min(LONGEST_RETRY);
+        debug!(tried, "no other node answers");
+        if self.isolated_since.is_none() {
+            self.isolated_since = Some(cx.now);
+            warn!(tried, "isolated: no other node answers, trying again until one does");
+            cx.out.emit(DhtEvent::Isolated { tried });
+        }
+    }
+
+    /// Pings a few addresses outside the table. If a node responds, this one rejoins through it.
+    fn probe(&mut self, cx: &mut Context) {
+        let known: BTreeSet<_> = cx.contacts().map(|node| node.address).collect();
+        let is_outside = |address: &SocketAddr| !known.contains(address);
+        for address in self.bootstrap.choose(PROBES, &mut cx.rng, is_outside) {
+            cx.ping(address, Purpose::Probe);
+        }
+        self.schedule_probe(cx);
+    }
+
+    fn schedule_probe(&mut self, cx: &mut Context) {
+        let is_small = cx.table.len() < cx.config.lookup.k.get();
+        let interval = if is_small { PROBE_OF_FEW } else { PROBE_OF_MANY };
+        let wait = interval.mul_f64(cx.rng.random_range(0.5..1.0));
+        self.next = Some(cx.now + wait).filter(|_| !self.bootstrap.is_empty());
+    }
+
+    fn schedule_retry(&mut self, cx: &mut Context) {
+        let wait = self.backoff.mul_f64(cx.rng.random_range(0.5..1.0));
+        self.next = Some(cx.now + wait);
     }
 }
 
+/// The lookup of the node's own id, which makes it known to its neighbours.
+fn own_search(cx: &Context, id: RequestId) -> Search {
+    Search::new(cx, (Searcher::Join, id), cx.id, Wants::Nodes)
+}
+
 /// Addresses that one join tries.
-const MAX_ADDRESSES: usize = 32;
+pub(crate) const MAX_ADDRESSES: usize = 32;
 
 /// Addresses outside the table that are tried at a time while there is a table.
 const PROBES: usize = 2;

@@ -3,9 +3,8 @@
 use rs2p_base::Time;
 use rs2p_kad::Key;
 
-use crate::codec::packet::{Ask, Contact};
-use crate::dht::calls::Purpose;
-use crate::dht::machine::Dht;
+use crate::codec::packet::Contact;
+use crate::dht::context::Context;
 
 /// When other nodes were last heard of, and how the silence since is looked into.
 ///
@@ -28,38 +27,34 @@ impl KeepAlive {
     pub(crate) const fn on_heard(&mut self, now: Time) {
         self.heard = now;
     }
-}
 
-impl Dht {
-    /// Asks one contact if nothing has been heard for a while, then twice as many each time until
-    /// one answers. Those that do not are dropped from the table, so a node that is cut off learns
-    /// of it within seconds however many it knows.
-    pub(crate) fn keep_alive(&mut self, now: Time) {
-        let interval = self.config.keep_alive;
-        let due = self.keep_alive.heard + interval;
-        if self.table.is_empty() {
-            self.keep_alive.next = None;
-        } else if now < due {
-            self.keep_alive.asked = 0;
-            self.keep_alive.next = Some(due);
-        } else {
-            let count = (self.keep_alive.asked * 2).max(1);
-            self.keep_alive.asked = count;
-            let anywhere = Key::random(&mut self.rng);
-            let chosen: Vec<Contact> = self.table.closest(&anywhere).take(count).copied().collect();
-            for node in &chosen {
-                self.check_contact(now, node);
-            }
-            let timeouts = self.config.timeouts;
-            self.keep_alive.next = Some(now + timeouts[0] + timeouts[1] + timeouts[0]);
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        if self.next.is_some_and(|at| at <= cx.now) {
+            self.check(cx);
         }
     }
 
-    /// Asks a node something, to see whether it answers. Not a ping: an rs2p node adds to its answer
-    /// from which address the question came.
-    pub(crate) fn check_contact(&mut self, now: Time, node: &Contact) {
-        let to = (node.address, Some(node.id));
-        let ask = Ask::FindNode { key: self.id };
-        self.call(now, to, &ask, self.config.timeouts, Purpose::KeepAlive);
+    /// Asks one contact if nothing has been heard for a while, then twice as many each time until
+    /// one answers. Those that do not are dropped from the table, so a node that is cut off learns
+    /// of it within seconds however many it knows.
+    pub(crate) fn check(&mut self, cx: &mut Context) {
+        let interval = cx.config.keep_alive;
+        let due = self.heard + interval;
+        if cx.table.is_empty() {
+            self.next = None;
+        } else if cx.now < due {
+            self.asked = 0;
+            self.next = Some(due);
+        } else {
+            let count = (self.asked * 2).max(1);
+            self.asked = count;
+            let anywhere = Key::random(&mut cx.rng);
+            let chosen: Vec<Contact> = cx.table.closest(&anywhere).take(count).copied().collect();
+            for node in &chosen {
+                cx.check_contact(node);
+            }
+            let timeouts = cx.config.timeouts;
+            self.next = Some(cx.now + timeouts[0] + timeouts[1] + timeouts[0]);
+        }
     }
 }

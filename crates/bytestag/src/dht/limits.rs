@@ -1,44 +1,6 @@
-//! The limits that refuse peers, and their reports.
+//! The limits that refuse peers.
 
-use std::net::SocketAddr;
-
-use rs2p_base::{LimitReport, PeerLimit, Time};
-use tracing::warn;
-
-use crate::dht::machine::Dht;
-
-impl Dht {
-    /// Returns the limits that have refused peers or their values within the last 15 minutes. The
-    /// node also logs a warning for each, at most every ten minutes.
-    #[must_use]
-    pub fn limits(&self, now: Time) -> Vec<LimitReport> {
-        self.limits.current(now)
-    }
-
-    pub(crate) fn report_limit(&mut self, now: Time, limit: &'static PeerLimit, peer: SocketAddr) {
-        if let Some(report) = self.limits.note(now, limit, Some(peer.into())) {
-            warn!("{report}");
-        }
-    }
-
-    /// Reports that there is no room for a value, unless the node is meant to store none.
-    pub(crate) fn report_full(&mut self, now: Time, peer: SocketAddr) {
-        if self.config.capacity > 0 && self.config.max_values > 0 {
-            let is_count = self.values.foreign_count().0 >= self.config.max_values;
-            self.report_limit(now, if is_count { &VALUES } else { &CAPACITY }, peer);
-        }
-    }
-
-    /// Reports the transfers for which a datagram of `peer` has found no place.
-    pub(crate) fn report_transfers(&mut self, now: Time, peer: SocketAddr) {
-        if self.uploads.take_refused() {
-            self.report_limit(now, &UPLOADS, peer);
-        }
-        if self.downloads.take_refused() {
-            self.report_limit(now, &INCOMING, peer);
-        }
-    }
-}
+use rs2p_base::PeerLimit;
 
 pub(crate) const RATE: PeerLimit = PeerLimit::new(
     "rate",
@@ -65,25 +27,25 @@ pub(crate) const STREAMS: PeerLimit = PeerLimit::new(
     "the peer can retry, or ask another holder",
 );
 
-const UPLOADS: PeerLimit = PeerLimit::new(
+pub(crate) const UPLOADS: PeerLimit = PeerLimit::new(
     "uploads",
     "ignored a download of a legacy peer, because this node sends too many values at once",
     "the peer can retry, or ask another holder (in Rust: `DhtConfig::uploads`)",
 );
 
-const INCOMING: PeerLimit = PeerLimit::new(
+pub(crate) const INCOMING: PeerLimit = PeerLimit::new(
     "incoming",
     "refused a value, because this node receives too many at once",
     "other nodes can store it (in Rust: `DhtConfig::incoming`)",
 );
 
-const CAPACITY: PeerLimit = PeerLimit::new(
+pub(crate) const CAPACITY: PeerLimit = PeerLimit::new(
     "capacity",
     "refused a value, because the room for values of other nodes is full",
     "raise --capacity (in Rust: `DhtConfig::capacity`)",
 );
 
-const VALUES: PeerLimit = PeerLimit::new(
+pub(crate) const VALUES: PeerLimit = PeerLimit::new(
     "max_values",
     "refused a value, because this node stores too many",
     "add nodes to the network (in Rust: `DhtConfig::max_values`)",

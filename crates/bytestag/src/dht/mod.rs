@@ -1,26 +1,25 @@
 //! The node's state machine and its parts.
+//!
+//! `machine` passes each call, datagram and deadline to the part that it concerns. A part owns its
+//! state, and works on the [`Context`](context::Context) that all parts share.
 
-pub(crate) mod bootstrap;
-pub(crate) mod calls;
-pub(crate) mod get;
-pub(crate) mod heard;
-pub(crate) mod join;
-pub(crate) mod keep_alive;
-pub(crate) mod leave;
-pub(crate) mod limits;
+mod calls;
+mod contacts;
+mod context;
+mod gets;
+mod join;
+mod keep_alive;
+mod limits;
+mod lookups;
 pub(crate) mod machine;
-pub(crate) mod maintenance;
-pub(crate) mod newcomers;
-pub(crate) mod own_address;
-pub(crate) mod peers;
-pub(crate) mod publishers;
-pub(crate) mod put;
-pub(crate) mod rates;
-pub(crate) mod replies;
-pub(crate) mod requests;
-pub(crate) mod same_id;
-pub(crate) mod schedule;
-pub(crate) mod search;
-pub(crate) mod status;
-pub(crate) mod values;
-pub(crate) mod versions;
+mod outbox;
+mod own_address;
+mod peers;
+mod pings;
+mod puts;
+mod rates;
+mod refresh;
+mod same_id;
+mod search;
+mod server;
+mod store;

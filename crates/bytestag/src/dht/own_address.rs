@@ -7,7 +7,8 @@ use rs2p_base::{IpScope, Time};
 use tracing::info;
 
 use crate::codec::address;
-use crate::dht::machine::Dht;
+use crate::codec::packet::Answer;
+use crate::dht::context::Context;
 use crate::event::DhtEvent;
 
 /// What contacts report as this node's address, in each part of the world: this machine, a local
@@ -23,6 +24,18 @@ impl OwnAddress {
     /// The address in the widest part of the world that reports one.
     pub(crate) fn widest(&self) -> Option<IpAddr> {
         self.current.iter().copied().max_by_key(|ip| scope(*ip).0)
+    }
+
+    /// A peer may report where this node's request came from. Returns `true` if the address has
+    /// changed.
+    #[must_use]
+    pub(crate) fn on_answer(&mut self, cx: &mut Context, by: SocketAddr, answer: &Answer) -> bool {
+        let Some(address) = answer.seen_from.map(|ip| ip.to_canonical()) else { return false };
+        let enough = cx.table.len().clamp(1, 2);
+        let Some(before) = self.report(cx.now, by, address, enough) else { return false };
+        info!(%before, %address, "this node's address has changed");
+        cx.out.emit(DhtEvent::AddressChanged { before, address });
+        true
     }
 
     /// Notes a report, and returns the address that another one has replaced.
@@ -43,31 +56,6 @@ impl OwnAddress {
             |of: IpAddr| self.reports.iter().filter(move |(_, ip, _)| *ip == of).count();
         let has_changed = reporters(*current) == 0 && reporters(ip) >= enough;
         has_changed.then(|| std::mem::replace(current, ip))
-    }
-}
-
-impl Dht {
-    /// A contact reports from where this node's question came.
-    pub(crate) fn on_seen_from(&mut self, now: Time, by: SocketAddr, ip: IpAddr) {
-        let enough = self.table.len().clamp(1, 2);
-        if let Some(before) = self.own_address.report(now, by, ip, enough) {
-            self.on_address_changed(now, before, ip);
-        }
-    }
-
-    /// Reports that this node's address has changed or its connectivity has returned.
-    ///
-    /// The node rejoins, and its requests show contacts the new address. Drivers call this when
-    /// they detect a change; otherwise the node learns of it from its contacts.
-    pub fn network_changed(&mut self, now: Time) {
-        self.reset_backoff(now);
-        self.rejoin(now, None);
-    }
-
-    fn on_address_changed(&mut self, now: Time, before: IpAddr, address: IpAddr) {
-        info!(%before, %address, "this node's address has changed");
-        self.tell(DhtEvent::AddressChanged { before, address });
-        self.network_changed(now);
     }
 }
 

@@ -1,4 +1,8 @@
-//! Tracks the round-trip times of peers, and which peers are suspect.
+//! What a node knows of its peers: round-trip times, signs of life, versions and tokens.
+
+mod extended;
+mod heard;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,15 +10,25 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 
-use crate::codec::packet::Contact;
-use crate::dht::machine::Dht;
+use self::extended::ExtendedPeers;
+use self::heard::Heard;
+use self::versions::OtherVersions;
+use crate::codec::packet::{Answer, Request};
+use crate::codec::tokens::Token;
+use crate::recent::Recent;
 
-/// What was measured of the nodes that this one deals with.
+/// What is known of the nodes that this one deals with, whether they are contacts or not.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     /// Of all answers, for nodes that have not answered yet.
     overall: Option<RoundTrip>,
     by_address: BTreeMap<SocketAddr, Peer>,
+    heard: Heard,
+    extended: ExtendedPeers,
+    versions: OtherVersions,
+    /// Addresses that were sent a request, or sent one as rs2p nodes: they may have this node in
+    /// their tables. Those that have responded as legacy peers are not among them.
+    informed: Recent<SocketAddr, (), MAX_INFORMED>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,6 +66,16 @@ impl RoundTrip {
 }
 
 impl Peers {
+    /// Any datagram came from an address.
+    pub(crate) fn on_datagram(&mut self, now: Time, from: SocketAddr) {
+        self.heard.note(now, from);
+    }
+
+    /// Whether a datagram has just come from an address.
+    pub(crate) fn is_alive(&self, now: Time, address: SocketAddr) -> bool {
+        self.heard.is_alive(now, address)
+    }
+
     /// A datagram came from a contact.
     pub(crate) fn on_heard(&mut self, now: Time, from: SocketAddr) {
         let peer = self.entry(from);
@@ -93,7 +117,7 @@ impl Peers {
 
     /// Whether a contact has to be asked if it is still there before others can rely on it: one that
     /// has never answered, or was last heard of long ago.
-    fn begin_check(&mut self, now: Time, contact: SocketAddr) -> bool {
+    pub(crate) fn begin_check(&mut self, now: Time, contact: SocketAddr) -> bool {
         let peer = self.entry(contact);
         let age = if peer.round_trip.is_some() { OLD } else { UNPROVEN };
         let is_due = now.since(peer.heard) >= age
@@ -104,25 +128,71 @@ impl Peers {
         is_due
     }
 
+    /// Records what a response shows of the extension. The response to a ping shows nothing.
+    pub(crate) fn on_extensions(
+        &mut self,
+        now: Time,
+        from: SocketAddr,
+        version: Option<u64>,
+        answer: &Answer,
+        is_ping: bool,
+    ) {
+        if let Some(version) = version {
+            self.versions.note(from, version);
+        }
+        if answer.extended {
+            self.extended.note(now, from, answer.token);
+        } else if !is_ping {
+            self.extended.remove(&from);
+            self.informed.remove(&from);
+        }
+    }
+
+    /// Records and returns the version of the sender of a request of `length` bytes.
+    pub(crate) fn on_request(
+        &mut self,
+        from: SocketAddr,
+        request: &Request,
+        length: usize,
+    ) -> Option<u64> {
+        self.versions.of_request(from, request, length)
+    }
+
+    /// A peer has sent a token outside of a response.
+    pub(crate) fn on_token(&mut self, now: Time, from: SocketAddr, token: Token) {
+        self.extended.note(now, from, Some(token));
+    }
+
+    /// The token for requests to a peer, if it is still valid there.
+    pub(crate) fn token(&self, now: Time, peer: &SocketAddr) -> Option<Token> {
+        self.extended.token(now, peer)
+    }
+
+    /// Whether a peer is known to support this version of the extension.
+    pub(crate) fn is_extended(&self, peer: &SocketAddr) -> bool {
+        self.extended.contains(peer)
+    }
+
+    /// The version of a peer, if it is known to be another one.
+    pub(crate) fn other_version(&self, peer: &SocketAddr) -> Option<u64> {
+        self.versions.get(peer)
+    }
+
+    /// A peer may have added this node to its table.
+    pub(crate) fn note_informed(&mut self, peer: SocketAddr) {
+        self.informed.insert(peer, ());
+    }
+
+    /// The peers to notify when this node leaves.
+    pub(crate) fn informed(&self) -> impl Iterator<Item = SocketAddr> {
+        self.informed.keys().copied()
+    }
+
     fn entry(&mut self, address: SocketAddr) -> &mut Peer {
         if self.by_address.len() >= MAX_PEERS && !self.by_address.contains_key(&address) {
             self.by_address.pop_first();
         }
         self.by_address.entry(address).or_default()
-    }
-}
-
-impl Dht {
-    /// Asks contacts that another node was told of whether they are still there, unless that is
-    /// certain. So a node that has gone without a word is passed on once, not for hours.
-    pub(crate) fn check_told(&mut self, now: Time, told: &[Contact]) {
-        let known = told.iter().filter(|node| self.table.get(&node.id) == Some(node));
-        let peers = &mut self.peers;
-        let due = known.filter(|node| peers.begin_check(now, node.address));
-        let due: Vec<_> = due.take(CHECKED_AT_ONCE).copied().collect();
-        for node in due {
-            self.check_contact(now, &node);
-        }
     }
 }
 
@@ -144,8 +214,8 @@ const UNPROVEN: Duration = Duration::from_secs(1);
 /// How long a contact is not asked again.
 const CHECK_AGAIN: Duration = Duration::from_secs(10);
 
-/// Contacts that are asked for one answer at most, so that a question does not cause a flood.
-const CHECKED_AT_ONCE: usize = 3;
+/// Addresses that are told of a departure at most: as many datagrams as a socket buffers.
+const MAX_INFORMED: usize = 256;
 
 #[cfg(test)]
 mod tests {

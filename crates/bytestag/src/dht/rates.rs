@@ -1,11 +1,11 @@
 //! Limits the rate of datagrams from each address.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use rs2p_base::Time;
 
 use crate::codec::address;
+use crate::recent::Recent;
 
 /// Addresses that are watched at the same time; the one longest unheard of makes room.
 const WATCHED: usize = 4_096;
@@ -21,9 +21,7 @@ const CHARGED: usize = 2_048;
 #[derive(Debug)]
 pub(crate) struct Rates {
     per_second: i64,
-    addresses: BTreeMap<SocketAddr, Allowance>,
-    /// By when they were last heard of.
-    by_time: BTreeSet<(Time, SocketAddr)>,
+    addresses: Recent<SocketAddr, Allowance, WATCHED>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -37,8 +35,7 @@ struct Allowance {
 
 impl Rates {
     pub(crate) fn new(per_second: u32) -> Self {
-        let (addresses, by_time) = (BTreeMap::new(), BTreeSet::new());
-        Self { per_second: per_second.into(), addresses, by_time }
+        Self { per_second: per_second.into(), addresses: Recent::default() }
     }
 
     /// A datagram was sent there that will be answered by another one.
@@ -46,7 +43,7 @@ impl Rates {
         let from = address::sender(from);
         let mut allowance = self.allowance(now, from);
         allowance.expected = (allowance.expected + 1).min(MAX_EXPECTED);
-        self.note(from, allowance);
+        self.addresses.insert(from, allowance);
     }
 
     /// Whether one more datagram from there is to be read.
@@ -60,7 +57,7 @@ impl Rates {
         } else if admits {
             allowance.left -= 1_000;
         }
-        self.note(from, allowance);
+        self.addresses.insert(from, allowance);
         admits
     }
 
@@ -71,29 +68,18 @@ impl Rates {
             let from = address::sender(from);
             let mut allowance = self.allowance(now, from);
             allowance.left -= 1_000 * datagrams;
-            self.note(from, allowance);
+            self.addresses.insert(from, allowance);
         }
     }
 
     /// What an address may send now.
-    fn allowance(&mut self, now: Time, from: SocketAddr) -> Allowance {
+    fn allowance(&self, now: Time, from: SocketAddr) -> Allowance {
         let full = self.per_second * 1_000;
         let Some(known) = self.addresses.get(&from) else {
             return Allowance { left: full, expected: 0, at: now };
         };
         let grown = (now.since(known.at).as_millis() as i64).saturating_mul(self.per_second);
-        self.by_time.remove(&(known.at, from));
         Allowance { left: known.left.saturating_add(grown).min(full), at: now, ..*known }
-    }
-
-    fn note(&mut self, from: SocketAddr, allowance: Allowance) {
-        self.addresses.insert(from, allowance);
-        self.by_time.insert((allowance.at, from));
-        if self.addresses.len() > WATCHED
-            && let Some((_, oldest)) = self.by_time.pop_first()
-        {
-            self.addresses.remove(&oldest);
-        }
     }
 }
 
@@ -150,7 +136,6 @@ mod tests {
         for host in 0..WATCHED as u32 + 100 {
             assert!(rates.admits(Time::from_millis(u64::from(host)), from(host, 1)));
         }
-        assert_eq!(rates.addresses.len(), WATCHED);
-        assert_eq!(rates.by_time.len(), WATCHED);
+        assert_eq!(rates.addresses.keys().count(), WATCHED);
     }
 }

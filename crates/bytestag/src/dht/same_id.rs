@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use rs2p_base::{Deadlines, Time};
-use rs2p_kad::Key;
 use tracing::{info, warn};
 
-use crate::codec::packet::{Ask, Contact};
+use crate::codec::address::reported;
+use crate::codec::packet::{Answer, Request};
 use crate::dht::calls::Purpose;
-use crate::dht::machine::Dht;
+use crate::dht::context::Context;
 use crate::event::DhtEvent;
 
 /// What is known of addresses at which this node's id was seen.
@@ -46,7 +46,70 @@ impl SameId {
         self.other.map(|other| other.address)
     }
 
-    pub(crate) fn is_own(&self, address: &SocketAddr) -> bool {
+    /// A request came under this node's id. Returns `true` if it is one of its own, which has come
+    /// back to it. Otherwise the address is pinged later.
+    #[must_use]
+    pub(crate) fn on_request(&mut self, cx: &Context, from: SocketAddr, request: &Request) -> bool {
+        let request_id = request.request_id.as_str().and_then(|id| id.parse().ok());
+        let own = request_id.and_then(|id| cx.calls.asked(&id));
+        match own {
+            Some(to) => self.note_own(to),
+            None => self.on_seen(cx, from),
+        }
+        own.is_some()
+    }
+
+    /// A peer has listed nodes, possibly one with this node's id.
+    pub(crate) fn on_nodes(&mut self, cx: &Context, from: SocketAddr, answer: &Answer) {
+        let listed = answer.nodes.iter().flatten().find(|node| node.id == cx.id);
+        if let Some(node) = listed.and_then(|node| reported(node, &from, cx.config.ip_versions)) {
+            self.on_seen(cx, node.address);
+        }
+    }
+
+    /// An answer came from an address under this node's id.
+    pub(crate) fn on_reply(&mut self, cx: &mut Context, address: SocketAddr) {
+        if self.is_own(&address) {
+            return;
+        }
+        let is_new = self.other.is_none();
+        let next_check = cx.now + CHECK_OTHER;
+        self.other = Some(Other { address, next_check, missed: 0 });
+        if is_new {
+            warn!(%address, "another node runs under this node's id: was its file copied?");
+            cx.out.emit(DhtEvent::SameId { address });
+        }
+    }
+
+    /// Pings the addresses at which this node's id was seen.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        let now = cx.now;
+        while let Some(address) = self.waiting.pop_due(now) {
+            cx.ping(address, Purpose::SameId);
+        }
+        let Some(other) = self.other.as_mut().filter(|other| other.next_check <= now) else {
+            return;
+        };
+        let address = other.address;
+        other.next_check = now + CHECK_OTHER;
+        other.missed += 1;
+        if other.missed > 2 {
+            self.other = None;
+            info!(%address, "the other node with this node's id is gone");
+        } else {
+            cx.ping(address, Purpose::SameId);
+        }
+    }
+
+    /// This node's id is said to be at an address, or something came from there under it.
+    fn on_seen(&mut self, cx: &Context, address: SocketAddr) {
+        let is_reachable = cx.config.ip_versions.reach(&address);
+        if is_reachable && self.begin_check(cx.now, address) {
+            self.waiting.set(address, Some(cx.now + CHECK_AFTER));
+        }
+    }
+
+    fn is_own(&self, address: &SocketAddr) -> bool {
         self.own.contains(address)
     }
 
@@ -71,88 +134,6 @@ impl SameId {
         is_new
     }
 }
-
-impl Dht {
-    /// This node's id is said to be at an address, or something came from there under it.
-    pub(crate) fn on_own_id(&mut self, now: Time, address: SocketAddr) {
-        let is_reachable = self.config.ip_versions.reach(&address);
-        if is_reachable && self.same_id.begin_check(now, address) {
-            self.same_id.waiting.set(address, Some(now + CHECK_AFTER));
-        }
-    }
-
-    fn ping_own_id(&mut self, now: Time, address: SocketAddr) {
-        self.call(now, (address, None), &Ask::Ping, self.config.timeouts, Purpose::SameId);
-    }
-
-    /// A request came under this node's id. Whether it is one of its own, which has come back to it.
-    pub(crate) fn is_own_request(&mut self, request_id: Option<Key>) -> bool {
-        let Some(to) = request_id.and_then(|request_id| self.calls.asked(&request_id)) else {
-            return false;
-        };
-        self.same_id.note_own(to);
-        true
-    }
-
-    /// An answer came from an address under this node's id.
-    pub(crate) fn on_same_id(&mut self, now: Time, address: SocketAddr) {
-        if self.same_id.is_own(&address) {
-            return;
-        }
-        let is_new = self.same_id.other.is_none();
-        let next_check = now + CHECK_OTHER;
-        self.same_id.other = Some(Other { address, next_check, missed: 0 });
-        if is_new {
-            warn!(%address, "another node runs under this node's id: was its file copied?");
-            self.tell(DhtEvent::SameId { address });
-        }
-    }
-
-    /// Pings the addresses at which this node's id was seen.
-    pub(crate) fn check_same_id(&mut self, now: Time) {
-        while let Some(address) = self.same_id.waiting.pop_due(now) {
-            self.ping_own_id(now, address);
-        }
-        let Some(other) = self.same_id.other.as_mut().filter(|other| other.next_check <= now)
-        else {
-            return;
-        };
-        let address = other.address;
-        other.next_check = now + CHECK_OTHER;
-        other.missed += 1;
-        if other.missed > 2 {
-            self.same_id.other = None;
-            info!(%address, "the other node with this node's id is gone");
-        } else {
-            self.ping_own_id(now, address);
-        }
-    }
-}
-
-/// Nodes that claim an id whose holder answers at another address.
-#[derive(Debug, Default)]
-pub(crate) struct Claims(BTreeMap<(Key, SocketAddr), Time>);
-
-impl Claims {
-    /// Whether the holder is to be asked once more. Each datagram of such a node would have it pinged
-    /// otherwise.
-    pub(crate) fn begin_check(&mut self, now: Time, by: &Contact) -> bool {
-        if self.0.len() >= MAX_CLAIMS {
-            self.0.retain(|_, at| now.since(*at) < CLAIM_AGAIN);
-        }
-        let claim = (by.id, by.address);
-        let is_due = self.0.get(&claim).is_none_or(|at| now.since(*at) >= CLAIM_AGAIN);
-        if is_due && self.0.len() < MAX_CLAIMS {
-            self.0.insert(claim, now);
-        }
-        is_due
-    }
-}
-
-const MAX_CLAIMS: usize = 1_024;
-
-/// How long a claim is left alone after the holder was asked.
-const CLAIM_AGAIN: Duration = Duration::from_secs(10);
 
 /// Addresses that are remembered.
 const MAX_CHECKED: usize = 64;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use rs2p_base::{RequestId, Time};
+use rs2p_base::RequestId;
 use rs2p_kad::{Distance, Key, Lookup};
 
 use crate::codec::address::{self, IpVersions};
 use crate::codec::packet::{Answer, Ask, Contact, Entry};
 use crate::codec::value::ValueId;
-use crate::dht::calls::Purpose;
-use crate::dht::machine::Dht;
+use crate::dht::calls::{Purpose, Searcher};
+use crate::dht::context::Context;
 use crate::event::Found;
 
 /// Nodes that one lookup asks at most. An honest network of a million nodes needs some sixty; what
@@ -23,7 +23,9 @@ const MAX_ENTRIES: usize = 1_024;
 /// A lookup under way.
 #[derive(Debug)]
 pub(crate) struct Search {
-    pub(crate) lookup: Lookup<SocketAddr>,
+    lookup: Lookup<SocketAddr>,
+    /// Leads the responses back to the owner of the search.
+    purpose: Purpose,
     wants: Wants,
     ip_versions: IpVersions,
     asked: usize,
@@ -56,23 +58,32 @@ pub(crate) enum Wants {
     Placement(Key),
 }
 
-/// A node that says it has a value.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Holder {
-    pub(crate) node: Contact,
-    /// It knows the extensions.
-    pub(crate) extended: bool,
+/// What has become of a request of a search.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Response<'a> {
+    Answer(&'a Answer),
+    /// The request was repeated. Another node may be asked as well.
+    Delayed,
+    /// The search continues without the response, if other nodes respond.
+    Overdue,
+    Silent,
 }
 
 impl Search {
-    pub(crate) fn new(dht: &Dht, key: Key, wants: Wants) -> Self {
-        let start = dht.table.closest(&key).take(dht.config.lookup.k.get()).copied();
-        let mut lookup = Lookup::new(key, dht.config.lookup, start);
-        lookup.exclude(dht.id);
+    pub(crate) fn new(
+        cx: &Context,
+        (searcher, request): (Searcher, RequestId),
+        key: Key,
+        wants: Wants,
+    ) -> Self {
+        let start = cx.table.closest(&key).take(cx.config.lookup.k.get()).copied();
+        let mut lookup = Lookup::new(key, cx.config.lookup, start);
+        lookup.exclude(cx.id);
         Self {
             lookup,
+            purpose: Purpose::Search(searcher, request),
             wants,
-            ip_versions: dht.config.ip_versions,
+            ip_versions: cx.config.ip_versions,
             asked: 0,
             answers: 0,
             waiting: BTreeSet::new(),
@@ -84,12 +95,17 @@ impl Search {
 
     /// A lookup for a place for a short value, which nodes that are near enough to be among the
     /// nearest are offered right away.
-    pub(crate) fn offering(dht: &Dht, id: ValueId, offer: Ask) -> Self {
+    pub(crate) fn offering(
+        cx: &Context,
+        owner: (Searcher, RequestId),
+        id: ValueId,
+        offer: Ask,
+    ) -> Self {
         // As far from the key as one's own neighbourhood reaches. Nodes are spread evenly, so that
         // is about as many as a value is stored on.
-        let neighbours = dht.table.closest(&dht.id).nth(dht.config.copies - 1);
-        let within = neighbours.map(|farthest| dht.id.distance(&farthest.id));
-        let mut search = Self::new(dht, id.key, Wants::Placement(id.index));
+        let neighbours = cx.table.closest(&cx.id).nth(cx.config.copies - 1);
+        let within = neighbours.map(|farthest| cx.id.distance(&farthest.id));
+        let mut search = Self::new(cx, owner, id.key, Wants::Placement(id.index));
         search.offer = Some(Offer { ask: offer, within, made: BTreeSet::new() });
         search
     }
@@ -122,27 +138,25 @@ impl Search {
     }
 
     /// Asks those whose turn it is.
-    pub(crate) fn step(&mut self, dht: &mut Dht, now: Time, request: RequestId) {
+    pub(crate) fn step(&mut self, cx: &mut Context) {
         while self.asked < MAX_ASKED {
             let Some(node) = self.lookup.next() else { return };
             self.asked += 1;
             self.waiting.insert(node);
-            let timeouts = dht.config.timeouts;
-            let ask = self.ask_of(dht, now, &node);
-            let to = (node.address, Some(node.id));
-            if dht.peers.is_overdue(&node.address) {
+            let ask = self.ask_of(cx, &node);
+            if cx.peers.is_overdue(&node.address) {
                 // It is probably gone, so others are asked at the same time.
                 self.lookup.delayed(&node.id);
             }
-            dht.call(now, to, &ask, timeouts, Purpose::Search(request));
+            cx.ask(&node, &ask, self.purpose);
         }
     }
 
-    fn ask_of(&mut self, dht: &Dht, now: Time, node: &Contact) -> Ask {
+    fn ask_of(&mut self, cx: &Context, node: &Contact) -> Ask {
         let distance = self.key().distance(&node.id);
         match &mut self.offer {
             Some(offer)
-                if dht.extended.token(now, &node.address).is_some()
+                if cx.peers.token(cx.now, &node.address).is_some()
                     && offer.within.is_none_or(|within| distance <= within) =>
             {
                 offer.made.insert(node.id);
@@ -153,27 +167,31 @@ impl Search {
     }
 
     /// Asks a node that need not be near to the key.
-    pub(crate) fn ask_also(
-        &mut self,
-        dht: &mut Dht,
-        now: Time,
-        request: RequestId,
-        node: &Contact,
-    ) {
+    pub(crate) fn ask_also(&mut self, cx: &mut Context, node: &Contact) {
         self.asked += 1;
         self.waiting.insert(*node);
-        let to = (node.address, Some(node.id));
-        dht.call(now, to, &self.ask(), dht.config.timeouts, Purpose::Search(request));
+        cx.ask(node, &self.ask(), self.purpose);
     }
 
-    /// A node answered. What it has to be asked once more, if it told of values instead of nodes and
-    /// the values do not do.
+    /// Takes in a response, or its absence. Call [`step`](Self::step) afterwards.
+    pub(crate) fn on_response(&mut self, cx: &mut Context, node: &Contact, response: Response<'_>) {
+        match response {
+            Response::Answer(answer) => self.on_answer(cx, node, answer, false),
+            Response::Delayed => self.lookup.delayed(&node.id),
+            Response::Overdue => self.on_overdue(*node),
+            Response::Silent => self.on_silence(node),
+        }
+    }
+
+    /// A node answered. If it listed values instead of nodes, it is asked for nodes as well, unless
+    /// the values do.
     pub(crate) fn on_answer(
         &mut self,
+        cx: &mut Context,
         node: &Contact,
         answer: &Answer,
         values_do: bool,
-    ) -> Option<Ask> {
+    ) {
         self.waiting.remove(node);
         let entries = answer.entries.as_deref().unwrap_or_default();
         let of_key = entries.iter().filter(|entry| entry.id.key == self.key());
@@ -187,33 +205,24 @@ impl Search {
         }
         if self.waiting.iter().any(|asked| asked.id == node.id) {
             // The lookup asks it at another address by now.
-            return None;
+            return;
         }
         match &answer.nodes {
             Some(nodes) => {
                 self.on_success();
                 let reported = |told| address::reported(told, &node.address, self.ip_versions);
                 self.lookup.answered(&node.id, nodes.iter().filter_map(reported));
-                None
             }
             None if answer.entries.is_some() && values_do => {
                 self.on_success();
                 self.lookup.answered(&node.id, []);
-                None
             }
             None if answer.entries.is_some() => {
                 self.waiting.insert(*node);
-                Some(Ask::FindNode { key: self.key() })
+                cx.ask(node, &Ask::FindNode { key: self.key() }, self.purpose);
             }
-            None => {
-                self.lookup.failed(&node.id);
-                None
-            }
+            None => self.lookup.failed(&node.id),
         }
-    }
-
-    pub(crate) fn on_delay(&mut self, node: &Key) {
-        self.lookup.delayed(node);
     }
 
     fn on_success(&mut self) {
@@ -224,7 +233,7 @@ impl Search {
     }
 
     /// The answer of a node is late: the lookup goes on without it if others answer.
-    pub(crate) fn on_overdue(&mut self, node: Contact) {
+    fn on_overdue(&mut self, node: Contact) {
         if self.answers > 0 {
             self.on_silence(&node);
         } else {
@@ -233,7 +242,7 @@ impl Search {
     }
 
     /// A node does not answer. Nothing happens if it is not waited for any more.
-    pub(crate) fn on_silence(&mut self, node: &Contact) {
+    fn on_silence(&mut self, node: &Contact) {
         if self.waiting.remove(node) {
             self.lookup.failed(&node.id);
         }
@@ -262,8 +271,13 @@ impl Search {
         told.max_by_key(rank).map(|(entry, _)| entry.id)
     }
 
+    /// The nodes that have answered, nearest first: see [`Lookup::spread`].
+    pub(crate) fn nearest(&self) -> impl Iterator<Item = &Contact> {
+        self.lookup.spread()
+    }
+
     pub(crate) fn found(&self, k: usize) -> Found {
-        let mut nodes: Vec<_> = self.lookup.spread().take(k).copied().collect();
+        let mut nodes: Vec<_> = self.nearest().take(k).copied().collect();
         nodes.sort_by_key(|node| self.key().distance(&node.id));
         Found { nodes, values: self.entries.clone(), hops: self.lookup.hops(), asked: self.asked }
     }

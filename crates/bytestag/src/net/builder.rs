@@ -279,7 +279,7 @@ impl Saved {
             let stored = contents.records()?.into_iter().map(|(_, record)| record);
             let stored = stored.filter(|record| !record.original).map(|record| record.size);
             if let Some(room) = contents.room(stored.sum()).filter(|_| !has_capacity) {
-                dht.config.capacity = room;
+                dht.set_capacity(room);
             }
             // A node without a clock yet has published nothing: whatever is due is due at once.
             dht.with_contents(Time::default(), Box::new(contents))

@@ -8,8 +8,7 @@ use rs2p_kad::Key;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
 
 use crate::codec::value::ValueId;
-use crate::contents::Contents;
-use crate::dht::values::Record;
+use crate::contents::{Contents, Record};
 use crate::error::ContentsError;
 
 /// A backend that stores values in a file.

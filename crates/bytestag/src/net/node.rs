@@ -24,7 +24,6 @@ use tokio::time::timeout;
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
-use crate::dht::status::DhtStatus;
 use crate::error::{GetError, PutError, ReachError};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::files::fetch::Sources;
@@ -33,6 +32,7 @@ use crate::net::background;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
 use crate::net::builder::DhtNodeBuilder;
+use crate::status::DhtStatus;
 
 /// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last
 /// one is dropped.

@@ -14,7 +14,8 @@ use crate::codec::packet::{self, TransferId};
 use crate::codec::tokens::Token;
 use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
-use crate::dht::values::Record;
+use crate::contents::Record;
+use crate::recent::Recent;
 use crate::transfer::places::Places;
 use crate::transfer::receiver::Receiver;
 
@@ -71,9 +72,8 @@ pub(crate) struct Downloads {
     incoming: Places,
     /// Such values of which nothing has arrived.
     granted: BTreeSet<u64>,
-    /// Whether the value was right.
-    finished: BTreeMap<Name, bool>,
-    finished_at: VecDeque<(Time, Name)>,
+    /// When each transfer ended, and whether its value was right.
+    finished: Recent<Name, (Time, bool), REMEMBERED>,
     datagrams: VecDeque<(SocketAddr, Bytes)>,
     ended: VecDeque<Ended>,
     /// When the speed of requested values is checked.
@@ -166,8 +166,7 @@ impl Downloads {
             deadlines: Deadlines::new(),
             incoming: Places::new(incoming),
             granted: BTreeSet::new(),
-            finished: BTreeMap::new(),
-            finished_at: VecDeque::new(),
+            finished: Recent::default(),
             datagrams: VecDeque::new(),
             ended: VecDeque::new(),
             checks: Deadlines::new(),
@@ -255,7 +254,7 @@ impl Downloads {
     ) {
         let Some(id) = self.by_name.get(name).copied() else {
             if let (true, Some(_), Some(request_id)) =
-                (self.finished.contains_key(name), &chunk, request_id)
+                (self.finished.contains(name), &chunk, request_id)
             {
                 self.confirm(name, request_id);
             }
@@ -297,7 +296,7 @@ impl Downloads {
     pub(crate) fn on_piece(&mut self, now: Time, from: SocketAddr, piece: &Piece) -> bool {
         let open = self.by_transfer.get(&(piece.transfer, from)).copied();
         let name = || (piece.transfer.to_base64(), from);
-        let ended = if open.is_none() { self.finished.get(&name()).copied() } else { None };
+        let ended = if open.is_none() { self.finished.get(&name()).map(|it| it.1) } else { None };
         if open.is_none() && ended.is_none() {
             return false;
         }
@@ -375,7 +374,7 @@ impl Downloads {
         let Ok(transfer) = ended.transfer.parse() else { return };
         self.tell_end(ended.from, transfer, is_right);
         let name = (ended.transfer.clone(), ended.from);
-        if let Some(remembered) = self.finished.get_mut(&name) {
+        if let Some((_, remembered)) = self.finished.get_mut(&name) {
             *remembered = is_right;
         }
     }
@@ -483,14 +482,8 @@ impl Downloads {
         {
             self.incoming.give_back(download.name.1);
         }
-        while let Some((at, name)) = self.finished_at.front()
-            && (self.finished_at.len() >= REMEMBERED || now.since(*at) >= MEMORY)
-        {
-            self.finished.remove(name);
-            self.finished_at.pop_front();
-        }
-        self.finished.insert(download.name.clone(), false);
-        self.finished_at.push_back((now, download.name.clone()));
+        self.finished.expire(|(at, _)| now.since(*at) >= MEMORY);
+        self.finished.insert(download.name.clone(), (now, false));
         Some(download)
     }
 

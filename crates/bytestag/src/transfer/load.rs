@@ -1,7 +1,9 @@
 //! Limits the concurrent transfers to and from each peer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+
+use rs2p_base::RequestId;
 
 /// Concurrent transfers to or from one legacy peer. More would block all its other work (rules 7
 /// and 8 in `docs/protocol/bytestag.md`).
@@ -26,6 +28,8 @@ pub(crate) enum Way {
 pub(crate) struct Load {
     in_flight: BTreeMap<(SocketAddr, Way), usize>,
     has_freed: bool,
+    /// Operations that wait until some peer has room.
+    waiting: BTreeSet<RequestId>,
 }
 
 impl Load {
@@ -52,8 +56,14 @@ impl Load {
         }
     }
 
-    /// Whether any address has room again since this was last asked.
-    pub(crate) fn take_freed(&mut self) -> bool {
-        std::mem::take(&mut self.has_freed)
+    /// An operation can continue only when some peer has room again.
+    pub(crate) fn wait(&mut self, request: RequestId) {
+        self.waiting.insert(request);
+    }
+
+    /// Returns the waiting operations, if any address has got room since the last call.
+    pub(crate) fn take_waiting(&mut self) -> Option<BTreeSet<RequestId>> {
+        let has_freed = std::mem::take(&mut self.has_freed);
+        (has_freed && !self.waiting.is_empty()).then(|| std::mem::take(&mut self.waiting))
     }
 }

@@ -12,6 +12,7 @@ use rs2p_kad::Key;
 use crate::codec::packet::{self, TransferId};
 use crate::codec::value::ValueId;
 use crate::config::DhtConfig;
+use crate::recent::Recent;
 use crate::transfer::places::Places;
 
 /// Bytes of a piece between nodes that send one at a time.
@@ -36,8 +37,7 @@ pub(crate) struct Uploads {
     datagrams: VecDeque<(SocketAddr, Bytes)>,
     ended: VecDeque<(Job, Outcome)>,
     /// Transfers that have ended: nothing more is to be sent in their name.
-    finished: BTreeSet<Name>,
-    finished_at: VecDeque<(Time, Name)>,
+    finished: Recent<Name, Time, REMEMBERED>,
 }
 
 /// To whom a value is sent, and under which name.
@@ -111,8 +111,7 @@ impl Uploads {
             unread: VecDeque::new(),
             datagrams: VecDeque::new(),
             ended: VecDeque::new(),
-            finished: BTreeSet::new(),
-            finished_at: VecDeque::new(),
+            finished: Recent::default(),
         }
     }
 
@@ -320,14 +319,9 @@ impl Uploads {
 
     /// Nothing more is to be sent in the name of this transfer.
     pub(crate) fn remember(&mut self, now: Time, name: Name) {
-        while let Some((at, oldest)) = self.finished_at.front()
-            && (self.finished_at.len() >= REMEMBERED || now.since(*at) >= MEMORY)
-        {
-            self.finished.remove(oldest);
-            self.finished_at.pop_front();
-        }
-        if self.finished.insert(name.clone()) {
-            self.finished_at.push_back((now, name));
+        self.finished.expire(|at| now.since(*at) >= MEMORY);
+        if !self.finished.contains(&name) {
+            self.finished.insert(name, now);
         }
     }
 

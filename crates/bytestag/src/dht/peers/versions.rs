@@ -1,25 +1,12 @@
-//! Versions of the extension, and which one a peer uses.
-//!
-//! Two nodes use the extension only if they have the same version. With any other version they use
-//! the plain protocol of Bytestag, which all versions support.
-//!
-//! | version | announced as | differences |
-//! | --- | --- | --- |
-//! | 1 | 1 | no tokens, and other datagrams in the windowed transfer |
-//! | 2 | 2; by its first release as 1 | |
+//! Tracks the peers that use another version of the extension.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serde_json::Value;
 use tracing::debug;
 
-use crate::codec::datagram::Object;
-use crate::codec::packet::{Ask, Contact, EXTENDED, PADDED, Request, SEEN_FROM};
-use crate::dht::machine::Dht;
-
-/// The version of the rs2p extension to Bytestag's protocol that this crate uses and announces.
-pub const PROTOCOL_VERSION: u64 = 2;
+use crate::codec::packet::{Ask, PADDED, Request};
+use crate::codec::version::PROTOCOL_VERSION;
 
 /// Peers whose version is not [`PROTOCOL_VERSION`].
 #[derive(Debug, Default)]
@@ -46,9 +33,9 @@ impl OtherVersions {
         Some(version)
     }
 
-    /// Whether a peer is known to have another version.
-    pub(crate) fn contains(&self, peer: &SocketAddr) -> bool {
-        self.0.contains_key(peer)
+    /// The version of a peer, if it is known to be another one.
+    pub(crate) fn get(&self, peer: &SocketAddr) -> Option<u64> {
+        self.0.get(peer).copied()
     }
 
     /// Records the version of a peer.
@@ -65,26 +52,6 @@ impl OtherVersions {
             debug!(%peer, version, own, "a peer has another version: using the plain protocol");
         }
     }
-}
-
-impl Dht {
-    /// Returns the rs2p contacts whose version differs from [`PROTOCOL_VERSION`], with that
-    /// version. All operations work with them, but transfers are as slow as with legacy peers.
-    #[must_use]
-    pub fn other_versions(&self) -> Vec<(Contact, u64)> {
-        let with_version = |node: &Contact| Some((*node, *self.versions.0.get(&node.address)?));
-        self.contacts().filter_map(with_version).collect()
-    }
-}
-
-/// The version that a packet announces.
-pub(crate) fn announced(packet: &Object) -> Option<u64> {
-    packet.get(EXTENDED).and_then(Value::as_u64).filter(|version| *version >= 1)
-}
-
-/// The version of the sender of an answer. Each answer of version 2 names the address of its receiver.
-pub(crate) fn of_answer(body: &Object) -> Option<u64> {
-    announced(body).map(|it| if it == 1 && body.contains_key(SEEN_FROM) { 2 } else { it })
 }
 
 /// Addresses whose versions are kept, at most.

@@ -1,7 +1,7 @@
 //! Fetches a value: finds its holders and requests it from one at a time, or from several at once
 //! if they are slow.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use rs2p_base::{RequestId, Time};
@@ -11,8 +11,10 @@ use crate::codec::frame::Refusal;
 use crate::codec::packet::{self, Answer, Ask, Contact, TransferId};
 use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
-use crate::dht::machine::{Dht, Operation};
-use crate::dht::search::{Holder, Search, Wants};
+use crate::dht::calls::Searcher;
+use crate::dht::context::Context;
+use crate::dht::puts::Puts;
+use crate::dht::search::{Response, Search, Wants};
 use crate::error::GetError;
 use crate::event::{DhtEvent, Got};
 use crate::transfer::downloads::{Ended, Purpose};
@@ -33,16 +35,23 @@ const TRIES: u32 = 3;
 /// The same if it sends wrong data.
 const MAX_TRIES: u32 = 6;
 
+/// The values being fetched. A fetched value is cached on another node through [`Puts`].
+#[derive(Debug, Default)]
+pub(crate) struct Gets {
+    running: BTreeMap<RequestId, Box<Get>>,
+}
+
 /// A value being fetched.
 #[derive(Debug)]
-pub(crate) struct Get {
+struct Get {
+    request: RequestId,
     /// Which value is fetched, once that is known.
     wanted: Option<ValueId>,
     /// Any value of the key would do.
     is_any: bool,
     /// Values of the key that could not be had.
     given_up: BTreeSet<ValueId>,
-    pub(crate) search: Search,
+    search: Search,
     /// Who says it has the wanted value and is still to be tried.
     holders: VecDeque<Holder>,
     /// All who ever said so.
@@ -64,6 +73,14 @@ pub(crate) struct Get {
     changed: usize,
 }
 
+/// A node that says it has a value.
+#[derive(Debug)]
+struct Holder {
+    node: Contact,
+    /// It knows the extensions.
+    extended: bool,
+}
+
 #[derive(Debug)]
 struct Fetching {
     holder: Holder,
@@ -76,46 +93,39 @@ struct Fetching {
     was_wrong: bool,
 }
 
-impl Dht {
-    /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
-    ///
-    /// `from` lists nodes to try first, such as those that had another part of the same file. The
-    /// result is a [`DhtEvent::Got`].
-    pub fn get(
+impl Gets {
+    /// Begins to fetch a value, first from the nodes in `from`.
+    pub(crate) fn start(
         &mut self,
-        now: Time,
+        cx: &mut Context,
+        request: RequestId,
         key: Key,
         index: Option<Key>,
         from: impl IntoIterator<Item = Contact>,
-    ) -> RequestId {
-        let request = self.next_request();
-        if let Some(limit) = self.is_busy() {
-            self.tell(DhtEvent::Got { request, result: Err(GetError::Busy(limit)) });
-            return request;
-        }
+    ) {
         let wanted = index.map(|index| ValueId { key, index });
         let here = match wanted {
-            Some(id) => Some(id).filter(|id| self.values.get(id).is_some()),
-            None => self.values.ids_of(&key).next(),
+            Some(id) => Some(id).filter(|id| cx.store.values().get(id).is_some()),
+            None => cx.store.values().ids_of(&key).next(),
         };
         if let Some(id) = here
-            && let Some(value) = self.read_value(&id)
+            && let Ok(value) = cx.store.read(&id, &mut cx.out)
         {
             let result = Ok(Got { id, value, from: None });
-            self.tell(DhtEvent::Got { request, result });
-            return request;
+            return cx.out.emit(DhtEvent::Got { request, result });
         }
-        let mut search = Search::new(self, key, Wants::Values(index));
-        let (own, mut holders) = (self.id, VecDeque::new());
+        let mut search = Search::new(cx, (Searcher::Get, request), key, Wants::Values(index));
+        let (own, mut holders) = (cx.id, VecDeque::new());
         for node in from.into_iter().filter(|node| node.id != own).take(MAX_HINTS) {
             // An rs2p node says so if it lacks the value. Others are asked first whether they have it.
-            if wanted.is_some() && self.extended.contains(&node.address) {
+            if wanted.is_some() && cx.peers.is_extended(&node.address) {
                 holders.push_back(Holder { node, extended: true });
             } else {
-                search.ask_also(self, now, request, &node);
+                search.ask_also(cx, &node);
             }
         }
         let get = Get {
+            request,
             wanted,
             is_any: index.is_none(),
             given_up: BTreeSet::new(),
@@ -131,140 +141,67 @@ impl Dht {
             wrong: 0,
             changed: 0,
         };
-        self.advance_get(now, request, Box::new(get));
-        request
+        self.running.insert(request, Box::new(get));
+        self.advance(cx, request);
     }
 
-    /// Does what can be done now, and ends the operation if nothing is left.
-    pub(crate) fn advance_get(&mut self, now: Time, request: RequestId, mut get: Box<Get>) {
-        while get.fetching.len() < get.parallel {
-            if let Some(holder) = self.next_holder(&mut get) {
-                self.fetch(now, request, &mut get, holder);
-                continue;
-            }
-            if get.holders.is_empty() {
-                get.search.step(self, now, request);
-                if get.search.is_done() && get.fetching.is_empty() {
-                    return self.end_get(request, &get);
-                }
-            } else {
-                self.wait_for_room(request);
-            }
-            break;
+    /// Does what can be done now for the get with this id, if there is one, and ends it if nothing
+    /// is left to try.
+    pub(crate) fn advance(&mut self, cx: &mut Context, request: RequestId) {
+        let Some(get) = self.running.get_mut(&request) else { return };
+        if let Err(error) = get.advance(cx) {
+            self.running.remove(&request);
+            cx.out.emit(DhtEvent::Got { request, result: Err(error) });
         }
-        self.keep(request, Operation::Get(get));
+    }
+
+    /// A node has answered whether it has the value, or has not answered.
+    pub(crate) fn on_response(
+        &mut self,
+        cx: &mut Context,
+        puts: &mut Puts,
+        request: RequestId,
+        node: &Contact,
+        response: Response<'_>,
+    ) {
+        let Some(get) = self.running.get_mut(&request) else { return };
+        match get.on_response(cx, node, response) {
+            Some(found) => self.succeed(cx, puts, request, found, *node),
+            None => self.advance(cx, request),
+        }
     }
 
     /// A node sends little. Another one is asked as well, or instead if there are many already.
-    pub(crate) fn on_slow_transfer(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        transfer: &TransferId,
-    ) {
-        let Some(mut get) = self.take_get(request) else { return };
+    pub(crate) fn on_slow(&mut self, cx: &mut Context, request: RequestId, transfer: &TransferId) {
+        let Some(get) = self.running.get_mut(&request) else { return };
         let slow = get.fetching.iter().position(|fetching| fetching.transfer == *transfer);
         if let Some(slow) = slow {
             if get.parallel < MAX_PARALLEL {
                 get.parallel += 1;
             } else if get.holders.is_empty() {
-                get.search.step(self, now, request);
+                get.search.step(cx);
             } else {
-                let fetching = get.fetching.remove(slow);
-                self.stop_fetching(now, &fetching);
+                get.fetching.remove(slow).stop(cx);
             }
         }
-        self.advance_get(now, request, get);
-    }
-
-    fn stop_fetching(&mut self, now: Time, fetching: &Fetching) {
-        let address = fetching.holder.node.address;
-        self.downloads.cancel(now, &(fetching.transfer.clone(), address));
-        self.load.give_back(address, Way::Fetched);
-    }
-
-    /// The next node to fetch from that is not busy with us.
-    fn next_holder(&self, get: &mut Get) -> Option<Holder> {
-        let free = |holder: &Holder| {
-            self.load.has_room(holder.node.address, Way::Fetched, holder.extended)
-        };
-        let at = get.holders.iter().position(free)?;
-        get.holders.remove(at)
-    }
-
-    fn fetch(&mut self, now: Time, request: RequestId, get: &mut Get, holder: Holder) {
-        self.load.take(holder.node.address, Way::Fetched);
-        let (transfer, offset) = (String::new(), 0);
-        let fetching = Fetching { holder, transfer, offset, tries: 0, was_wrong: false };
-        self.ask_for_bytes(now, request, get, fetching);
-    }
-
-    fn ask_for_bytes(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        get: &mut Get,
-        mut fetching: Fetching,
-    ) {
-        let Some(id) = get.wanted else { return };
-        let transfer = Key::<20>::random(&mut self.rng).to_base64();
-        let node = fetching.holder.node;
-        let offset = get.data.len() as u64;
-        let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
-        let (config, extended) = (&self.config, fetching.holder.extended);
-        // A peer of version 1 would answer any announced version with its own windowed transfer.
-        let is_plain = self.versions.contains(&node.address) && !extended;
-        let extensions = self.extensions(now, &node.address).filter(|_| !is_plain);
-        let datagram = packet::request(&self.id, &ask, None, extensions);
-        let first = if extended { config.timeouts } else { config.chunk_timeouts };
-        let waits = [first[0], config.idle];
-        let name = (transfer.clone(), node.address);
-        let repeated = extended.then(|| datagram.clone());
-        self.downloads.expect(now, name, Purpose::Get(request), waits, repeated);
-        self.rates.expect(now, node.address);
-        self.send(node.address, datagram);
-        fetching.transfer = transfer;
-        fetching.offset = get.data.len();
-        fetching.tries += 1;
-        get.fetching.push(fetching);
-    }
-
-    /// A node answered the question who has the value.
-    pub(crate) fn on_get_answer(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        mut get: Box<Get>,
-        node: Contact,
-        answer: &Answer,
-    ) {
-        let entries = answer.entries.as_deref().unwrap_or_default();
-        let has_it = match get.wanted {
-            Some(wanted) => entries.iter().any(|entry| entry.id == wanted),
-            None => !entries.is_empty(),
-        };
-        if let Some(again) = get.search.on_answer(&node, answer, has_it) {
-            self.ask_again(now, request, &node, &again);
-        }
-        get.learn(node, answer);
-        let sent = answer.value.as_ref().zip(get.wanted).filter(|(value, id)| id.fits(value));
-        match sent {
-            Some((value, id)) => {
-                self.succeed(now, request, get, (id, value.clone()), node);
-            }
-            None => self.advance_get(now, request, get),
-        }
+        self.advance(cx, request);
     }
 
     /// A transfer that a fetch waited for has ended.
-    pub(crate) fn on_get_ended(&mut self, now: Time, request: RequestId, mut ended: Ended) {
+    pub(crate) fn on_received(
+        &mut self,
+        cx: &mut Context,
+        puts: &mut Puts,
+        request: RequestId,
+        mut ended: Ended,
+    ) {
         if ended.is_stream && ended.is_whole {
-            self.downloads.close(&ended, true);
+            cx.transfers.downloads.close(&ended, true);
         }
-        let Some(mut get) = self.take_get(request) else { return };
+        let Some(get) = self.running.get_mut(&request) else { return };
         let current = get.fetching.iter().position(|it| it.transfer == ended.transfer);
         let (Some(current), Some(id)) = (current, get.wanted) else {
-            return self.keep(request, Operation::Get(get));
+            return;
         };
         let mut fetching = get.fetching.remove(current);
         let node = fetching.holder.node;
@@ -272,56 +209,54 @@ impl Dht {
         // What others send has no beginning any more if that was wrong.
         let length = get.data.len();
         for orphan in get.fetching.extract_if(.., |fetching| fetching.offset > length) {
-            self.stop_fetching(now, &orphan);
+            orphan.stop(cx);
             get.holders.push_front(orphan.holder);
         }
         match settled {
             Settled::Right => {
-                self.load.give_back(node.address, Way::Fetched);
+                cx.load.give_back(node.address, Way::Fetched);
                 let value = Bytes::from(std::mem::take(&mut get.data));
-                self.succeed(now, request, get, (id, value), node);
+                self.succeed(cx, puts, request, (id, value), node);
             }
-            Settled::Again => {
-                self.ask_for_bytes(now, request, &mut get, fetching);
-                self.keep(request, Operation::Get(get));
-            }
+            Settled::Again => get.ask_for_bytes(cx, fetching),
             Settled::Leave => {
-                self.load.give_back(node.address, Way::Fetched);
-                self.advance_get(now, request, get);
+                cx.load.give_back(node.address, Way::Fetched);
+                self.advance(cx, request);
             }
         }
     }
 
     fn succeed(
         &mut self,
-        now: Time,
+        cx: &mut Context,
+        puts: &mut Puts,
         request: RequestId,
-        mut get: Box<Get>,
         (id, value): (ValueId, Bytes),
         from: Contact,
     ) {
-        for fetching in std::mem::take(&mut get.fetching) {
-            self.stop_fetching(now, &fetching);
+        let Some(get) = self.running.remove(&request) else { return };
+        for fetching in &get.fetching {
+            fetching.stop(cx);
         }
-        let lacks = get.lacks.filter(|node| self.config.caches && node.id != from.id);
+        let lacks = get.lacks.filter(|node| cx.config.caches && node.id != from.id);
         // Without a time stamp it was only at its owner, who publishes it.
         if let (Some(node), Some(stamp)) = (lacks, get.stamp) {
-            self.store_copy(now, (id, stamp), value.clone(), node);
+            puts.cache(cx, (id, stamp), value.clone(), node);
         }
         let result = Ok(Got { id, value, from: Some(from) });
-        self.tell(DhtEvent::Got { request, result });
+        cx.out.emit(DhtEvent::Got { request, result });
     }
 
-    fn end_get(&mut self, request: RequestId, get: &Get) {
-        let error = match get.wanted.or_else(|| get.given_up.first().copied()) {
-            Some(id) if get.changed > 0 => GetError::Changed { id },
-            Some(id) if !get.known.is_empty() => {
-                GetError::Unavailable { id, sources: get.known.len(), wrong: get.wrong }
-            }
-            _ if get.search.answers() == 0 => GetError::Alone,
-            _ => GetError::Absent { key: get.search.key(), asked: get.search.answers() },
-        };
-        self.tell(DhtEvent::Got { request, result: Err(error) });
+    pub(crate) fn len(&self) -> usize {
+        self.running.len()
+    }
+}
+
+impl Fetching {
+    fn stop(&self, cx: &mut Context) {
+        let address = self.holder.node.address;
+        cx.transfers.downloads.cancel(cx.now, &(self.transfer.clone(), address));
+        cx.load.give_back(address, Way::Fetched);
     }
 }
 
@@ -332,6 +267,96 @@ enum Settled {
 }
 
 impl Get {
+    /// Fetches from further holders, or looks for some. Fails if nothing is left to try.
+    fn advance(&mut self, cx: &mut Context) -> Result<(), GetError> {
+        while self.fetching.len() < self.parallel {
+            if let Some(holder) = self.next_holder(cx) {
+                self.fetch(cx, holder);
+                continue;
+            }
+            if self.holders.is_empty() {
+                self.search.step(cx);
+                if self.search.is_done() && self.fetching.is_empty() {
+                    return Err(self.error());
+                }
+            } else {
+                cx.load.wait(self.request);
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// The next node to fetch from that is not busy with us.
+    fn next_holder(&mut self, cx: &Context) -> Option<Holder> {
+        let free =
+            |holder: &Holder| cx.load.has_room(holder.node.address, Way::Fetched, holder.extended);
+        let at = self.holders.iter().position(free)?;
+        self.holders.remove(at)
+    }
+
+    fn fetch(&mut self, cx: &mut Context, holder: Holder) {
+        cx.load.take(holder.node.address, Way::Fetched);
+        let (transfer, offset) = (String::new(), 0);
+        let fetching = Fetching { holder, transfer, offset, tries: 0, was_wrong: false };
+        self.ask_for_bytes(cx, fetching);
+    }
+
+    fn ask_for_bytes(&mut self, cx: &mut Context, mut fetching: Fetching) {
+        let Some(id) = self.wanted else { return };
+        let transfer = Key::<20>::random(&mut cx.rng).to_base64();
+        let node = fetching.holder.node;
+        let offset = self.data.len() as u64;
+        let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
+        let (config, extended) = (&cx.config, fetching.holder.extended);
+        // A peer of version 1 would answer any announced version with its own windowed transfer.
+        let is_plain = cx.peers.other_version(&node.address).is_some() && !extended;
+        let extensions = cx.extensions(&node.address).filter(|_| !is_plain);
+        let datagram = packet::request(&cx.id, &ask, None, extensions);
+        let first = if extended { config.timeouts } else { config.chunk_timeouts };
+        let waits = [first[0], config.idle];
+        let name = (transfer.clone(), node.address);
+        let repeated = extended.then(|| datagram.clone());
+        cx.transfers.downloads.expect(cx.now, name, Purpose::Get(self.request), waits, repeated);
+        cx.send_request(node.address, datagram);
+        fetching.transfer = transfer;
+        fetching.offset = self.data.len();
+        fetching.tries += 1;
+        self.fetching.push(fetching);
+    }
+
+    /// Returns the value if it came with the response.
+    fn on_response(
+        &mut self,
+        cx: &mut Context,
+        node: &Contact,
+        response: Response<'_>,
+    ) -> Option<(ValueId, Bytes)> {
+        let Response::Answer(answer) = response else {
+            self.search.on_response(cx, node, response);
+            return None;
+        };
+        let entries = answer.entries.as_deref().unwrap_or_default();
+        let has_it = match self.wanted {
+            Some(wanted) => entries.iter().any(|entry| entry.id == wanted),
+            None => !entries.is_empty(),
+        };
+        self.search.on_answer(cx, node, answer, has_it);
+        self.learn(*node, answer);
+        self.wanted.zip(answer.value.clone()).filter(|(id, value)| id.fits(value))
+    }
+
+    fn error(&self) -> GetError {
+        match self.wanted.or_else(|| self.given_up.first().copied()) {
+            Some(id) if self.changed > 0 => GetError::Changed { id },
+            Some(id) if !self.known.is_empty() => {
+                GetError::Unavailable { id, sources: self.known.len(), wrong: self.wrong }
+            }
+            _ if self.search.answers() == 0 => GetError::Alone,
+            _ => GetError::Absent { key: self.search.key(), asked: self.search.answers() },
+        }
+    }
+
     /// Takes in what a node's answer says of who has the value.
     fn learn(&mut self, node: Contact, answer: &Answer) {
         if self.wanted.is_none() {

@@ -1,10 +1,11 @@
 //! Tracks which peers sent a datagram recently, and so are alive even if a request was lost.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use rs2p_base::Time;
+
+use crate::recent::Recent;
 
 /// Addresses that are remembered; the one longest unheard of makes room.
 const MAX_ADDRESSES: usize = 4_096;
@@ -18,23 +19,13 @@ const PRECISION: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(crate) struct Heard {
-    addresses: BTreeMap<SocketAddr, Time>,
-    by_time: BTreeSet<(Time, SocketAddr)>,
+    addresses: Recent<SocketAddr, Time, MAX_ADDRESSES>,
 }
 
 impl Heard {
     pub(crate) fn note(&mut self, now: Time, from: SocketAddr) {
-        let noted = self.addresses.entry(from).or_default();
-        if now.since(*noted) < PRECISION {
-            return;
-        }
-        self.by_time.remove(&(*noted, from));
-        *noted = now;
-        self.by_time.insert((now, from));
-        if self.addresses.len() > MAX_ADDRESSES
-            && let Some((_, oldest)) = self.by_time.pop_first()
-        {
-            self.addresses.remove(&oldest);
+        if self.addresses.get(&from).is_none_or(|noted| now.since(*noted) >= PRECISION) {
+            self.addresses.insert(from, now);
         }
     }
 
@@ -61,8 +52,7 @@ mod tests {
         for host in 1..=MAX_ADDRESSES as u32 {
             heard.note(start + Duration::from_secs(3), at(host));
         }
-        assert_eq!(heard.addresses.len(), MAX_ADDRESSES);
-        assert_eq!(heard.by_time.len(), MAX_ADDRESSES);
+        assert_eq!(heard.addresses.keys().count(), MAX_ADDRESSES);
         assert!(!heard.is_alive(start + Duration::from_secs(3), at(0)));
     }
 }

@@ -4,8 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 
 use rs2p_base::Time;
 
-use crate::dht::machine::Dht;
-
 /// A snapshot of a node's state and counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -59,29 +57,4 @@ pub struct Counts {
     pub unexpected: u64,
     /// Requests that timed out.
     pub silent: u64,
-}
-
-impl Dht {
-    /// Returns a snapshot of the node's state and counters.
-    #[must_use]
-    pub fn status(&self) -> DhtStatus {
-        let (foreign, foreign_bytes) = self.values.foreign_count();
-        DhtStatus {
-            contacts: self.table.len(),
-            isolated_since: self.joiner.isolated_since(),
-            seen_from: self.own_address.widest(),
-            same_id: self.same_id.other(),
-            own_values: self.values.own_count(),
-            foreign_values: foreign,
-            foreign_bytes,
-            capacity: self.config.capacity,
-            uploads: self.uploads.len() + self.streams.len(),
-            downloads: self.downloads.len(),
-            questions: self.calls.len(),
-            operations: self.operation_count(),
-            to_publish: self.publisher.len(),
-            unpublished: self.publisher.fresh(),
-            counts: self.counts,
-        }
-    }
 }

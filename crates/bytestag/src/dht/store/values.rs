@@ -11,55 +11,9 @@ use rs2p_kad::Key;
 use crate::codec::packet::Entry;
 use crate::codec::value::ValueId;
 use crate::config::{DhtConfig, MAX_VALUE};
-use crate::contents::{Contents, EmptyLibrary, Library};
-use crate::dht::publishers::{Place, Publisher, Publishers};
+use crate::contents::{Contents, EmptyLibrary, Library, Record};
+use crate::dht::store::publishers::{Place, Publisher, Publishers};
 use crate::error::ContentsError;
-
-/// The metadata of a stored value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// The size of the value in bytes.
-    pub size: u64,
-    /// The time of the last publication, by the publisher's clock.
-    pub stamp: Time,
-    /// The lifetime, counted from `stamp`.
-    pub lives: Duration,
-    /// Whether this node published the value. Such a value does not expire.
-    pub original: bool,
-}
-
-impl Record {
-    /// Returns the expiry time, or `None` for a value that this node published.
-    #[must_use]
-    pub fn expires(&self) -> Option<Time> {
-        (!self.original).then(|| self.stamp + self.lives)
-    }
-
-    /// Encodes the record for storage: the size, the timestamp in milliseconds and the lifetime in
-    /// milliseconds, each as a big-endian `u64`, then one byte that is 1 if `original` is set.
-    #[must_use]
-    pub fn encode(&self) -> [u8; 25] {
-        let lives = u64::try_from(self.lives.as_millis()).unwrap_or(u64::MAX);
-        let numbers = [self.size, self.stamp.as_millis(), lives].map(u64::to_be_bytes);
-        let mut bytes = [0; 25];
-        bytes[..24].copy_from_slice(numbers.as_flattened());
-        bytes[24] = u8::from(self.original);
-        bytes
-    }
-
-    /// Decodes a record, or returns `None` if `bytes` has the wrong length.
-    #[must_use]
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (numbers, [original]) = bytes.as_chunks::<8>() else { return None };
-        let [size, stamp, lives] = numbers else { return None };
-        Some(Self {
-            size: u64::from_be_bytes(*size),
-            stamp: Time::from_millis(u64::from_be_bytes(*stamp)),
-            lives: Duration::from_millis(u64::from_be_bytes(*lives)),
-            original: *original == 1,
-        })
-    }
-}
 
 /// What is to become of a value that is offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

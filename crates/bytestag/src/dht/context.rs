@@ -1,0 +1,147 @@
+//! What all parts of a node share.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rs2p_base::{RequestId, Time};
+use rs2p_kad::{Key, RoutingTable};
+
+use crate::codec::frame::Frame;
+use crate::codec::packet::{self, Ask, Contact, Extensions};
+use crate::config::DhtConfig;
+use crate::dht::calls::{Call, Calls, Purpose};
+use crate::dht::outbox::Outbox;
+use crate::dht::peers::Peers;
+use crate::dht::rates::Rates;
+use crate::dht::store::Store;
+use crate::transfer::Transfers;
+use crate::transfer::load::Load;
+
+/// The time, the options and the outputs of a node, and the services on which its parts build. It
+/// contains the state of no operation, and never calls a part.
+pub(crate) struct Context {
+    /// The time of the current call: see [`at`](Self::at).
+    pub(crate) now: Time,
+    pub(crate) id: Key,
+    pub(crate) config: DhtConfig,
+    /// Cryptographic: peers see request ids, and must not be able to predict others from them.
+    pub(crate) rng: StdRng,
+    pub(crate) out: Outbox,
+    pub(crate) table: RoutingTable<SocketAddr>,
+    pub(crate) calls: Calls,
+    pub(crate) peers: Peers,
+    pub(crate) rates: Rates,
+    pub(crate) store: Store,
+    pub(crate) transfers: Transfers,
+    pub(crate) load: Load,
+    last_request: u64,
+}
+
+impl Context {
+    pub(crate) fn new(id: Key, config: DhtConfig, seed: u64) -> Self {
+        Self {
+            now: Time::default(),
+            id,
+            rng: StdRng::seed_from_u64(seed),
+            out: Outbox::default(),
+            table: RoutingTable::new(id, config.table),
+            calls: Calls::default(),
+            peers: Peers::default(),
+            rates: Rates::new(config.rate),
+            store: Store::new(&config),
+            transfers: Transfers::new(&config),
+            load: Load::default(),
+            last_request: 0,
+            config,
+        }
+    }
+
+    /// Sets the time. Each call from the driver or the user begins with this.
+    pub(crate) const fn at(&mut self, now: Time) -> &mut Self {
+        self.now = now;
+        self
+    }
+
+    /// The time as the routing table counts it.
+    pub(crate) fn table_time(&self) -> Duration {
+        Duration::from_millis(self.now.as_millis())
+    }
+
+    /// The nodes of the table, bucket by bucket.
+    pub(crate) fn contacts(&self) -> impl Iterator<Item = &Contact> {
+        self.table.buckets().iter().flat_map(|bucket| bucket.nodes())
+    }
+
+    /// The id of a new operation.
+    pub(crate) const fn next_request(&mut self) -> RequestId {
+        self.last_request += 1;
+        RequestId(self.last_request)
+    }
+
+    /// Pings an address, whichever node is there.
+    pub(crate) fn ping(&mut self, address: SocketAddr, purpose: Purpose) {
+        self.call((address, None), &Ask::Ping, self.config.timeouts, purpose);
+    }
+
+    /// Sends a request to a node, with the usual timeouts.
+    pub(crate) fn ask(&mut self, node: &Contact, ask: &Ask, purpose: Purpose) {
+        self.call((node.address, Some(node.id)), ask, self.config.timeouts, purpose);
+    }
+
+    /// Checks whether a contact still responds. The request is not a ping, because an rs2p node
+    /// adds to other responses the address at which it sees this node.
+    pub(crate) fn check_contact(&mut self, node: &Contact) {
+        self.ask(node, &Ask::FindNode { key: self.id }, Purpose::KeepAlive);
+    }
+
+    /// Sends a request, and waits for its response: no longer than `longest`, and shorter where
+    /// round trips were measured. The machine passes the outcome to the part that `purpose` names.
+    pub(crate) fn call(
+        &mut self,
+        to: (SocketAddr, Option<Key>),
+        ask: &Ask,
+        longest: [Duration; 2],
+        purpose: Purpose,
+    ) {
+        let request_id = Key::random(&mut self.rng);
+        let datagram = packet::request(&self.id, ask, Some(&request_id), self.extensions(&to.0));
+        let timeouts =
+            if purpose.is_quick() { self.peers.timeouts(&to.0, longest) } else { longest };
+        let call = Call::new(self.now, to, (purpose, datagram.clone()), timeouts, longest);
+        self.calls.open(request_id, call);
+        self.peers.note_informed(to.0);
+        self.send_request(to.0, datagram);
+    }
+
+    /// Sends a datagram whose response does not count towards the rate of the peer.
+    pub(crate) fn send_request(&mut self, to: SocketAddr, datagram: Bytes) {
+        self.rates.expect(self.now, to);
+        self.out.send(to, datagram);
+    }
+
+    /// What requests to a node contain besides, unless this one is to speak as a legacy peer.
+    pub(crate) fn extensions(&self, to: &SocketAddr) -> Option<Extensions> {
+        let DhtConfig { ip_versions, is_client, extended, .. } = self.config;
+        let token = self.peers.token(self.now, to);
+        extended.then_some(Extensions { ip_versions, is_client, token })
+    }
+
+    /// Reads the values that transfers wait for, and sends the datagrams that they have queued.
+    pub(crate) fn flush_transfers(&mut self) {
+        while let Some(unread) = self.transfers.poll_unread() {
+            let value = self.store.read(&unread.id(), &mut self.out);
+            self.transfers.provide(self.now, &mut self.rng, &self.config, unread, value);
+        }
+        while let Some((to, datagram)) = self.transfers.poll_datagram() {
+            // The rate limit does not apply to frames.
+            if Frame::is_one(&datagram) {
+                self.out.send(to, datagram);
+            } else {
+                self.send_request(to, datagram);
+            }
+        }
+    }
+}

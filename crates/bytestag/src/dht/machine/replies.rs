@@ -1,0 +1,121 @@
+//! Passes responses and timeouts to the part that sent the request.
+
+use std::net::SocketAddr;
+
+use crate::codec::packet::{Answer, Contact, Reply};
+use crate::codec::version;
+use crate::dht::calls::{Call, Late, Purpose, Searcher};
+use crate::dht::contacts;
+use crate::dht::machine::Dht;
+use crate::dht::search::Response;
+
+impl Dht {
+    pub(super) fn on_reply(&mut self, from: SocketAddr, reply: &Reply) {
+        let cx = &mut self.cx;
+        if cx.transfers.on_confirmed(cx.now, &mut cx.rng, &cx.config, (from, &reply.request_id)) {
+            return;
+        }
+        let Some(call) = cx.calls.close(&reply.request_id, from) else {
+            match reply.sender {
+                Some(id) if self.contacts.is_greeting(cx.now, from, &reply.request_id) => {
+                    self.learn(Contact::new(id, from));
+                }
+                _ => cx.out.counts.unexpected += 1,
+            }
+            return;
+        };
+        if call.purpose.is_quick() {
+            cx.peers.on_answer(cx.now, from, cx.now.since(call.sent));
+        }
+        // A node without an id can neither be a contact, nor be distinguished from another.
+        let Some(id) = reply.sender.or(call.node) else { return self.on_silent(&call) };
+        let node = Contact::new(id, from);
+        let is_stranger = id != cx.id && cx.table.get(&id).is_none();
+        self.learn(node);
+        if call.node.is_some_and(|expected| expected != id) {
+            // Another node lives at this address now.
+            return self.on_silent(&call);
+        }
+        let (cx, answer) = (&mut self.cx, Answer::read(&reply.body));
+        if id == cx.id {
+            self.same_id.on_reply(cx, from);
+        } else if self.own_address.on_answer(cx, from, &answer) {
+            self.joiner.on_network_changed(cx, &mut self.refresh);
+        }
+        let version = version::of_answer(&reply.body);
+        cx.peers.on_extensions(cx.now, from, version, &answer, call.purpose.is_ping());
+        contacts::on_alive(cx, &call);
+        match call.purpose {
+            Purpose::Probe if is_stranger => self.joiner.rejoin(cx, &mut self.refresh, Some(&node)),
+            Purpose::Search(..) => self.same_id.on_nodes(cx, from, &answer),
+            _ => {}
+        }
+        self.on_ended(&call, Some((node, &answer)));
+    }
+
+    pub(super) fn on_late(&mut self, late: Late) {
+        let cx = &mut self.cx;
+        match late {
+            // The request that it follows may have been forged.
+            Late::Again(call, _) if call.purpose == Purpose::SameId => {}
+            Late::Again(call, datagram) => {
+                cx.send_request(call.to, datagram);
+                self.on_search(&call, Response::Delayed);
+            }
+            // The node stays in the table for as long as a response counts.
+            Late::Overdue(call) => {
+                cx.peers.on_overdue(call.to);
+                self.on_search(&call, Response::Overdue);
+            }
+            // Some of many datagrams get lost. A node that has sent others meanwhile is not gone.
+            Late::Silent(call) if cx.peers.is_alive(cx.now, call.to) => {
+                contacts::on_alive(cx, &call);
+                self.on_ended(&call, None);
+            }
+            Late::Silent(call) => self.on_silent(&call),
+        }
+    }
+
+    /// No node has responded, or another one than expected.
+    fn on_silent(&mut self, call: &Call) {
+        if contacts::on_silent(&mut self.cx, call) {
+            self.joiner.on_lost(&self.cx, call.to);
+        }
+        self.on_ended(call, None);
+    }
+
+    /// A call has ended, with or without a response.
+    fn on_ended(&mut self, call: &Call, response: Option<(Contact, &Answer)>) {
+        let (cx, (node, answer)) = (&mut self.cx, response.unzip());
+        match (call.purpose, call.node) {
+            (Purpose::Ping(request), _) => self.pings.on_ended(cx, request, call.to, node),
+            (Purpose::Join(request), _) => {
+                self.joiner.on_pinged(cx, &mut self.refresh, request, call.to, node);
+            }
+            (Purpose::Search(..), _) => {
+                self.on_search(call, answer.map_or(Response::Silent, Response::Answer));
+            }
+            (Purpose::Store(request), Some(id)) => self.puts.on_offered(cx, (request, id), answer),
+            (Purpose::Verify(request), Some(id)) => {
+                self.puts.on_verified(cx, (request, id), answer);
+            }
+            _ => {}
+        }
+    }
+
+    /// Passes the response to the part whose search made the call, if a search made it.
+    fn on_search(&mut self, call: &Call, response: Response<'_>) {
+        let (Purpose::Search(searcher, request), Some(id)) = (call.purpose, call.node) else {
+            return;
+        };
+        let Self { cx, joiner, refresh, lookups, gets, puts, .. } = self;
+        let node = &Contact::new(id, call.to);
+        match searcher {
+            Searcher::Join => joiner.on_response(cx, refresh, request, node, response),
+            Searcher::Refresh => refresh.on_response(cx, request, node, response),
+            Searcher::Lookup => lookups.on_response(cx, request, node, response),
+            Searcher::Get => gets.on_response(cx, puts, request, node, response),
+            Searcher::Put => puts.on_response(cx, request, node, response),
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! Publishes a value: finds the closest nodes that lack it, then transfers it to each.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use rs2p_base::{RequestId, Time};
+use rs2p_kad::Key;
+
+use crate::codec::packet::{Answer, Ask, Contact, MAX_INLINE};
+use crate::codec::value::{ValueId, sha1_of};
+use crate::contents::Record;
+use crate::dht::calls::{Purpose, Searcher};
+use crate::dht::context::Context;
+use crate::dht::search::{Response, Search, Wants};
+use crate::dht::store::Attempt;
+use crate::error::PutError;
+use crate::event::{Copies, DhtEvent};
+use crate::transfer::load::Way;
+use crate::transfer::uploads::{Job, Outcome};
+
+/// The values being published: for the user, by schedule, or to cache them.
+#[derive(Debug, Default)]
+pub(crate) struct Puts {
+    running: BTreeMap<RequestId, Box<Put>>,
+}
+
+/// A value being published.
+#[derive(Debug)]
+struct Put {
+    request: RequestId,
+    id: ValueId,
+    data: Bytes,
+    stamp: Time,
+    cause: Cause,
+    /// Whether the value goes along with the request to store it.
+    is_short: bool,
+    search: Option<Search>,
+    /// Who was found to have it already, and whether as it was published now: otherwise it is to
+    /// be told that it was published again.
+    holders: BTreeMap<Key, bool>,
+    /// The nodes to store it on next, nearest first; empty until the search is done.
+    targets: VecDeque<Contact>,
+    in_flight: BTreeMap<Key, Target>,
+    copies: Copies,
+    wanted: usize,
+}
+
+/// Why a value is published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// The user wants it.
+    User,
+    /// It is this node's own, and it is time.
+    Publisher,
+    /// It is another's, and it is time.
+    Replicator,
+    /// It was fetched, and a node near to it lacks it.
+    Cache,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Target {
+    node: Contact,
+    /// It lost the value on the way once.
+    is_second: bool,
+    /// It has sent a new token instead of storing the value.
+    has_renewed: bool,
+}
+
+impl Puts {
+    /// Keeps a value of the user, and begins to publish it.
+    pub(crate) fn start(
+        &mut self,
+        cx: &mut Context,
+        key: Option<Key>,
+        value: Bytes,
+    ) -> Result<(RequestId, ValueId), PutError> {
+        let index = sha1_of(&value);
+        let id = ValueId { key: key.unwrap_or(index), index };
+        let size = value.len() as u64;
+        let record = Record { size, stamp: cx.now, lives: cx.config.expire, original: true };
+        let kept = cx.store.keep_own(id, record, &value);
+        kept.map_err(|error| PutError::Contents(error.to_string()))?;
+        Ok((self.publish(cx, id, value, Cause::User), id))
+    }
+
+    /// Republishes and replicates the values that are due, if the node has a contact.
+    pub(crate) fn start_due(&mut self, cx: &mut Context) {
+        if cx.table.is_empty() {
+            return;
+        }
+        while let Some((id, data)) = cx.store.begin_republication(cx.now, &mut cx.rng, &mut cx.out)
+        {
+            self.publish(cx, id, data, Cause::Publisher);
+        }
+        while let Some((id, data)) = cx.store.begin_replication(cx.now, &mut cx.out) {
+            self.publish(cx, id, data, Cause::Replicator);
+        }
+    }
+
+    /// When [`start_due`](Self::start_due) has something to do.
+    pub(crate) fn next_due(cx: &Context) -> Option<Time> {
+        cx.store.next_due().filter(|_| !cx.table.is_empty())
+    }
+
+    /// Stores one more copy of a value that was fetched, which lives no longer than the others.
+    pub(crate) fn cache(
+        &mut self,
+        cx: &mut Context,
+        (id, stamp): (ValueId, Time),
+        data: Bytes,
+        node: Contact,
+    ) {
+        let put = Put::new(cx, (id, stamp), data, Cause::Cache);
+        self.run(cx, Put { targets: VecDeque::from([node]), wanted: 1, ..put });
+    }
+
+    /// Does what can be done now for the put with this id, if there is one, and ends it if nothing
+    /// is left.
+    pub(crate) fn advance(&mut self, cx: &mut Context, request: RequestId) {
+        let is_over = self.running.get_mut(&request).is_some_and(|put| put.advance(cx));
+        if is_over && let Some(put) = self.running.remove(&request) {
+            put.end(cx);
+        }
+    }
+
+    /// A node has answered the search, or has not answered.
+    pub(crate) fn on_response(
+        &mut self,
+        cx: &mut Context,
+        request: RequestId,
+        node: &Contact,
+        response: Response<'_>,
+    ) {
+        let Some(put) = self.running.get_mut(&request) else { return };
+        if let Response::Answer(answer) = response {
+            put.learn(node, answer);
+        }
+        if let Some(search) = &mut put.search {
+            search.on_response(cx, node, response);
+        }
+        self.advance(cx, request);
+    }
+
+    /// A node has answered whether it stores the value, or has not answered.
+    pub(crate) fn on_offered(&mut self, cx: &mut Context, job: Job, answer: Option<&Answer>) {
+        let Some((put, target)) = self.find(job) else { return };
+        match answer {
+            Some(answer) => put.on_store_answer(cx, target, answer),
+            None => put.settle(cx, target).silent += 1,
+        }
+        self.advance(cx, job.0);
+    }
+
+    /// The transfer of the value to a node has ended.
+    pub(crate) fn on_sent(&mut self, cx: &mut Context, job: Job, outcome: Outcome) {
+        let Some((put, target)) = self.find(job) else { return };
+        match outcome {
+            Outcome::Sent => return put.verify(cx, &target.node),
+            Outcome::Kept => put.settle(cx, target).stored += 1,
+            Outcome::Refused => put.settle(cx, target).refused += 1,
+            Outcome::Lost => put.settle(cx, target).silent += 1,
+        }
+        self.advance(cx, job.0);
+    }
+
+    /// A legacy peer has listed its values after it was sent this one, or has not answered.
+    pub(crate) fn on_verified(&mut self, cx: &mut Context, job: Job, answer: Option<&Answer>) {
+        let Some((put, target)) = self.find(job) else { return };
+        let entries = answer.and_then(|answer| answer.entries.as_deref()).unwrap_or_default();
+        if entries.iter().any(|entry| entry.id == put.id) {
+            put.settle(cx, target).stored += 1;
+        } else if target.is_second || answer.is_none() {
+            put.settle(cx, target).silent += 1;
+        } else {
+            put.settle(cx, target);
+            put.offer(cx, Target { is_second: true, ..target });
+        }
+        self.advance(cx, job.0);
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.running.len()
+    }
+
+    /// Sets out to store a value on the nodes nearest to its key.
+    fn publish(&mut self, cx: &mut Context, id: ValueId, data: Bytes, cause: Cause) -> RequestId {
+        let record = cx.store.values().record(&id).filter(|_| cause == Cause::Replicator);
+        let stamp = record.map_or(cx.now, |record| record.stamp);
+        let mut put = Put::new(cx, (id, stamp), data, cause);
+        let owner = (Searcher::Put, put.request);
+        put.search = Some(if put.is_short {
+            Search::offering(cx, owner, id, put.question(true))
+        } else {
+            Search::new(cx, owner, id.key, Wants::Placement(id.index))
+        });
+        self.run(cx, put)
+    }
+
+    fn run(&mut self, cx: &mut Context, put: Put) -> RequestId {
+        let request = put.request;
+        self.running.insert(request, Box::new(put));
+        self.advance(cx, request);
+        request
+    }
+
+    /// The put and the target that a request or a transfer belongs to.
+    fn find(&mut self, (request, node): Job) -> Option<(&mut Put, Target)> {
+        let put = self.running.get_mut(&request)?;
+        let target = *put.in_flight.get(&node)?;
+        Some((put, target))
+    }
+}
+
+impl Put {
+    fn new(cx: &mut Context, (id, stamp): (ValueId, Time), data: Bytes, cause: Cause) -> Self {
+        Self {
+            request: cx.next_request(),
+            id,
+            is_short: data.len() <= MAX_INLINE && cx.config.extended,
+            data,
+            stamp,
+            cause,
+            search: None,
+            holders: BTreeMap::new(),
+            targets: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            copies: Copies::default(),
+            wanted: cx.config.copies,
+        }
+    }
+
+    /// Continues the search, then offers the value to further nodes. Returns `true` at the end.
+    fn advance(&mut self, cx: &mut Context) -> bool {
+        if let Some(search) = &mut self.search {
+            search.step(cx);
+            if !search.is_done() {
+                return false;
+            }
+            let lacks = |node: &&Contact| !search.has_offered(&node.id);
+            self.targets = search.nearest().filter(lacks).copied().collect();
+            if search.answers() == 0 {
+                self.copies.silent += search.asked();
+            }
+            self.search = None;
+        }
+        // A short value goes in one datagram, so nobody is kept busy by it.
+        let parallel = if self.is_short { cx.config.copies } else { cx.config.parallel };
+        while self.in_flight.len() < parallel && !self.has_enough() {
+            let Some(node) = self.next_target(cx) else { break };
+            self.offer(cx, Target { node, is_second: false, has_renewed: false });
+        }
+        if self.in_flight.is_empty() {
+            if self.has_enough() || self.targets.is_empty() {
+                return true;
+            }
+            cx.load.wait(self.request);
+        }
+        false
+    }
+
+    /// The next node that lacks the value and is not busy with us.
+    fn next_target(&mut self, cx: &Context) -> Option<Contact> {
+        while let Some(first) = self.targets.front()
+            && self.holders.get(&first.id) == Some(&true)
+        {
+            self.copies.had += 1;
+            self.targets.pop_front();
+            if self.has_enough() {
+                return None;
+            }
+        }
+        let free = |node: &Contact| {
+            let extended = cx.peers.is_extended(&node.address);
+            self.is_short && extended || cx.load.has_room(node.address, Way::Sent, extended)
+        };
+        let at = self.targets.iter().position(free)?;
+        self.targets.remove(at)
+    }
+
+    /// Asks a node to store the value.
+    fn offer(&mut self, cx: &mut Context, target: Target) {
+        let node = target.node;
+        cx.load.take(node.address, Way::Sent);
+        self.in_flight.insert(node.id, target);
+        let is_extended = cx.peers.is_extended(&node.address);
+        let timeouts = if is_extended { cx.config.timeouts } else { cx.config.store_timeouts };
+        let to = (node.address, Some(node.id));
+        cx.call(to, &self.question(false), timeouts, Purpose::Store(self.request));
+    }
+
+    /// Ends the exchange with a node. Returns the counters, in which the caller records its outcome.
+    fn settle(&mut self, cx: &mut Context, target: Target) -> &mut Copies {
+        self.in_flight.remove(&target.node.id);
+        cx.load.give_back(target.node.address, Way::Sent);
+        &mut self.copies
+    }
+
+    fn on_store_answer(&mut self, cx: &mut Context, target: Target, answer: &Answer) {
+        let node = target.node;
+        match &answer.transfer {
+            // It has it, and may have noted that it was published again: legacy peers do not.
+            None if self.holders.contains_key(&node.id) => self.settle(cx, target).had += 1,
+            _ if answer.kept => self.settle(cx, target).stored += 1,
+            None if answer.token.is_some() && self.is_short && !target.has_renewed => {
+                self.settle(cx, target);
+                self.offer(cx, Target { has_renewed: true, ..target });
+            }
+            Some(transfer) if !cx.transfers.is_used(node.address, transfer) => {
+                let (name, job) = ((node.address, transfer.clone()), (self.request, node.id));
+                cx.transfers.send(
+                    cx.now,
+                    &cx.config,
+                    name,
+                    answer.extended,
+                    self.data.clone(),
+                    job,
+                );
+            }
+            // It was slow to file what it was sent first, and refuses what it has by now.
+            None if target.is_second => self.verify(cx, &node),
+            _ => self.settle(cx, target).refused += 1,
+        }
+    }
+
+    /// Checks whether a legacy peer stored the value, because it sends no confirmation (rule 6 in
+    /// `docs/protocol/bytestag.md`).
+    fn verify(&self, cx: &mut Context, node: &Contact) {
+        let (key, index) = (self.id.key, Some(self.id.index));
+        let ask = Ask::FindValue { key, index, wants_nodes: false };
+        cx.ask(node, &ask, Purpose::Verify(self.request));
+    }
+
+    fn end(&self, cx: &mut Context) {
+        match self.cause {
+            Cause::Cache => return,
+            Cause::Replicator => return cx.store.end_replication(cx.now, self.id, &mut cx.rng),
+            Cause::Publisher => cx.store.end_republication(),
+            Cause::User => {}
+        }
+        let Copies { stored, had, refused, silent } = self.copies;
+        let (attempt, result) = if stored + had > 0 {
+            (Attempt::Published(self.stamp), Ok(self.copies))
+        } else {
+            let attempt = if cx.table.is_empty() { Attempt::Alone } else { Attempt::Failed };
+            (attempt, Err(PutError::Nowhere { refused, silent }))
+        };
+        cx.store.reschedule(cx.now, self.id, attempt, &mut cx.rng);
+        let request = (self.cause == Cause::User).then_some(self.request);
+        cx.out.emit(DhtEvent::Published { request, id: self.id, result });
+    }
+
+    /// Whether a node stores the value, which comes along if it is short.
+    fn question(&self, wants_nodes: bool) -> Ask {
+        Ask::Store {
+            id: self.id,
+            size: self.data.len() as i64,
+            stamp: i64::try_from(self.stamp.as_secs()).unwrap_or(i64::MAX),
+            value: self.is_short.then(|| self.data.clone()),
+            wants_nodes,
+        }
+    }
+
+    /// Takes in what a node says of the value during the search.
+    fn learn(&mut self, node: &Contact, answer: &Answer) {
+        let offered = self.search.as_mut().filter(|search| search.has_offered(&node.id));
+        if let Some(search) = offered {
+            if !answer.kept && answer.token.is_some() {
+                return search.renew_offer(&node.id);
+            }
+            let outcome =
+                if answer.kept { &mut self.copies.stored } else { &mut self.copies.refused };
+            *outcome += 1;
+            return;
+        }
+        let entries = answer.entries.as_deref().unwrap_or_default();
+        if let Some(entry) = entries.iter().find(|entry| entry.id == self.id) {
+            let is_own = matches!(self.cause, Cause::User | Cause::Publisher);
+            // Without a time stamp it is the node's own.
+            let is_older = entry.stamp.is_some_and(|stamp| stamp < self.stamp.as_secs() as f64);
+            self.holders.insert(node.id, !(is_own && is_older));
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.copies.stored + self.copies.had + self.in_flight.len() >= self.wanted
+    }
+}

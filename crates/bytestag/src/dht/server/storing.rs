@@ -1,0 +1,130 @@
+//! Accepts the values that other nodes store here.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use bytes::Bytes;
+use rs2p_base::Time;
+use rs2p_kad::{Address as _, Key};
+use tracing::debug;
+
+use crate::codec::packet::{Answer, Contact};
+use crate::codec::value::ValueId;
+use crate::contents::Record;
+use crate::dht::context::Context;
+use crate::dht::limits;
+use crate::dht::store::{Verdict, lifetime};
+use crate::event::DhtEvent;
+use crate::transfer::downloads::{Ended, Purpose};
+
+/// Answers a request to store a value. A short `value` comes with it, and with whether the sender
+/// has proved its address.
+pub(super) fn on_store(
+    cx: &mut Context,
+    from: SocketAddr,
+    id: ValueId,
+    (size, stamp): (i64, i64),
+    value: Option<(Bytes, bool)>,
+    plain: Answer,
+) -> Answer {
+    let nearer = count_nearer(cx, &id.key);
+    let lives = lifetime(cx.config.expire, nearer, cx.config.copies);
+    let verdict = cx.store.judge(cx.now, id, (size, stamp), lives, &cx.config, &mut cx.rng);
+    match verdict {
+        Verdict::Known | Verdict::Renewed => return Answer { kept: plain.extended, ..plain },
+        Verdict::NoRoom => {
+            report_full(cx, from);
+            return plain;
+        }
+        Verdict::WrongSize | Verdict::WrongTime => return plain,
+        Verdict::Accept if !cx.store.values().has_place(&id, from.into(), &cx.config) => {
+            cx.out.report_limit(cx.now, &limits::VALUES_PER_KEY, from);
+            return plain;
+        }
+        Verdict::Accept => {}
+    }
+    let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
+    let record = Record { size: size.unsigned_abs(), stamp, lives, original: false };
+    if let Some((value, is_proven)) = value {
+        // Without a token the sender learns the right one by this answer, and repeats the request.
+        if value.len() as u64 != record.size || !is_proven {
+            return plain;
+        }
+        let kept = keep(cx, from, id, record, &value);
+        return Answer { kept, ..plain };
+    }
+    if !cx.transfers.downloads.has_room(from) {
+        return plain;
+    }
+    let transfer = Key::<20>::random(&mut cx.rng).to_base64();
+    let idle = cx.config.idle;
+    let purpose = Purpose::Store(id, record);
+    cx.transfers.downloads.expect(cx.now, (transfer.clone(), from), purpose, [idle; 2], None);
+    Answer { transfer: Some(transfer), ..plain }
+}
+
+/// All of a value that another stores here has come.
+pub(crate) fn on_received(cx: &mut Context, mut ended: Ended, id: ValueId, record: Record) {
+    let value = Bytes::from(std::mem::take(&mut ended.data));
+    let kept = (ended.is_whole || !ended.is_stream) && keep(cx, ended.from, id, record, &value);
+    if ended.is_stream {
+        cx.transfers.downloads.close(&ended, kept);
+    }
+}
+
+/// Keeps a value of another if it is what it is said to be.
+fn keep(cx: &mut Context, from: SocketAddr, id: ValueId, record: Record, value: &Bytes) -> bool {
+    let belongs = cx.config.keeps_foreign_keys || id.belongs(value);
+    if !id.fits(value) || !belongs {
+        return false;
+    }
+    let record = Record { size: value.len() as u64, ..record };
+    if record.expires().is_some_and(|at| at <= cx.now) {
+        return false;
+    }
+    // Others may have filled it since this one was let in.
+    if !cx.store.values().has_room(record.size, &cx.config) {
+        report_full(cx, from);
+        return false;
+    }
+    match cx.store.keep_foreign(cx.now, from, (id, record, value), &cx.config, &mut cx.rng) {
+        Ok(displaced) => {
+            if let Some(id) = displaced {
+                cx.out.emit(DhtEvent::Expired { id });
+            }
+            cx.out.emit(DhtEvent::Stored { id, size: record.size });
+            true
+        }
+        Err(error) => {
+            // Who keeps the values reports what is wrong, once for all of them.
+            debug!(%error, "a value is refused");
+            false
+        }
+    }
+}
+
+/// How many contacts are nearer to a key than this node. Those beyond the usual number of one network
+/// do not count: one machine with many ids must not shorten the life of values here.
+fn count_nearer(cx: &Context, key: &Key) -> usize {
+    let nearer = cx.table.count_closer(key);
+    let (Some(limit), true) = (cx.config.lookup.per_prefix, nearer >= cx.config.copies) else {
+        return nearer;
+    };
+    let mut networks: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    let counts = |node: &&Contact| {
+        let Some(network) = node.address.prefix() else { return true };
+        let count = networks.entry(network).or_default();
+        *count += 1;
+        *count <= limit.get()
+    };
+    cx.table.closest(key).take(nearer).filter(counts).count()
+}
+
+/// Reports that there is no room for a value, unless the node is meant to store none.
+fn report_full(cx: &mut Context, peer: SocketAddr) {
+    if cx.config.capacity > 0 && cx.config.max_values > 0 {
+        let is_count = cx.store.values().foreign_count().0 >= cx.config.max_values;
+        let limit = if is_count { &limits::VALUES } else { &limits::CAPACITY };
+        cx.out.report_limit(cx.now, limit, peer);
+    }
+}
