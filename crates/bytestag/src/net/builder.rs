@@ -49,6 +49,14 @@ pub struct DhtNodeBuilder {
     port_mapping: Option<PortMappingConfig>,
 }
 
+impl DhtNode {
+    /// Returns a builder. Call [`start`](DhtNodeBuilder::start) on it to start the node.
+    #[must_use]
+    pub fn builder() -> DhtNodeBuilder {
+        DhtNodeBuilder::default()
+    }
+}
+
 impl DhtNodeBuilder {
     /// Sets the UDP address to listen on. Port 0 picks a free port.
     ///

@@ -31,7 +31,6 @@ use crate::files::shares::Shares;
 use crate::net::background;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
-use crate::net::builder::DhtNodeBuilder;
 use crate::status::DhtStatus;
 
 /// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last
@@ -67,12 +66,6 @@ pub struct DhtNode {
 }
 
 impl DhtNode {
-    /// Returns a builder. Call [`start`](DhtNodeBuilder::start) on it to start the node.
-    #[must_use]
-    pub fn builder() -> DhtNodeBuilder {
-        DhtNodeBuilder::default()
-    }
-
     /// Returns the node's id, which is its position in the key space.
     #[must_use]
     pub const fn id(&self) -> Key {
@@ -120,7 +113,7 @@ impl DhtNode {
         }
     }
 
-    /// Adds a seed, like [`DhtNodeBuilder::seeds`].
+    /// Adds a seed, like [`DhtNodeBuilder::seeds`](crate::DhtNodeBuilder::seeds).
     ///
     /// # Errors
     /// Fails if the node has stopped, or `seed` is not a valid endpoint.
@@ -310,7 +303,7 @@ impl DhtNode {
 
     /// Copies the store of the running node to `path`, and returns the size of the copy.
     ///
-    /// The copy is a [store](DhtNodeBuilder::store) with the node's id, values, contacts and list
+    /// The copy is a [store](crate::DhtNodeBuilder::store) with the node's id, values, contacts and list
     /// of shared files, but without the content of those files. Cancel safe: a started copy runs to
     /// completion.
     ///
@@ -353,7 +346,8 @@ impl DhtNode {
         &self.node
     }
 
-    /// Returns the port mapping, if [`DhtNodeBuilder::port_mapping`] enabled one.
+    /// Returns the port mapping, if
+    /// [`DhtNodeBuilder::port_mapping`](crate::DhtNodeBuilder::port_mapping) enabled one.
     #[cfg(feature = "upnp")]
     #[must_use]
     pub fn port_mapping(&self) -> Option<&PortMapping> {
