@@ -281,7 +281,9 @@ impl Layer for ChordNode {
             }
             _ => {}
         }
-        self.socket.close().await.map_err(Failure::failed)
+        let closed = self.socket.close().await;
+        self.mesh.release_port().await;
+        closed.map_err(Failure::failed)
     }
 }
 

@@ -313,10 +313,17 @@ impl MeshPart {
     /// Stops the node in an orderly way.
     pub(crate) async fn close(&self) -> Result<(), Failure> {
         self.leave().await;
+        let closed = self.socket.try_close().await;
+        self.release_port().await;
+        closed.map_err(Failure::failed)
+    }
+
+    /// Removes the router's port mapping. The node stops first, so that its peers remember the
+    /// external address.
+    pub(crate) async fn release_port(&self) {
         if let Some(mapping) = self.port_mapping.lock().await.take() {
             mapping.close().await;
         }
-        self.socket.try_close().await.map_err(Failure::failed)
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {

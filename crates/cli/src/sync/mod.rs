@@ -200,7 +200,9 @@ impl Layer for SyncNode {
 
     async fn close(&self) -> Result<(), Failure> {
         self.mesh.leave().await;
-        self.socket.close().await.map_err(Failure::failed)
+        let closed = self.socket.close().await;
+        self.mesh.release_port().await;
+        closed.map_err(Failure::failed)
     }
 }
 

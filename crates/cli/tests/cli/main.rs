@@ -29,6 +29,8 @@ mod network;
 mod node;
 mod options;
 mod pages;
+#[cfg(target_os = "linux")]
+mod port_forwarding;
 #[cfg(unix)]
 mod released;
 mod revocations;
