@@ -1,6 +1,6 @@
 //! The protocols of rs2p under test in the simulator, and their scenarios.
 //!
-//! [`Protocols`] are the layers; each module contains the [`Trial`](rs2p_simnet::Trial) of one. The
+//! [`AllProtocols`] are the layers; each module contains the [`Trial`](rs2p_simnet::Trial) of one. The
 //! scenarios are files in `scenarios/`. `docs/scenarios.md` describes them.
 
 /// The texts of scenarios, by name.
@@ -29,6 +29,7 @@ macro_rules! figures {
 mod byzantine;
 mod chord;
 mod describe;
+mod files;
 mod harness;
 mod kad;
 mod mesh;
@@ -36,10 +37,15 @@ mod real;
 mod sync;
 
 pub use chord::ChordLayer;
+pub use files::FilesLayer;
 pub use kad::KadLayer;
 pub use mesh::MeshLayer;
 pub use real::{Both, Interrupts, MAX_PROCESSES, RealError, RealRequest, RealRunner, real};
 pub use sync::SyncLayer;
 
 /// All protocols that scenarios can test.
+pub type AllProtocols = (MeshLayer, SyncLayer, ChordLayer, KadLayer, FilesLayer);
+
+/// All protocols but file transfer.
+#[deprecated(note = "use `AllProtocols`")]
 pub type Protocols = (MeshLayer, SyncLayer, ChordLayer, KadLayer);

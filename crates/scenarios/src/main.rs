@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use rs2p_scenarios::{Protocols, RealRunner};
+use rs2p_scenarios::{AllProtocols, RealRunner};
 
 fn main() -> ExitCode {
-    rs2p_simnet::main_with::<Protocols, RealRunner>()
+    rs2p_simnet::main_with::<AllProtocols, RealRunner>()
 }

@@ -1,10 +1,10 @@
 //! Byzantine behaviours: each has an effect in small networks, and finds a defect.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use rs2p_scenarios::Protocols;
+use rs2p_scenarios::AllProtocols;
 use rs2p_simnet::{Catalog, Outcome, Settings, explore};
 
-const CATALOG: Catalog = Catalog::of::<Protocols>();
+const CATALOG: Catalog = Catalog::of::<AllProtocols>();
 
 /// Runs the byzantine scenario of a layer with this behaviour, or without any byzantine node.
 fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, seed: u64) -> Outcome {

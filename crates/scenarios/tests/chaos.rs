@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_scenarios::{ChordLayer, KadLayer, MeshLayer, Protocols, SyncLayer};
+use rs2p_scenarios::{AllProtocols, ChordLayer, FilesLayer, KadLayer, MeshLayer, SyncLayer};
 use rs2p_simnet::{Catalog, Fault, Scenario, Settings, Trial};
 
-const CATALOG: Catalog = Catalog::of::<Protocols>();
+const CATALOG: Catalog = Catalog::of::<AllProtocols>();
 
 /// Kinds that do not exist in a layer, or cannot have an effect there.
 fn impossible(layer: &str) -> &'static [&'static str] {
     match layer {
-        // Its nodes have no disks.
-        "mesh" => &["disk", "power", "corrupt", "restore", "duplicate", "datagrams"],
+        // Their nodes have no stores.
+        "mesh" | "files" => &["disk", "power", "corrupt", "restore", "duplicate", "datagrams"],
         // They only use links.
         "sync" | "chord" => &["datagrams"],
         // Its nodes have no links.
@@ -45,6 +45,7 @@ fn chaos_draws_every_kind_of_fault_that_a_layer_can_have() {
     assert_eq!(drawn::<SyncLayer>(), possible("sync"));
     assert_eq!(drawn::<ChordLayer>(), possible("chord"));
     assert_eq!(drawn::<KadLayer>(), possible("kad"));
+    assert_eq!(drawn::<FilesLayer>(), possible("files"));
 }
 
 #[test]

@@ -22,6 +22,7 @@ fn what_processes_cannot_do_is_refused_with_the_reason() {
         ("mesh/clock --real 5", "--without 0 leaves it out"),
         ("mesh/memory --real 5", "option `max_seen`"),
         ("mesh/core --real 5", "names a core"),
+        ("files/crash --real 8", "only in the simulator"),
         ("mesh/flood --real 513", "1 to 512"),
         ("sync/churn --real 8", "needs at least 16 nodes"),
         ("mesh/flood --hurry 2", "--real <N>"),

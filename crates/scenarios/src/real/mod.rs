@@ -40,7 +40,7 @@ pub use runner::RealRunner;
 pub(crate) use values::{to_json, to_value};
 
 use crate::harness::population::Population as _;
-use crate::{ChordLayer, KadLayer, MeshLayer, Protocols, SyncLayer};
+use crate::{AllProtocols, ChordLayer, FilesLayer, KadLayer, MeshLayer, SyncLayer};
 use launch::Launch;
 use netns::Netns;
 use place::{Place, check_faults, is_silent, keeps};
@@ -180,6 +180,12 @@ pub enum RealError {
     /// The user does not want to wait any longer.
     #[error("interrupted; all processes have been ended")]
     Interrupted,
+    /// The layer has no workload for processes.
+    #[error("scenarios of the layer `{name}` run only in the simulator: leave out --real")]
+    Layer {
+        /// Its name.
+        name: String,
+    },
 }
 
 /// Times in a layer's workload, with what they are when left out.
@@ -254,11 +260,12 @@ pub fn real(
     interrupts: &Interrupts,
     progress: &mut dyn FnMut(f64),
 ) -> Result<Both, RealError> {
-    let summary = Catalog::of::<Protocols>().check(&request.source)?;
+    let summary = Catalog::of::<AllProtocols>().check(&request.source)?;
     let run = match &*summary.layer {
         SyncLayer::NAME => run_layer::<SyncLayer>,
         ChordLayer::NAME => run_layer::<ChordLayer>,
         KadLayer::NAME => run_layer::<KadLayer>,
+        FilesLayer::NAME => return Err(RealError::Layer { name: summary.layer }),
         _ => run_layer::<MeshLayer>,
     };
     run(request, interrupts, progress)

@@ -4,10 +4,10 @@
 
 mod bounds;
 
-use rs2p_scenarios::Protocols;
+use rs2p_scenarios::AllProtocols;
 use rs2p_simnet::{Catalog, Outcome, Settings};
 
-const CATALOG: Catalog = Catalog::of::<Protocols>();
+const CATALOG: Catalog = Catalog::of::<AllProtocols>();
 
 fn outcome(name: &str, nodes: u32, seed: u64, bug: Option<&str>) -> Outcome {
     let bug = bug.map(Into::into);
@@ -434,6 +434,31 @@ fn kad_forgery_holds() {
 }
 
 #[test]
+fn files_crash_holds() {
+    assert_holds("files/crash", 8, 1..4);
+}
+
+#[test]
+fn files_resume_holds() {
+    assert_holds("files/resume", 4, 1..3);
+}
+
+#[test]
+fn files_partition_holds() {
+    assert_holds("files/partition", 6, 1..3);
+}
+
+#[test]
+fn files_byzantine_holds() {
+    assert_holds("files/byzantine", 6, 1..4);
+}
+
+#[test]
+fn files_chaos_holds() {
+    assert_holds("files/chaos", 5, 1..3);
+}
+
+#[test]
 fn every_scenario_has_its_test_here() {
     let tests = include_str!("main.rs");
     for scenario in CATALOG.scenarios() {
@@ -485,6 +510,9 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("hasty-lookup", "kad/lookup", 100, 1),
     ("fresh-copies", "kad/days", 8, 1),
     ("ousted-elders", "kad/lookup", 60, 1),
+    ("torn-part", "files/resume", 3, 1),
+    ("pushed-parts", "files/crash", 8, 1),
+    ("lost-parts", "files/resume", 3, 1),
 ];
 
 #[test]
