@@ -75,6 +75,27 @@ pub enum FetchError {
         /// The destination.
         path: PathBuf,
     },
+    /// Another fetch of the same content is writing to the same destination.
+    #[error("{path:?} is being fetched already: wait for that fetch, or choose another path")]
+    InProgress {
+        /// The destination.
+        path: PathBuf,
+    },
+    /// The content does not fit on the disk. Nothing more was written.
+    #[error(
+        "the fetch needs {needed} {unit} in {path:?}, and {free} are free: make room, or choose another path"
+    )]
+    #[non_exhaustive]
+    NoSpace {
+        /// The directory of the destination.
+        path: PathBuf,
+        /// How many more it would take.
+        needed: u64,
+        /// How many are free.
+        free: u64,
+        /// `bytes` or `inodes`.
+        unit: &'static str,
+    },
     /// A file or directory cannot be written.
     #[error("cannot write {path:?}: {source}")]
     Io {

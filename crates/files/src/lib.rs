@@ -5,11 +5,15 @@ mod config;
 #[cfg(feature = "protocol")]
 mod context;
 #[cfg(feature = "protocol")]
+pub mod disk;
+#[cfg(feature = "protocol")]
 mod error;
 #[cfg(feature = "protocol")]
 mod event;
 #[cfg(feature = "protocol")]
 mod fetch;
+#[doc(hidden)]
+pub mod fs;
 #[cfg(feature = "protocol")]
 mod job;
 #[cfg(feature = "protocol")]

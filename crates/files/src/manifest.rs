@@ -62,7 +62,7 @@ impl Manifest {
     /// The maximum length of an encoded manifest in bytes.
     pub const MAX_BYTES: usize = 64 << 20;
     pub(crate) const FORMAT: u16 = 1;
-    pub(crate) const MAX_ENTRIES: usize = 1_000_000;
+    pub(crate) const MAX_ENTRIES: usize = error::MAX_ENTRIES;
     /// Names in the path of an entry below the root.
     pub(crate) const MAX_DEPTH: usize = 128;
     /// The 255 UTF-16 units of Windows and macOS, in UTF-8.

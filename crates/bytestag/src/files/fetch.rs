@@ -6,12 +6,12 @@ mod folder;
 mod meaning;
 mod partial;
 mod parts;
-mod places;
 mod sources;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+use rs2p_files::fs::{PlaceError, candidates, create_parent, first_free};
 use rs2p_kad::Key;
 use thiserror::Error;
 
@@ -19,7 +19,6 @@ use self::files::{FileFetch, Tally};
 use self::folder::{Folder, OpenedFolder};
 use self::meaning::Meaning;
 use self::partial::write_whole;
-use self::places::{candidates, create_parent, first_free};
 pub(crate) use self::sources::Sources;
 use crate::error::GetError;
 use crate::files::share::{FileInfo, Magnet, MagnetError, Topic, safe_path};
@@ -159,7 +158,22 @@ struct Link<'a> {
     to: &'a Path,
 }
 
+#[doc(hidden)]
+impl From<PlaceError> for FetchError {
+    fn from(error: PlaceError) -> Self {
+        match error {
+            PlaceError::Occupied { path } => Self::Occupied { path },
+            PlaceError::InProgress { path } => Self::InProgress { path },
+            PlaceError::Io { path, source } => Self::Io { path, source },
+        }
+    }
+}
+
 impl FetchError {
+    const fn is_occupied(&self) -> bool {
+        matches!(self, Self::Occupied { .. })
+    }
+
     /// Whether another description of the same file could be right.
     const fn is_of_description(&self) -> bool {
         matches!(
@@ -260,7 +274,7 @@ impl DhtNode {
                     };
                     let path = blocking(move || {
                         create_parent(&places)?;
-                        first_free(&places, write)
+                        first_free(&places, FetchError::is_occupied, write)
                     })
                     .await?;
                     Ok(Fetched { files: vec![path.clone()], path, size })
@@ -272,7 +286,9 @@ impl DhtNode {
                     let mut tally = Tally::of(std::slice::from_ref(&info));
                     let file = blocking(move || {
                         create_parent(&places)?;
-                        first_free(&places, |path| FileFetch::open(info.clone(), path))
+                        first_free(&places, FetchError::is_occupied, |path| {
+                            FileFetch::open(info.clone(), path)
+                        })
                     })
                     .await?;
                     let path = file.path.clone();
@@ -300,7 +316,7 @@ impl DhtNode {
         let (opened, path, files) = blocking(move || {
             create_parent(&places)?;
             let open = |path: &Path| Ok((Folder::open(path, &key, &files)?, path.to_owned()));
-            let (opened, path) = first_free(&places, open)?;
+            let (opened, path) = first_free(&places, FetchError::is_occupied, open)?;
             Ok::<_, FetchError>((opened, path, files))
         })
         .await?;

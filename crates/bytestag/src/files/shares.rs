@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-#[cfg(feature = "net")]
-use crate::files::share::real_path;
 use bytes::Bytes;
+#[cfg(feature = "net")]
+use rs2p_files::fs::real_path;
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 pub(crate) use rs2p_store::Changes;

@@ -7,6 +7,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::net::Stopped;
+use rs2p_files::fs::real_path;
 #[cfg(feature = "net")]
 use rs2p_store::{Refused, Writer};
 use thiserror::Error;
@@ -15,7 +16,6 @@ use tracing::info;
 use crate::error::PutError;
 use crate::files::share::{
     InfoError, Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
-    real_path,
 };
 use crate::files::shares::{Changes, ShareSummary, Shares, magnet_of};
 use crate::net::node::{Boxed, DhtError, DhtNode, blocking};

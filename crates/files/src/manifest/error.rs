@@ -35,6 +35,13 @@ pub enum ManifestError {
     Length,
 }
 
+impl ManifestError {
+    pub(crate) const TOO_MANY: Self =
+        Self::Limit { what: "files, directories and links", limit: MAX_ENTRIES as u64 };
+}
+
+pub(super) const MAX_ENTRIES: usize = 1_000_000;
+
 /// Fails if `found` exceeds `limit`.
 pub(super) fn at_most(found: usize, limit: usize, what: &'static str) -> Result<(), ManifestError> {
     if found <= limit { Ok(()) } else { Err(ManifestError::Limit { what, limit: limit as u64 }) }

@@ -48,7 +48,7 @@ pub(super) fn check_length(length: usize) -> Result<(), ManifestError> {
 }
 
 pub(super) fn check_count(count: usize) -> Result<(), ManifestError> {
-    at_most(count, Manifest::MAX_ENTRIES, "files, directories and links")
+    if count <= Manifest::MAX_ENTRIES { Ok(()) } else { Err(ManifestError::TOO_MANY) }
 }
 
 pub(super) fn check_part_size(size: u32) -> Result<(), ManifestError> {

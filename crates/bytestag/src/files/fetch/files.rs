@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use rs2p_files::fs::create_directories;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 
 use super::partial::{Opened, Partial};
-use super::places::create_directories;
 use super::{FetchError, FetchProgress, Progress};
 use crate::codec::value::ValueId;
 use crate::files::share::{FileInfo, PART_SIZE};

@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use rs2p_files::fs::{create_directories, folds_case, open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
 use super::FetchError;
 use super::partial::hash_of;
-use super::places::{create_directories, folds_case, incomplete, open_locked, rename_new};
 use crate::files::share::{FileInfo, INCOMPLETE, safe_paths};
 
 /// A directory that is not complete yet, under a name that shows it.
@@ -40,7 +40,7 @@ impl Folder {
             let is_complete = there.is_dir() && is_complete(path, files, &names);
             return is_complete.then_some(OpenedFolder::Complete(names)).ok_or_else(occupied);
         }
-        let incomplete = incomplete(path);
+        let incomplete = with_suffix(path, INCOMPLETE);
         let (parent, name) = (incomplete.parent(), incomplete.file_name());
         create_directories(
             parent.unwrap_or(Path::new("")),
@@ -49,7 +49,7 @@ impl Folder {
         // No file of a collection can have this name.
         let at = incomplete.join(INCOMPLETE);
         let failed = |source| FetchError::Io { path: at.clone(), source };
-        let marker = open_locked(&at, path);
+        let marker = open_locked(&at, path).map_err(FetchError::from);
         let (text, mut found) = (id.to_string(), String::new());
         match marker {
             // Another collection of the same name is fetched there.
@@ -87,7 +87,7 @@ impl Folder {
         // Windows does not rename a directory with an open file.
         drop(marker);
         fs::remove_file(&at).map_err(|source| FetchError::Io { path: at, source })?;
-        rename_new(&incomplete, &path)
+        Ok(rename_new(&incomplete, &path)?)
     }
 }
 

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use rs2p_files::fs::{open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
 use super::FetchError;
-use super::places::{incomplete, open_locked, rename_new};
 use crate::codec::value::ValueId;
-use crate::files::share::{FileInfo, PART_SIZE, PartHasher};
+use crate::files::share::{FileInfo, INCOMPLETE, PART_SIZE, PartHasher};
 use crate::net::node::blocking;
 
 /// A file that is not complete yet, under a name that shows it.
@@ -42,7 +42,7 @@ impl Partial {
         if let Some(opened) = existing(path, *info.hash(), info.size())? {
             return Ok(opened);
         }
-        let incomplete = incomplete(path);
+        let incomplete = with_suffix(path, INCOMPLETE);
         let mut file = open_locked(&incomplete, path)?;
         let failed = |source| FetchError::Io { path: incomplete.clone(), source };
         if ValueId::plain(*info.hash()).fits(b"") {
@@ -137,11 +137,11 @@ pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), FetchError> {
     if existing(path, ValueId::of(bytes).key, Some(bytes.len() as u64))?.is_some() {
         return Ok(());
     }
-    let incomplete = incomplete(path);
+    let incomplete = with_suffix(path, INCOMPLETE);
     let mut file = open_locked(&incomplete, path)?;
     let written = file.set_len(0).and_then(|()| file.write_all(bytes));
     written.map_err(|source| FetchError::Io { path: incomplete.clone(), source })?;
-    rename_new(&incomplete, path)
+    Ok(rename_new(&incomplete, path)?)
 }
 
 fn offset(part: usize) -> u64 {

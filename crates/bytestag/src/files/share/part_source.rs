@@ -1,11 +1,11 @@
 //! Reads shared values from their files.
 
-use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rs2p_files::fs::open_file;
 use thiserror::Error;
 
 use super::shared_file::{Piece, SharedFile};
@@ -117,12 +117,4 @@ fn read_part(file: &SharedFile, part: u32) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::with_capacity(length as usize);
     open.take(u64::from(length)).read_to_end(&mut bytes)?;
     Ok(Some(bytes))
-}
-
-/// Opens a file, if it is one: to open a named pipe would wait for somebody to write.
-pub(super) fn open_file(path: &Path) -> io::Result<Option<File>> {
-    match fs::metadata(path)?.is_file() {
-        true => File::open(path).map(Some),
-        false => Ok(None),
-    }
 }

@@ -8,14 +8,14 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_files::fs::{Status, open_file};
 use thiserror::Error;
 
 use super::info::{CollectionInfo, FileInfo};
-use super::part_source::open_file;
 use super::parts::{PART_SIZE, PartHasher};
 use super::shared_file::{Mark, SharedFile, Timestamps};
 use super::torrent::TorrentDocument;
-use super::walk::{Candidate, Walk};
+use super::walk::{Candidate, candidates};
 
 /// Already hashed files, by path, from [`Catalog::known`](crate::Catalog::known). A scan does not
 /// hash them again while their size and timestamps are unchanged.
@@ -205,7 +205,7 @@ impl Scan {
     #[must_use]
     pub fn preview(roots: &[ScanRoot], config: &ScanConfig) -> ScanPreview {
         let mut notes = Notes::new(config.max_notes);
-        let found = Walk::new(config, &mut notes).files(roots, |_, _| true).unwrap_or_default();
+        let found = candidates(roots, config, &mut notes, |_, _| true).unwrap_or_default();
         ScanPreview {
             files: found.len() as u64,
             size: found.iter().map(|candidate| candidate.size).sum(),
@@ -248,7 +248,7 @@ impl Scan {
             on_progress(ScanProgress { path, files, files_done: 0, bytes: 0, bytes_done: 0 })
                 .is_continue()
         };
-        let Some(mut candidates) = Walk::new(config, &mut notes).files(roots, on_directory) else {
+        let Some(mut candidates) = candidates(roots, config, &mut notes, on_directory) else {
             return notes.into_scan(Vec::new(), false);
         };
         if let Some(listed) = listed.map(BTreeSet::from_iter) {
@@ -326,9 +326,10 @@ fn hash(
 ) -> Result<ControlFlow<(), SharedFile>, SkipReason> {
     let mut file = open_file(&candidate.path)?.ok_or(SkipReason::NotAFile)?;
     let is_as_before = |file: &File| {
-        let metadata = file.metadata()?;
-        let is_same_size = metadata.len() == candidate.size;
-        Ok::<_, io::Error>(is_same_size && Timestamps::of(&metadata)? == candidate.times)
+        let status = Status::of(file)?;
+        Ok::<_, io::Error>(
+            status.size == candidate.size && Timestamps::of(&status) == candidate.times,
+        )
     };
     if !is_as_before(&file)? {
         return Err(SkipReason::Changed);

@@ -1,12 +1,11 @@
 //! A file on disk that is shared.
 
-use std::fs::Metadata;
-use std::io;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
+use rs2p_files::fs::{Status, unix_time};
 use rs2p_kad::Key;
 
 use super::info::{FileInfo, PartsIn};
@@ -227,41 +226,22 @@ pub(crate) struct Timestamps {
 }
 
 impl Timestamps {
-    pub(crate) fn of(metadata: &Metadata) -> io::Result<Self> {
-        #[cfg(unix)]
-        let changed = {
-            use std::os::unix::fs::MetadataExt as _;
-            let nanos = u32::try_from(metadata.ctime_nsec()).unwrap_or(0);
-            Some(Modified { seconds: metadata.ctime(), nanos })
-        };
-        #[cfg(not(unix))]
-        let changed = None;
-        Ok(Self { modified: metadata.modified()?.into(), changed })
+    pub(crate) fn of(status: &Status) -> Self {
+        let time = |(seconds, nanos)| Modified { seconds, nanos };
+        Self { modified: time(status.modified), changed: status.changed.map(time) }
     }
 }
 
 impl From<SystemTime> for Modified {
     fn from(time: SystemTime) -> Self {
-        let seconds = |seconds: u64| i64::try_from(seconds).unwrap_or(i64::MAX);
-        match time.duration_since(UNIX_EPOCH) {
-            Ok(after) => Self { seconds: seconds(after.as_secs()), nanos: after.subsec_nanos() },
-            Err(error) => {
-                let before = error.duration();
-                match before.subsec_nanos() {
-                    0 => Self { seconds: -seconds(before.as_secs()), nanos: 0 },
-                    nanos => Self {
-                        seconds: -seconds(before.as_secs()) - 1,
-                        nanos: 1_000_000_000 - nanos,
-                    },
-                }
-            }
-        }
+        let (seconds, nanos) = unix_time(time);
+        Self { seconds, nanos }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, UNIX_EPOCH};
 
     use super::*;
 

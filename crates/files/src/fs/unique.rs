@@ -1,27 +1,27 @@
-//! Unique paths for the files of a collection.
+//! Names that are unique in their directory.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use rs2p_kad::Key;
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::file_name::{MAX_BYTES, cut, safe_names};
+use super::name::{MAX_BYTES, cut, safe_names};
 
-/// Returns unique relative paths for the files of a collection, in the order of its description.
+/// Returns unique relative paths for files with untrusted names, each with a fallback, in order.
 ///
-/// Each component is sanitised as by [`safe_path`](crate::safe_path). If two files, or a file and a
-/// directory, then have the same name, the later one gets a number before its extension:
-/// `who_.txt`, `who_ (2).txt`. The result is deterministic, so an interrupted fetch can resume.
-///
-/// Set `folds_case` if the file system is case-insensitive.
-pub fn safe_paths<'a>(
-    files: impl IntoIterator<Item = (&'a [String], &'a Key)>,
+/// Each is made as by [`safe_path`](super::safe_path). If two files, or a file and a directory,
+/// then have the same name, the later one gets a number.
+pub fn safe_paths<'a, F: Display + 'a>(
+    files: impl IntoIterator<Item = (&'a [String], &'a F)>,
     folds_case: bool,
+    incomplete: &str,
 ) -> Vec<PathBuf> {
-    let mut directories = vec![Directory::default()];
-    let place = |(names, key): (&[String], &Key)| {
-        let names = safe_names(names, key);
+    let folding = if folds_case { Folding::Case } else { Folding::Forms };
+    let empty = || Directory { children: BTreeMap::new(), taken: Taken::new(folding) };
+    let mut directories = vec![empty()];
+    let place = |(names, fallback): (&[String], &F)| {
+        let names = safe_names(names, fallback, incomplete);
         let mut path = PathBuf::new();
         let mut within = 0;
         let Some(((_, file), above)) = names.split_last() else { return path };
@@ -31,66 +31,93 @@ pub fn safe_paths<'a>(
             let (name, number) = match directory.children.get(given) {
                 Some((name, number)) => (name.clone(), *number),
                 None => {
-                    let name = directory.free(safe, folds_case);
+                    let name = directory.taken.free(safe);
                     directory.children.insert(given.clone(), (name.clone(), next));
-                    directories.push(Directory::default());
+                    directories.push(empty());
                     (name, next)
                 }
             };
             path.push(name);
             within = number;
         }
-        path.push(directories[within].free(file, folds_case));
+        path.push(directories[within].taken.free(file));
         path
     };
     files.into_iter().map(place).collect()
 }
 
-/// The names that are taken in a directory.
-#[derive(Default)]
 struct Directory {
-    /// Directories by the names that the description gives them: their names on disk, and their
-    /// numbers in the list of all directories.
+    /// Subdirectories by their given names: their names on disk, and their numbers in the list of
+    /// all directories.
     children: BTreeMap<String, (String, usize)>,
+    taken: Taken,
+}
+
+/// Which different names a file system treats as one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Folding {
+    /// No two.
+    None,
+    /// The composed and the decomposed form of an accented letter.
+    Forms,
+    /// These forms, and upper and lower case.
+    Case,
+}
+
+/// The names that are taken in a directory.
+#[derive(Debug)]
+pub struct Taken {
+    folding: Folding,
     /// As the file system compares them.
-    taken: BTreeSet<String>,
+    names: BTreeSet<String>,
     /// The number to try next for a name that is taken.
     next: BTreeMap<String, u64>,
 }
 
-impl Directory {
-    /// This name, or the first numbered one that is free. It is taken from then on.
-    fn free(&mut self, name: &str, folds_case: bool) -> String {
-        let compared = compared(name, folds_case);
-        if self.taken.insert(compared.clone()) {
+impl Taken {
+    /// The names of an empty directory.
+    #[must_use]
+    pub const fn new(folding: Folding) -> Self {
+        Self { folding, names: BTreeSet::new(), next: BTreeMap::new() }
+    }
+
+    /// Takes a name, and returns whether it was free.
+    pub fn take(&mut self, name: &str) -> bool {
+        self.names.insert(self.compared(name))
+    }
+
+    /// Takes this name, or else the first numbered one that is free: `who (2).txt`.
+    pub fn free(&mut self, name: &str) -> String {
+        if self.take(name) {
             return name.to_owned();
         }
+        let compared = self.compared(name);
         let mut number = self.next.get(&compared).copied().unwrap_or(2);
         let free = loop {
             let numbered = with_number(name, number);
             number += 1;
-            if self.taken.insert(self::compared(&numbered, folds_case)) {
+            if self.take(&numbered) {
                 break numbered;
             }
         };
         self.next.insert(compared, number);
         free
     }
-}
 
-/// A name as a file system compares it: some take both forms of an accented letter for one.
-fn compared(name: &str, folds_case: bool) -> String {
-    match folds_case {
-        false => name.nfc().collect(),
-        true => {
-            let upper = name.nfd().flat_map(char::to_uppercase);
-            upper.flat_map(char::to_lowercase).nfc().collect()
+    fn compared(&self, name: &str) -> String {
+        match self.folding {
+            Folding::None => name.to_owned(),
+            Folding::Forms => name.nfc().collect(),
+            Folding::Case => {
+                let upper = name.nfd().flat_map(char::to_uppercase);
+                upper.flat_map(char::to_lowercase).nfc().collect()
+            }
         }
     }
 }
 
 /// `name (2).txt` from `name.txt`.
-pub(crate) fn with_number(name: &str, number: u64) -> String {
+pub(super) fn with_number(name: &str, number: u64) -> String {
     let path = Path::new(name);
     let extension = path.extension().and_then(|it| it.to_str()).filter(|it| it.len() <= 16);
     let stem = match extension {
@@ -110,12 +137,12 @@ mod tests {
     use super::*;
 
     fn paths(files: &[&str], folds_case: bool) -> Vec<String> {
-        let key = Key::new([0xab; 20]);
+        let key = "fallback";
         let names: Vec<Vec<String>> =
             files.iter().map(|file| file.split('/').map(str::to_owned).collect()).collect();
         let files = names.iter().map(|names| (&names[..], &key));
         let path = |path: PathBuf| path.to_str().unwrap().replace('\\', "/");
-        safe_paths(files, folds_case).into_iter().map(path).collect()
+        safe_paths(files, folds_case, ".part").into_iter().map(path).collect()
     }
 
     #[test]
@@ -168,9 +195,9 @@ mod tests {
             files in proptest::collection::vec(
                 proptest::collection::vec("[aA./? é]{0,2}", 0..4), 1..12),
         )| {
-            let key = Key::new([1; 20]);
+            let key = "fallback";
             let all = || files.iter().map(|names| (&names[..], &key));
-            let paths = safe_paths(all(), true);
+            let paths = safe_paths(all(), true, ".part");
             let lower = |path: &PathBuf| path.to_str().unwrap().to_lowercase();
             let distinct: BTreeSet<_> = paths.iter().map(lower).collect();
             proptest::prop_assert_eq!(distinct.len(), paths.len());
@@ -179,7 +206,7 @@ mod tests {
                 let above = path.ancestors().skip(1).map(|path| lower(&path.to_owned()));
                 proptest::prop_assert!(above.into_iter().all(|it| !distinct.contains(&it)));
             }
-            proptest::prop_assert_eq!(safe_paths(all(), true), paths);
+            proptest::prop_assert_eq!(safe_paths(all(), true, ".part"), paths);
         });
     }
 }

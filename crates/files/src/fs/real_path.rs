@@ -12,7 +12,7 @@ use unicode_normalization::UnicodeNormalization as _;
 ///
 /// Every path that is shared or no longer shared goes through here once, so that two spellings of
 /// one directory cannot become two entries.
-pub(crate) fn real_path(path: &Path) -> io::Result<PathBuf> {
+pub fn real_path(path: &Path) -> io::Result<PathBuf> {
     let mut real = PathBuf::new();
     for component in absolute(path)?.components() {
         match component {

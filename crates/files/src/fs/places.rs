@@ -1,17 +1,41 @@
 //! The destinations of a fetch: unused names, and disk access that follows no symbolic links.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf, is_separator};
 
-use super::FetchError;
-use crate::files::share::{INCOMPLETE, with_number};
+use super::file::open_unfollowed;
+use super::status::{Kind, Status};
+use super::unique::with_number;
+
+/// Why a destination cannot be used.
+#[derive(Debug)]
+pub enum PlaceError {
+    /// Something else has this name.
+    Occupied {
+        /// What is in the way.
+        path: PathBuf,
+    },
+    /// Another fetch is writing to it.
+    InProgress {
+        /// The destination.
+        path: PathBuf,
+    },
+    /// A file system operation failed.
+    Io {
+        /// The affected file or directory.
+        path: PathBuf,
+        /// The error of the system.
+        source: io::Error,
+    },
+}
 
 /// The paths that a fetch can use, best first.
 ///
 /// If the user names a directory, the link chooses the name in it. If something else has this name,
 /// the fetch gets a number: `photos (2)`. A path that the user chose is never changed.
-pub(super) fn candidates(to: &Path, name: &Path) -> Vec<PathBuf> {
+#[must_use]
+pub fn candidates(to: &Path, name: &Path) -> Vec<PathBuf> {
     let is_directory = to.to_str().is_some_and(|to| to.ends_with(is_separator)) || to.is_dir();
     if !is_directory {
         return vec![to.to_owned()];
@@ -25,90 +49,85 @@ pub(super) fn candidates(to: &Path, name: &Path) -> Vec<PathBuf> {
 
 /// Creates the directory that all candidates are in. The user chose it, so links in its path are
 /// followed.
-pub(super) fn create_parent(candidates: &[PathBuf]) -> Result<(), FetchError> {
+pub fn create_parent(candidates: &[PathBuf]) -> Result<(), PlaceError> {
     let Some(parent) = candidates.first().and_then(|path| path.parent()) else { return Ok(()) };
-    fs::create_dir_all(parent).map_err(|source| FetchError::Io { path: parent.to_owned(), source })
+    fs::create_dir_all(parent).map_err(|source| PlaceError::Io { path: parent.to_owned(), source })
 }
 
 /// Uses the first candidate that is not occupied by something else.
-pub(super) fn first_free<T>(
+pub fn first_free<T, E: From<PlaceError>>(
     candidates: &[PathBuf],
-    mut open: impl FnMut(&Path) -> Result<T, FetchError>,
-) -> Result<T, FetchError> {
+    is_occupied: fn(&E) -> bool,
+    mut open: impl FnMut(&Path) -> Result<T, E>,
+) -> Result<T, E> {
     let mut occupied = None;
     for path in candidates {
         match open(path) {
-            Err(error @ FetchError::Occupied { .. }) => drop(occupied.get_or_insert(error)),
+            Err(error) if is_occupied(&error) => drop(occupied.get_or_insert(error)),
             opened => return opened,
         }
     }
-    let path = candidates.first().cloned().unwrap_or_default();
-    Err(occupied.unwrap_or(FetchError::Occupied { path }))
+    Err(occupied.unwrap_or_else(|| PlaceError::Occupied { path: PathBuf::new() }.into()))
 }
 
-/// Where a file or directory lies until it is complete.
-pub(super) fn incomplete(path: &Path) -> PathBuf {
+/// Appends a suffix to the last name of a path.
+#[must_use]
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     // A separator at the end would put the suffix below the path.
     let path: PathBuf = path.components().collect();
     let mut name = path.into_os_string();
-    name.push(INCOMPLETE);
+    name.push(suffix);
     PathBuf::from(name)
 }
 
 /// Opens or creates a file to write to, and locks it against other fetches. Links, also hard ones,
 /// and whatever is no file count as occupied: somebody could have put them there so that another
 /// file is overwritten.
-pub(super) fn open_locked(path: &Path, of: &Path) -> Result<File, FetchError> {
-    let failed = |source| FetchError::Io { path: path.to_owned(), source };
-    let occupied = || FetchError::Occupied { path: path.to_owned() };
+pub fn open_locked(path: &Path, of: &Path) -> Result<File, PlaceError> {
+    let failed = |source| PlaceError::Io { path: path.to_owned(), source };
+    let occupied = || PlaceError::Occupied { path: path.to_owned() };
     loop {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false);
-        #[cfg(unix)]
-        {
-            use rustix::fs::OFlags;
-            use std::os::unix::fs::OpenOptionsExt as _;
-            // Opening a named pipe must not wait for somebody else.
-            options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
-        }
         if fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
             return Err(occupied());
         }
-        let file = options.open(path).map_err(failed)?;
-        let metadata = file.metadata().map_err(failed)?;
-        if !metadata.is_file() || has_other_names(&metadata) {
+        let mut options = File::options();
+        options.read(true).write(true).create(true).truncate(false);
+        let file = open_unfollowed(path, &mut options).map_err(failed)?;
+        let status = Status::of(&file).map_err(failed)?;
+        if status.kind != Kind::File || status.has_other_names {
             return Err(occupied());
         }
         if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
-            return Err(FetchError::InProgress { path: of.to_owned() });
+            return Err(PlaceError::InProgress { path: of.to_owned() });
         }
-        // Another fetch may have completed the file between the opening and the lock.
-        if is_at(&file, path) {
+        // Another fetch may have completed the file between the opening and the lock. Only Unix
+        // has the inodes that show it.
+        if !cfg!(unix) || identity(path) == Some(status.identity) {
             return Ok(file);
         }
     }
 }
 
 /// Creates the directories of a relative path below a directory. None of them may be a link.
-pub(super) fn create_directories(root: &Path, below: &Path) -> Result<(), FetchError> {
+pub fn create_directories(root: &Path, below: &Path) -> Result<(), PlaceError> {
     let mut path = root.to_owned();
     for name in below {
         path.push(name);
         match fs::create_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 if !fs::symlink_metadata(&path).is_ok_and(|there| there.is_dir()) {
-                    return Err(FetchError::Occupied { path });
+                    return Err(PlaceError::Occupied { path });
                 }
             }
-            created => created.map_err(|source| FetchError::Io { path: path.clone(), source })?,
+            created => created.map_err(|source| PlaceError::Io { path: path.clone(), source })?,
         }
     }
     Ok(())
 }
 
 /// Gives a completed file or directory its name, unless something else has it.
-pub(super) fn rename_new(from: &Path, to: &Path) -> Result<(), FetchError> {
-    let failed = |source| FetchError::Io { path: to.to_owned(), source };
+pub fn rename_new(from: &Path, to: &Path) -> Result<(), PlaceError> {
+    let failed = |source| PlaceError::Io { path: to.to_owned(), source };
     #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
     {
         use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -116,18 +135,19 @@ pub(super) fn rename_new(from: &Path, to: &Path) -> Result<(), FetchError> {
         match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
             // The file system or the kernel does not know the flag.
             Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {}
-            Err(Errno::EXIST) => return Err(FetchError::Occupied { path: to.to_owned() }),
+            Err(Errno::EXIST) => return Err(PlaceError::Occupied { path: to.to_owned() }),
             renamed => return renamed.map_err(|error| failed(error.into())),
         }
     }
     if fs::symlink_metadata(to).is_ok() {
-        return Err(FetchError::Occupied { path: to.to_owned() });
+        return Err(PlaceError::Occupied { path: to.to_owned() });
     }
     fs::rename(from, to).map_err(failed)
 }
 
 /// Whether the file system takes `A` and `a` for one name, judged by a directory that exists.
-pub(super) fn folds_case(directory: &Path) -> bool {
+#[must_use]
+pub fn folds_case(directory: &Path) -> bool {
     let Some(name) = directory.file_name().and_then(|name| name.to_str()) else { return false };
     let other = match name.to_uppercase() {
         upper if upper == name => name.to_lowercase(),
@@ -136,47 +156,11 @@ pub(super) fn folds_case(directory: &Path) -> bool {
     if other == name {
         return cfg!(any(windows, target_vendor = "apple"));
     }
-    is_same(directory, &directory.with_file_name(other))
+    identity(directory).is_some_and(|own| Some(own) == identity(&directory.with_file_name(other)))
 }
 
-#[cfg(unix)]
-fn has_other_names(metadata: &fs::Metadata) -> bool {
-    std::os::unix::fs::MetadataExt::nlink(metadata) > 1
-}
-
-#[cfg(not(unix))]
-const fn has_other_names(_: &fs::Metadata) -> bool {
-    false
-}
-
-#[cfg(unix)]
-fn identity(metadata: &fs::Metadata) -> (u64, u64) {
-    use std::os::unix::fs::MetadataExt as _;
-    (metadata.dev(), metadata.ino())
-}
-
-/// Whether a path still leads to an open file.
-#[cfg(unix)]
-fn is_at(file: &File, path: &Path) -> bool {
-    let own = file.metadata().map(|it| identity(&it)).ok();
-    own.is_some() && own == fs::symlink_metadata(path).map(|it| identity(&it)).ok()
-}
-
-#[cfg(unix)]
-fn is_same(one: &Path, other: &Path) -> bool {
-    let identity = |path| fs::symlink_metadata(path).map(|it| identity(&it)).ok();
-    identity(one).is_some() && identity(one) == identity(other)
-}
-
-/// An open file cannot be renamed there.
-#[cfg(not(unix))]
-const fn is_at(_: &File, _: &Path) -> bool {
-    true
-}
-
-#[cfg(not(unix))]
-fn is_same(_: &Path, other: &Path) -> bool {
-    other.exists()
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    Status::unfollowed(path).ok().map(|status| status.identity)
 }
 
 /// Names with higher numbers are not tried.

@@ -1,0 +1,86 @@
+//! What a scan leaves out.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// The paths that a scan has left out: how many for each reason, and the first few.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Skipped {
+    counts: BTreeMap<SkipReason, u64>,
+    paths: Vec<(PathBuf, SkipReason)>,
+}
+
+impl Skipped {
+    /// Returns the number of skipped paths. A directory counts as one.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.counts.values().sum()
+    }
+
+    /// Returns the number of paths for each reason that occurred.
+    pub fn counts(&self) -> impl Iterator<Item = (SkipReason, u64)> {
+        self.counts.iter().map(|(reason, count)| (*reason, *count))
+    }
+
+    /// Returns the first 20 paths.
+    pub fn paths(&self) -> impl Iterator<Item = (&Path, SkipReason)> {
+        self.paths.iter().map(|(path, reason)| (path.as_path(), *reason))
+    }
+
+    pub(super) fn add(&mut self, path: &Path, reason: SkipReason) {
+        *self.counts.entry(reason).or_default() += 1;
+        if self.paths.len() < MAX_PATHS {
+            self.paths.push((path.to_owned(), reason));
+        }
+    }
+}
+
+/// Why a scan has left out a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SkipReason {
+    /// A symbolic link that leads out of the shared directory.
+    Outside,
+    /// A pipe, socket or device.
+    NotAFile,
+    /// An incomplete fetch.
+    Incomplete,
+    /// It cannot be opened. Such a directory is shared without its content.
+    Unreadable,
+    /// Its path, or the target of the link, is too long or too deep for a manifest. A directory
+    /// at the maximum depth is shared without its content.
+    TooLong,
+    /// On Windows, a name that is not valid Unicode.
+    InvalidName,
+}
+
+impl SkipReason {
+    /// Returns a short identifier of the variant, for grouping and counting.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Outside => "link_outside",
+            Self::NotAFile => "not_a_file",
+            Self::Incomplete => "incomplete",
+            Self::Unreadable => "unreadable",
+            Self::TooLong => "too_long",
+            Self::InvalidName => "invalid_name",
+        }
+    }
+}
+
+impl fmt::Display for SkipReason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Outside => "a link that leads out of the shared directory",
+            Self::NotAFile => "a pipe, socket or device",
+            Self::Incomplete => "an incomplete fetch",
+            Self::Unreadable => "unreadable",
+            Self::TooLong => "a path that is too long or too deep",
+            Self::InvalidName => "a name that is not valid Unicode",
+        })
+    }
+}
+
+const MAX_PATHS: usize = 20;

@@ -1,0 +1,166 @@
+//! Reads the stream of a manifest from its files.
+
+use std::fmt;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::layout::Layout;
+use crate::error::ShareError;
+use crate::fs::{Kind, Status, UnixTime, open_unfollowed, read_at};
+use crate::manifest::{EntryKind, Span};
+use crate::storage::Source;
+
+/// The files of a manifest at a path. It keeps none open, and needs no lock.
+pub(super) struct DiskSource {
+    root: PathBuf,
+    layout: Layout,
+    /// One for each entry.
+    stamps: Vec<Stamp>,
+}
+
+/// The state in which a file had the content of the manifest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stamp {
+    identity: (u64, u64),
+    /// In nanoseconds, which may wrap around.
+    modified: i64,
+    changed: i64,
+}
+
+impl Stamp {
+    pub(super) fn of(status: &Status) -> Self {
+        let nanos = |(seconds, nanos): UnixTime| {
+            seconds.wrapping_mul(1_000_000_000).wrapping_add(nanos.into())
+        };
+        let (modified, changed) = (nanos(status.modified), status.changed.map_or(0, nanos));
+        Self { identity: status.identity, modified, changed }
+    }
+
+    /// Takes the new ctime of a file that was renamed, if it is still that file.
+    pub(super) fn renew(&mut self, status: &Status) {
+        let new = Self::of(status);
+        if (new.identity, new.modified) == (self.identity, self.modified) {
+            *self = new;
+        }
+    }
+}
+
+impl DiskSource {
+    pub(super) fn new(root: PathBuf, layout: Layout, mut stamps: Vec<Stamp>) -> Self {
+        stamps.shrink_to_fit();
+        Self { root, layout, stamps }
+    }
+
+    pub(super) fn into_stamps(self) -> Vec<Stamp> {
+        self.stamps
+    }
+
+    /// Hashes the parts in order. `each` gets the hash, and the bytes that are read so far.
+    pub(super) fn hash_parts(
+        &self,
+        mut each: impl FnMut([u8; 32], u64) -> Result<(), ShareError>,
+    ) -> Result<(), ShareError> {
+        let manifest = self.layout.manifest();
+        let mut buffer = vec![0; manifest.part(0).1];
+        for index in 0..manifest.hashes().len() {
+            let (offset, length) = manifest.part(index);
+            if let Some(path) = self.read_files(offset, &mut buffer[..length])? {
+                return Err(ShareError::Changed { path });
+            }
+            each(blake3::hash(&buffer[..length]).into(), offset + length as u64)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a range. Returns the path of a file in it that is in doubt: its size and modification
+    /// time are as they were, but its inode or ctime is not.
+    fn read_files(&self, offset: u64, into: &mut [u8]) -> Result<Option<PathBuf>, ShareError> {
+        let spans = self.layout.manifest().spans(offset, into.len());
+        let mut doubted = None;
+        for span in
+            spans.ok_or_else(|| cannot_read(&self.root, io::ErrorKind::InvalidInput.into()))?
+        {
+            let path = self.layout.path(&self.root, span.entry);
+            if !self.read_file(&path, &span, &mut into[span.range.clone()])? {
+                doubted = Some(path);
+            }
+        }
+        Ok(doubted)
+    }
+
+    /// Reads from one file, and returns whether its whole stamp is as it was.
+    fn read_file(&self, path: &Path, span: &Span, into: &mut [u8]) -> Result<bool, ShareError> {
+        let changed = || ShareError::Changed { path: path.to_owned() };
+        let file = open_unfollowed(path, File::options().read(true))
+            .map_err(|error| if is_gone(path) { changed() } else { cannot_read(path, error) })?;
+        let read = read_at(&file, span.offset, into);
+        // After reading, so that a write in between shows.
+        let status = Status::of(&file).map_err(|error| cannot_read(path, error))?;
+        let (stamp, before) = (Stamp::of(&status), self.stamps[span.entry]);
+        let kind = self.layout.manifest().entry(span.entry).kind();
+        let has_size = status.kind == Kind::File && kind == EntryKind::File { size: status.size };
+        if !has_size || stamp.modified != before.modified {
+            return Err(changed());
+        }
+        read.map_err(|error| cannot_read(path, error))?;
+        Ok(stamp == before)
+    }
+
+    /// Reads the whole parts around a range, and compares their hashes.
+    fn read_verified(
+        &self,
+        mut offset: u64,
+        mut into: &mut [u8],
+        doubted: PathBuf,
+    ) -> Result<(), ShareError> {
+        let manifest = self.layout.manifest();
+        let mut part = Vec::new();
+        while !into.is_empty() {
+            let index = (offset / u64::from(manifest.part_size())) as usize;
+            let (start, length) = manifest.part(index);
+            part.resize(length, 0);
+            let in_part = self.read_files(start, &mut part)?;
+            if blake3::hash(&part) != manifest.hashes()[index] {
+                return Err(ShareError::Changed { path: in_part.unwrap_or(doubted) });
+            }
+            let wanted = &part[(offset - start) as usize..];
+            let (front, rest) = into.split_at_mut(wanted.len().min(into.len()));
+            front.copy_from_slice(&wanted[..front.len()]);
+            (offset, into) = (offset + front.len() as u64, rest);
+        }
+        Ok(())
+    }
+}
+
+impl Source for DiskSource {
+    fn read(&self, offset: u64, into: &mut [u8]) -> Result<(), ShareError> {
+        match self.read_files(offset, into)? {
+            None => Ok(()),
+            // A new mode or hard link changes the ctime, and FAT forgets its inodes. But so does
+            // another content under the old time, and only the hashes show the difference.
+            Some(doubted) => self.read_verified(offset, into, doubted),
+        }
+    }
+}
+
+impl fmt::Debug for DiskSource {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("DiskSource").field(&self.root).finish()
+    }
+}
+
+pub(super) fn cannot_read(path: &Path, error: io::Error) -> ShareError {
+    ShareError::Io { path: path.to_owned(), source: Arc::new(error) }
+}
+
+/// Whether there is no longer a regular file at a path.
+fn is_gone(path: &Path) -> bool {
+    match Status::unfollowed(path) {
+        Ok(status) => status.kind != Kind::File,
+        Err(error) => {
+            matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+        }
+    }
+}
