@@ -164,6 +164,8 @@ struct Dialled {
     by_hand: bool,
     /// Whether it is about to give way to another.
     is_retiring: bool,
+    /// Until when it carries a transfer, and is not replaced.
+    busy_until: Time,
 }
 
 /// The swap of a link for another.

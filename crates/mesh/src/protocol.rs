@@ -252,7 +252,7 @@ impl<P: Protocol> Context<'_, P> {
     }
 
     /// Sends a message to this protocol on a peer, for bulk data: `write` encodes `packets` values of about `bytes`
-    /// bytes in place. The send queue is not checked, and no event follows.
+    /// bytes in place. The send queue is not checked, and no event follows. The node keeps a link that is used so.
     ///
     /// # Errors
     /// The node is no peer, or the message exceeds a limit. Nothing was sent.
@@ -271,6 +271,7 @@ impl<P: Protocol> Context<'_, P> {
         writer.unsigned(PROTOCOL.into());
         writer.text(P::NAME);
         write(&mut writer);
+        self.mesh.keep_while_busy(self.now, link);
         self.mesh.finish_whisper(self.now, link, writer)
     }
 

@@ -161,6 +161,11 @@ impl Mesh {
         Ok(request)
     }
 
+    /// Keeps a link from being replaced for a few seconds.
+    pub(crate) fn keep_while_busy(&mut self, now: Time, link: LinkId) {
+        self.membership.keep_while_busy(&mut self.cx, now, link);
+    }
+
     /// Whether the send queue for that node has room. Also `true` if the node is not a peer.
     #[must_use]
     pub fn has_room_for(&self, to: NodeId) -> bool {

@@ -150,7 +150,8 @@ impl Membership {
             }
         } else {
             let by_hand = !calls.is_empty();
-            self.dialled.insert(kept, Dialled { to, since: now, by_hand, is_retiring: false });
+            let dialled = Dialled { to, since: now, by_hand, is_retiring: false, busy_until: now };
+            self.dialled.insert(kept, dialled);
         }
         calls
     }

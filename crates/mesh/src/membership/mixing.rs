@@ -24,6 +24,8 @@ const REWIRE_LAST: Duration = Duration::from_secs(600);
 const EXTRA_FOR: Duration = Duration::from_secs(180);
 /// How long the link that gives way is still listened to.
 const UNDER_WAY: Duration = Duration::from_secs(2);
+/// How long a link counts as busy after the last message of a transfer.
+const BUSY_FOR: Duration = Duration::from_secs(10);
 
 impl Membership {
     /// A link has ended. A peer that closed it knows what it does, but one that fell silent may
@@ -94,7 +96,7 @@ impl Membership {
             self.rewire = Rewire::default();
             return;
         }
-        let candidates = self.choose_candidates(cx);
+        let candidates = self.choose_candidates(cx, now);
         if self.rewire.extra_until <= now {
             self.rewire.extra = 0;
         }
@@ -164,8 +166,17 @@ impl Membership {
         }
     }
 
+    /// A protocol transfers data on a link. Replacing it would lose what is under way.
+    pub(crate) fn keep_while_busy(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+        let Some(dialled) = self.dialled.get_mut(&link) else { return };
+        dialled.busy_until = now + BUSY_FOR;
+        if std::mem::take(&mut dialled.is_retiring) {
+            cx.timers.set(Timer::Retire(link), None);
+        }
+    }
+
     fn retire_link(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
-        if let Some(dialled) = self.dialled.get_mut(&link) {
+        if let Some(dialled) = self.dialled.get_mut(&link).filter(|it| it.busy_until <= now) {
             dialled.is_retiring = true;
             cx.timers.set(Timer::Retire(link), Some(now + UNDER_WAY));
         }
@@ -183,8 +194,8 @@ impl Membership {
     /// Hostile nodes can also outrun honest peers for a while, and then stop. So in the older half, a peer counts
     /// as useful if it has ever delivered a new broadcast (compare the anchors in Heilman et al., "Eclipse attacks
     /// on Bitcoin's peer-to-peer network", 2015).
-    fn choose_candidates(&mut self, cx: &Cx) -> Vec<LinkId> {
-        let mut candidates: Vec<LinkId> = self.replaceable(cx).collect();
+    fn choose_candidates(&mut self, cx: &Cx, now: Time) -> Vec<LinkId> {
+        let mut candidates: Vec<LinkId> = self.replaceable(cx, now).collect();
         candidates.sort_by_key(|link| self.dialled.get(link).map(|dialled| dialled.since));
         let (older, newer) = candidates.split_at(candidates.len() / 2);
         let mut idle = Vec::new();
@@ -202,11 +213,12 @@ impl Membership {
 
     /// Links that may give way at all: those that this node opened by itself to rs2p nodes, for the old
     /// ones take a closed link badly.
-    fn replaceable(&self, cx: &Cx) -> impl Iterator<Item = LinkId> {
+    fn replaceable(&self, cx: &Cx, now: Time) -> impl Iterator<Item = LinkId> {
         let dialled = self.dialled.iter();
         dialled
-            .filter(|(link, dialled)| {
+            .filter(move |(link, dialled)| {
                 !dialled.by_hand
+                    && dialled.busy_until <= now
                     && !dialled.is_retiring
                     && cx.links.get(**link).is_some_and(Link::is_rs2p)
                     && self.peers.values().any(|peer| peer.link == **link)
