@@ -1,4 +1,42 @@
 //! Private transfer of files and folders between the nodes of a mesh.
+//!
+//! Sharing a path gives a link. Only holders of the link can fetch: nothing is pushed, and nothing can be
+//! listed. A fetch verifies each part as it arrives, uses all nodes that have a copy, and resumes after a crash.
+//!
+#![cfg_attr(feature = "net", doc = "```")]
+#![cfg_attr(not(feature = "net"), doc = "```ignore")]
+//! use rs2p_files::{Files, FilesSocket, MeshSocket, NetworkKey};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let (home, downloads) = (tempfile::tempdir()?, tempfile::tempdir()?);
+//! # let report = home.path().join("report.txt");
+//! # std::fs::write(&report, "all is well")?;
+//! let key = NetworkKey::generate()?;
+//! let one = FilesSocket::new(MeshSocket::builder().key(key.clone()).host(Files::default()).await?);
+//! let two = FilesSocket::new(MeshSocket::builder().key(key).host(Files::default()).await?);
+//! two.mesh().connect(one.mesh().address().ok_or("it listens")?).await?;
+//!
+//! let link = one.share(&report, |_| {}).await?.link;
+//! let fetched = two.fetch(&link, &downloads, |at| println!("{} of {}", at.done, at.total)).await?;
+//! assert_eq!(std::fs::read_to_string(fetched.path)?, "all is well");
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Start with `FilesSocket`, the handle to a running node. `Files` is the protocol as a state machine without
+//! I/O. It shares the key, the port and the connections of the node's other protocols, and leaves room for their
+//! messages. `docs/protocol/files.md` describes the links, the manifest and the messages.
+//!
+//! # Limits
+//!
+//! - The network needs a key. Its members can see that a node fetches something, but not what.
+//! - A share ends with its node, and when its files change.
+//! - A link cannot be revoked from nodes that have fetched it.
+//!
+//! # Features
+//!
+//! `net`, enabled by default: `FilesSocket`, over tokio. `protocol`: everything else, without tokio.
 
 #[cfg(feature = "protocol")]
 mod config;
@@ -28,6 +66,8 @@ mod manifest;
 mod memory;
 #[cfg(feature = "protocol")]
 mod message;
+#[cfg(feature = "net")]
+mod net;
 #[cfg(feature = "protocol")]
 mod serve;
 #[cfg(feature = "protocol")]
@@ -45,3 +85,12 @@ pub use {
     memory::Memory,
     storage::{Destination, Opened, Progress, Sink, Source, Stored},
 };
+
+#[cfg(feature = "net")]
+pub use net::{FilesSocket, Shared};
+
+// Types in this crate's signatures and in its example, so that its users need no other dependency.
+#[cfg(feature = "protocol")]
+pub use rs2p_mesh::{Bytes, Endpoint, NodeId, RequestId};
+#[cfg(feature = "net")]
+pub use rs2p_mesh::{EventStream, Handle, MeshSocket, NetworkKey, RecvError, Stopped};

@@ -185,7 +185,7 @@ impl Protocol for Files {
             MainFlag::Broadcast if is_public => received.sender_id(),
             _ => None,
         };
-        if let Some(sender) = sender {
+        if let Some(sender) = sender.filter(|_| self.has_key()) {
             self.receive(cx, sender, message);
         }
     }

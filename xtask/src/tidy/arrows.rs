@@ -117,6 +117,8 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         let gate = match name {
             "rs2p-wire" => "codec",
             "rs2p-store" => "writer",
+            // It needs a network key, so it has no `plain`.
+            "rs2p-files" => "net",
             _ => "plain",
         };
         if !dependency.optional {

@@ -54,7 +54,7 @@ fn a_fetch_survives_holders_that_crash_or_fall_silent() {
     net.begin(receiver, &link, &copy);
     net.run(SECOND / 2);
     net.sim.crash(holders[0], Crash::Process);
-    net.sim.partition(&[holders[1]]);
+    let _cut = net.sim.partition(&[holders[1]]);
     assert!(net.finish(receiver).unwrap().received < bytes.len() as u64 + 4 * PART as u64);
     assert!(copy.to_vec() == bytes);
 }
@@ -118,6 +118,23 @@ fn a_node_can_keep_what_it_has_fetched_to_itself() {
     net.sim.stop(holder);
     net.begin(other, &link, &Memory::default());
     assert!(matches!(net.finish(other), Err(FetchError::NotFound { seconds: 20 })));
+}
+
+#[test]
+fn the_mesh_keeps_a_link_while_it_carries_a_transfer() {
+    let mut net = Net::with(20_000, SECOND / 50);
+    let nodes = net.add::<16>();
+    let is_stranger = |node: &&NodeIndex| net.sim.neighbours(nodes[15]).all(|it| it != **node);
+    let holder = *nodes[1..15].iter().rfind(is_stranger).unwrap();
+    let bytes = content(3 << 20);
+    let link = net.share(holder, &bytes);
+    let request = net.begin(nodes[15], &link, &Memory::default());
+    net.run(3 * SECOND);
+    let link_to_holder = |net: &Net| net.sim.machine(nodes[15])?.mesh().link_to(net.id(holder));
+    let first = link_to_holder(&net).unwrap();
+    net.run(120 * SECOND);
+    assert!(net.call(nodes[15], |files, _| files.progress(request)).is_some());
+    assert_eq!(link_to_holder(&net), Some(first));
 }
 
 #[test]

@@ -1,0 +1,218 @@
+//! The async handle, which runs the jobs of a node on tokio's blocking threads.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rs2p_base::RequestId;
+use rs2p_base::net::{EventStream, Stopped};
+use rs2p_mesh::{Handle, MeshSocket};
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::disk::{self, Scanned, Skipped};
+use crate::error::{FetchError, ShareError};
+use crate::event::{Fetched, FilesEvent, Held, Upload};
+use crate::fs::real_path;
+use crate::job::Job;
+use crate::link::Link;
+use crate::machine::Files;
+use crate::storage::Progress;
+
+/// Shares and fetches files on a running node. Clones are handles to the same node.
+///
+/// The node needs a network key, and the protocol [`Files`]: see the [example](crate).
+#[derive(Clone, Debug)]
+pub struct FilesSocket {
+    handle: Handle<Files>,
+}
+
+/// The result of [`FilesSocket::share`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Shared {
+    /// Whoever has it can fetch.
+    pub link: Link,
+    /// The absolute path, without links.
+    pub path: PathBuf,
+    /// The size of the files in bytes, with their holes.
+    pub size: u64,
+    /// The number of regular files.
+    pub files: u64,
+    /// The entries that the link lacks.
+    pub skipped: Skipped,
+}
+
+impl FilesSocket {
+    /// Creates the handle. The node serves and fetches from then on, even if the handle is dropped.
+    #[must_use]
+    pub fn new(handle: Handle<Files>) -> Self {
+        let node = handle.mesh().node();
+        let (runtime, node) = (node.runtime().clone(), Arc::new(node.downgrade()));
+        let run = move |job: Job| {
+            let node = node.clone();
+            runtime.spawn_blocking(move || {
+                let done = job.run();
+                node.upgrade()?
+                    .call(|node, now| {
+                        node.with(now, |all, cx| {
+                            all.with(cx, |it: &mut Files, cx| it.on_done(cx, done))
+                        })
+                    })
+                    .ok()
+            });
+        };
+        // A node that has stopped has no jobs.
+        let _ = handle.with(|files, _| files.run_jobs_with(run));
+        Self { handle }
+    }
+
+    /// The mesh that the protocol runs on.
+    #[must_use]
+    pub fn mesh(&self) -> &MeshSocket {
+        self.handle.mesh()
+    }
+
+    /// Hashes a file or a directory, and serves it until [`unshare`](Self::unshare) or the end of the node. Nothing
+    /// is sent until a node fetches the link. The files must not change meanwhile.
+    ///
+    /// It ends an earlier share of the same path. `progress` runs on another thread. Dropping the future stops the
+    /// scan.
+    ///
+    /// # Errors
+    /// The network has no key, the path cannot be read, or its content exceeds a limit.
+    pub async fn share(
+        &self,
+        path: impl AsRef<Path>,
+        mut progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        if !self.handle.read(Files::has_key)? {
+            return Err(ShareError::NoKey);
+        }
+        let (path, is_dropped) = (path.as_ref().to_owned(), Arc::new(AtomicBool::new(false)));
+        let flag = is_dropped.clone();
+        let _guard = OnDrop(move || flag.store(true, Relaxed));
+        let scan = move || {
+            disk::scan(&path, &mut |at| {
+                if is_dropped.load(Relaxed) {
+                    return ControlFlow::Break(());
+                }
+                progress(at);
+                ControlFlow::Continue(())
+            })
+        };
+        let Scanned { path, manifest, source, skipped } = self.blocking(scan).await??;
+        let (size, files) = (manifest.size(), manifest.files());
+        let link = self.handle.with(|it, _| it.share(manifest, source, path.clone()))??;
+        Ok(Shared { link, path, size, files, skipped })
+    }
+
+    /// Stops serving what was shared at or fetched to a path. Returns whether there was anything. Nodes that have
+    /// fetched it keep their copies, and can still serve them.
+    ///
+    /// # Errors
+    /// The path cannot be made absolute, or the node has stopped.
+    pub async fn unshare(&self, path: impl AsRef<Path>) -> Result<bool, ShareError> {
+        let path = path.as_ref().to_owned();
+        let resolve =
+            move || real_path(&path).map_err(|it| ShareError::Io { path, source: it.into() });
+        let path = self.blocking(resolve).await??;
+        Ok(self.handle.with(|files, _| files.unshare(&path))?)
+    }
+
+    /// What the node serves, ordered by path.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn shared(&self) -> Result<Vec<Held>, Stopped> {
+        self.handle.read(Files::shared)
+    }
+
+    /// The peers that fetch from this node.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn uploads(&self) -> Result<Vec<Upload>, Stopped> {
+        self.handle.read(Files::uploads)
+    }
+
+    /// Subscribes to all future events.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn events(&self) -> Result<EventStream<FilesEvent>, Stopped> {
+        self.handle.events()
+    }
+
+    /// Fetches a link into the directory `to`, or to that path if it is no directory. Nothing is replaced.
+    ///
+    /// `progress` is called ten times per second, from the arrival of the manifest on. Dropping the future ends the
+    /// fetch. After that, an error or a crash, the same call resumes it.
+    ///
+    /// # Errors
+    /// No holder answers, the manifest is refused, or the destination is occupied or cannot be written.
+    pub async fn fetch(
+        &self,
+        link: &Link,
+        to: impl AsRef<Path>,
+        mut progress: impl FnMut(Progress) + Send,
+    ) -> Result<Fetched, FetchError> {
+        let (destination, request) = (disk::destination(to.as_ref()), OnceLock::<RequestId>::new());
+        let _guard = OnDrop(|| {
+            if let Some(request) = request.get() {
+                let _ = self.handle.with(|files, cx| files.cancel(cx, *request));
+            }
+        });
+        let fetch = self.handle.request(|files, cx| {
+            files.fetch(cx, link, destination).map(|id| *request.get_or_init(|| id))
+        });
+        tokio::pin!(fetch);
+        let mut ticks = interval(Duration::from_millis(100));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let event = loop {
+            tokio::select! {
+                biased;
+                event = &mut fetch => break event??,
+                _ = ticks.tick() => {
+                    let at = self.handle.read(|files| files.progress(*request.get()?))?;
+                    at.filter(|at| at.total > 0).map(&mut progress);
+                }
+            }
+        };
+        match event {
+            FilesEvent::Fetched { result, .. } => result,
+            _ => Err(FetchError::Stopped),
+        }
+    }
+
+    async fn blocking<R: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> R + Send + 'static,
+    ) -> Result<R, Stopped> {
+        let result = self.mesh().node().runtime().spawn_blocking(work).await;
+        result.map_err(|error| {
+            error.try_into_panic().map_or(Stopped, |it| std::panic::resume_unwind(it))
+        })
+    }
+}
+
+struct OnDrop<F: FnMut()>(F);
+
+impl<F: FnMut()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        self.0();
+    }
+}
+
+impl From<Stopped> for ShareError {
+    fn from(_: Stopped) -> Self {
+        Self::Stopped
+    }
+}
+
+impl From<Stopped> for FetchError {
+    fn from(_: Stopped) -> Self {
+        Self::Stopped
+    }
+}

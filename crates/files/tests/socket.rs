@@ -1,0 +1,72 @@
+//! The async handle, on loopback and on a disk.
+
+use std::fs;
+use std::time::Duration;
+
+use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, ShareError};
+use rs2p_mesh::{MeshSocket, NetworkKey};
+use tokio::time::timeout;
+
+async fn pair() -> [FilesSocket; 2] {
+    let key = NetworkKey::generate().unwrap();
+    let start = async || {
+        let builder = MeshSocket::builder().key(key.clone());
+        FilesSocket::new(builder.host(Files::default()).await.unwrap())
+    };
+    let [one, two] = [start().await, start().await];
+    two.mesh().connect(one.mesh().address().unwrap()).await.unwrap();
+    [one, two]
+}
+
+#[tokio::test]
+async fn a_folder_arrives_and_both_nodes_serve_it_until_they_unshare_it() {
+    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+    let (folder, copy) = (top.path().join("folder"), top.path().join("copy"));
+    let content: Vec<u8> = (0..300_000_u32).flat_map(u32::to_le_bytes).collect();
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("numbers"), &content).unwrap();
+    let mut events = sharer.events().unwrap();
+    let shared = sharer.share(&folder, |_| {}).await.unwrap();
+    let fetched = receiver.fetch(&shared.link, &copy, |_| {}).await.unwrap();
+    assert_eq!((&fetched.path, fetched.size, fetched.files), (&copy, 1_200_000, 1));
+    assert!(fs::read(copy.join("numbers")).unwrap() == content);
+    let event = timeout(Duration::from_secs(60), events.recv()).await.unwrap().unwrap();
+    assert!(matches!(event, FilesEvent::Sent { peer, .. } if peer == receiver.mesh().id()));
+
+    assert!(sharer.unshare(folder.join("../folder")).await.unwrap());
+    assert_eq!(sharer.shared().unwrap(), []);
+    sharer.fetch(&shared.link, top.path().join("back"), |_| {}).await.unwrap();
+    assert!(fs::read(top.path().join("back/numbers")).unwrap() == content);
+    assert!(receiver.unshare(&copy).await.unwrap() && !receiver.unshare(&copy).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_file_that_has_changed_is_not_sent() {
+    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+    let (file, copy) = (top.path().join("note"), top.path().join("copy"));
+    fs::write(&file, "for you").unwrap();
+    let link = sharer.share(&file, |_| {}).await.unwrap().link;
+    fs::write(&file, "for nobody").unwrap();
+    assert!(matches!(receiver.fetch(&link, &copy, |_| {}).await, Err(FetchError::Changed)));
+    assert!(!copy.exists() && sharer.shared().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn dropping_a_fetch_cancels_it_and_dropping_the_handles_stops_the_node() {
+    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+    fs::write(top.path().join("note"), "for you").unwrap();
+    let link = sharer.share(top.path().join("note"), |_| {}).await.unwrap().link;
+    let (mut of_sharer, mut events) = (sharer.events().unwrap(), receiver.events().unwrap());
+    drop(sharer);
+    assert!(timeout(Duration::from_secs(60), of_sharer.recv()).await.unwrap().is_err());
+    let fetch = receiver.fetch(&link, top.path().join("copy"), |_| {});
+    assert!(timeout(Duration::ZERO, fetch).await.is_err());
+    let event = events.recv().await.unwrap();
+    assert!(matches!(event, FilesEvent::Fetched { result: Err(FetchError::Cancelled), .. }));
+}
+
+#[tokio::test]
+async fn a_node_without_a_key_shares_nothing() {
+    let node = FilesSocket::new(MeshSocket::builder().host(Files::default()).await.unwrap());
+    assert!(matches!(node.share("Cargo.toml", |_| {}).await, Err(ShareError::NoKey)));
+}
