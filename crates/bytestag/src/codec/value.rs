@@ -5,8 +5,6 @@ use std::fmt;
 use rs2p_kad::Key;
 use sha1::{Digest as _, Sha1};
 
-use crate::files::share::FileInfo;
-
 /// The id of a value: the key under which it is stored, and the SHA-1 hash of its bytes.
 ///
 /// One key can have several values. For most values, key and index are equal. The description of a
@@ -36,16 +34,6 @@ impl ValueId {
     #[must_use]
     pub fn fits(&self, bytes: &[u8]) -> bool {
         sha1_of(bytes) == self.index
-    }
-
-    /// Returns `true` if `bytes` match both the index and the key.
-    ///
-    /// The key must be the SHA-1 hash of `bytes`, or of the file that they describe. No other key
-    /// can be verified, so nodes should store no other values.
-    #[must_use]
-    pub fn belongs(&self, bytes: &[u8]) -> bool {
-        let is_of_key = || FileInfo::from_bytes(bytes).is_ok_and(|info| *info.hash() == self.key);
-        self.fits(bytes) && (self.key == self.index || is_of_key())
     }
 }
 

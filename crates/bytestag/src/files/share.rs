@@ -1,12 +1,10 @@
 //! Shared files: their descriptions, parts and directories.
 
 mod bencode;
-mod canonical;
 mod catalog;
 #[cfg(feature = "plain")]
 mod collection;
 mod file_name;
-mod info;
 mod magnet;
 mod part_source;
 mod parts;
@@ -18,6 +16,7 @@ mod torrent;
 pub(crate) mod vectors;
 mod walk;
 
+pub use crate::codec::info::{CollectionInfo, FileInfo, InfoError, PartsIn};
 pub use bencode::{Bencode, BencodeError};
 pub use catalog::{Catalog, CatalogChanges};
 #[cfg(feature = "plain")]
@@ -25,13 +24,11 @@ pub(crate) use collection::Collection;
 #[cfg(feature = "plain")]
 pub(crate) use file_name::INCOMPLETE;
 pub use file_name::{safe_path, safe_paths};
-pub use info::{CollectionInfo, FileInfo, InfoError, PartsIn};
 pub use magnet::{Magnet, MagnetError, Topic};
 pub use part_source::{PartSource, ReadError};
 pub use parts::{HashedFile, PART_SIZE, PartHasher};
 pub use record::RecordError;
-pub use scan::{
-    Known, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SkipReason,
-};
+pub use scan::{Known, Scan, ScanPreview, ScanProgress};
 pub use shared_file::{Mark, Modified, SharedFile};
 pub use torrent::{TorrentDocument, TorrentError};
+pub use walk::{ScanConfig, ScanNote, ScanRoot, SkipReason};

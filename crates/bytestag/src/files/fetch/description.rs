@@ -2,7 +2,7 @@
 
 use rs2p_kad::Key;
 
-use super::FetchError;
+use super::error::FetchError;
 use crate::files::share::{CollectionInfo, FileInfo, PartsIn};
 use crate::net::node::DhtNode;
 

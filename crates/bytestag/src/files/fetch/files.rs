@@ -6,11 +6,30 @@ use rs2p_files::fs::create_directories;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 
+use super::error::FetchError;
 use super::partial::{Opened, Partial};
-use super::{FetchError, FetchProgress, Progress};
 use crate::codec::value::ValueId;
 use crate::files::share::{FileInfo, PART_SIZE};
 use crate::net::node::{DhtNode, blocking};
+
+/// The progress of a fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FetchProgress<'a> {
+    /// The destination of the file being fetched.
+    pub path: &'a Path,
+    /// The total number of files.
+    pub files: usize,
+    /// The number of completed files.
+    pub files_done: usize,
+    /// The total size in bytes, as far as the descriptions state it.
+    pub bytes: u64,
+    /// The number of bytes completed, including those from an earlier attempt.
+    pub bytes_done: u64,
+}
+
+/// A callback that receives the progress of a fetch.
+pub(super) type Progress<'a> = dyn FnMut(FetchProgress<'_>) + Send + 'a;
 
 /// A file that is to be fetched.
 pub(super) struct FileFetch {

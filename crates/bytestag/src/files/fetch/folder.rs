@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rs2p_files::fs::{create_directories, folds_case, open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
-use super::FetchError;
+use super::error::FetchError;
 use super::partial::hash_of;
 use crate::files::share::{FileInfo, INCOMPLETE, safe_paths};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use rs2p_kad::Key;
 
-use super::FetchError;
+use super::error::FetchError;
 use crate::codec::value::ValueId;
 use crate::error::GetError;
 use crate::files::share::{CollectionInfo, FileInfo};

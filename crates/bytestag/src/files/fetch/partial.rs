@@ -9,7 +9,7 @@ use bytes::Bytes;
 use rs2p_files::fs::{open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
-use super::FetchError;
+use super::error::FetchError;
 use crate::codec::value::ValueId;
 use crate::files::share::{FileInfo, INCOMPLETE, PART_SIZE, PartHasher};
 use crate::net::node::blocking;

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::FetchError;
+use super::error::FetchError;
 use super::partial::Partial;
 use super::sources::Sources;
 use crate::codec::value::ValueId;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::info::{CollectionInfo, FileInfo, InfoError};
 use super::magnet::Magnet;
 use super::shared_file::SharedFile;
+use crate::codec::info::{CollectionInfo, FileInfo, InfoError};
 use crate::codec::value::ValueId;
 
 /// The description of a directory: one document as in Bytestag, or several if it does not fit into

@@ -9,10 +9,10 @@ use rs2p_kad::Key;
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use super::canonical::{Object, push_text};
-use super::info::FileInfo;
 use super::parts::HashedFile;
 use super::shared_file::{Mark, Modified, SharedFile, Timestamps};
+use crate::codec::canonical::{Object, push_text};
+use crate::codec::info::FileInfo;
 
 impl SharedFile {
     /// Serialises the file's metadata as one line of JSON, for [`from_record`](Self::from_record).

@@ -8,8 +8,8 @@ use std::time::SystemTime;
 use rs2p_files::fs::{Status, unix_time};
 use rs2p_kad::Key;
 
-use super::info::{FileInfo, PartsIn};
 use super::parts::HashedFile;
+use crate::codec::info::{FileInfo, PartsIn};
 use crate::codec::value::{ValueId, sha1_of};
 
 /// A shared file: its path, its hashes, and its metadata at the time of hashing.

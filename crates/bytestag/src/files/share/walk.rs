@@ -1,14 +1,175 @@
 //! Selects the files of shared directories that can be shared.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf, absolute};
+use std::{fs, io};
 
 use rs2p_files::fs::{Found, Kind, Order, Skip, Status, Visitor, Walk};
+use thiserror::Error;
 
 use super::file_name::INCOMPLETE;
-use super::scan::{Notes, ScanConfig, ScanRoot, SkipReason};
+use super::parts::PART_SIZE;
 use super::shared_file::Timestamps;
+use crate::codec::info::FileInfo;
+
+/// A file or directory that is shared.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScanRoot {
+    /// The path of the file or directory.
+    pub path: PathBuf,
+    /// Whether to share hidden files and directories below the root: those whose names start with a
+    /// dot, or that have the Windows hidden attribute. The root itself may always be hidden.
+    pub hidden: bool,
+}
+
+impl<P: Into<PathBuf>> From<P> for ScanRoot {
+    fn from(path: P) -> Self {
+        Self { path: path.into(), hidden: false }
+    }
+}
+
+/// The options of a scan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScanConfig {
+    /// The size of a part in bytes. Default: [`PART_SIZE`]. All nodes of a network must use the
+    /// same size, or equal files have different parts.
+    pub part_size: NonZeroU32,
+    /// The maximum number of shared files, and of entries read from one directory. Each takes a few
+    /// hundred bytes of memory. Default: 1,000,000.
+    pub max_files: usize,
+    /// The maximum directory depth below a root. Default: 64.
+    pub max_depth: usize,
+    /// The maximum number of notes about skipped paths. Default: 100,000.
+    pub max_notes: usize,
+}
+
+impl Default for ScanConfig {
+    fn default() -> Self {
+        let (max_files, max_notes) = (1_000_000, 100_000);
+        Self { part_size: PART_SIZE, max_files, max_depth: 64, max_notes }
+    }
+}
+
+impl ScanConfig {
+    /// Returns the maximum size of a shared file in bytes: 1 TiB with parts of [`PART_SIZE`].
+    #[must_use]
+    pub fn max_size(&self) -> u64 {
+        u64::from(self.part_size.get()) * FileInfo::MAX_LISTED_PARTS as u64
+    }
+}
+
+/// A path that a scan skipped.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{} is not shared: {reason}", path.display())]
+#[non_exhaustive]
+pub struct ScanNote {
+    /// The file or directory.
+    pub path: PathBuf,
+    /// The reason for skipping it.
+    pub reason: SkipReason,
+}
+
+/// The reason why a scan skipped a path.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum SkipReason {
+    /// A hidden file or directory, or a symbolic link to one: see [`ScanRoot::hidden`].
+    #[error("hidden")]
+    Hidden,
+    /// A symbolic link that points outside the shared directory.
+    #[error("a link that leads out of the shared directory")]
+    Outside,
+    /// A symbolic link to an enclosing directory, or a link to a directory below another link.
+    #[error("a link to a directory that is shared already")]
+    Repeated,
+    /// An empty directory. Collections only list files.
+    #[error("an empty directory")]
+    EmptyDirectory,
+    /// An incomplete download.
+    #[error("an incomplete download")]
+    Incomplete,
+    /// A file with more parts than a description can list.
+    #[error("{size} bytes, more than the limit of {limit}")]
+    TooLarge {
+        /// The size in bytes.
+        size: u64,
+        /// The maximum size in bytes.
+        limit: u64,
+    },
+    /// A special file, such as a pipe, socket or device.
+    #[error("neither a file nor a directory")]
+    NotAFile,
+    /// A file that changed while it was being hashed. The next scan tries again.
+    #[error("changed while it was read")]
+    Changed,
+    /// A directory that is nested too deeply.
+    #[error("more than {limit} directories deep")]
+    TooDeep {
+        /// The maximum depth.
+        limit: usize,
+    },
+    /// The limit on the number of files was reached.
+    #[error("more than {limit} files")]
+    TooMany {
+        /// The maximum number of files.
+        limit: usize,
+    },
+    /// An unreadable path, with the error message.
+    #[error("{0}")]
+    Unreadable(String),
+    /// A file that was not in the preview shown to the user.
+    #[error("created after the files were listed")]
+    Unlisted,
+}
+
+impl SkipReason {
+    /// Returns a short identifier of the variant, for grouping and counting.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Hidden => "hidden",
+            Self::Outside => "link_outside",
+            Self::Repeated => "link_repeated",
+            Self::EmptyDirectory => "empty_directory",
+            Self::Incomplete => "incomplete",
+            Self::TooLarge { .. } => "too_large",
+            Self::NotAFile => "not_a_file",
+            Self::Changed => "changed",
+            Self::TooDeep { .. } => "too_deep",
+            Self::TooMany { .. } => "too_many",
+            Self::Unreadable(_) => "unreadable",
+            Self::Unlisted => "unlisted",
+        }
+    }
+}
+
+impl From<io::Error> for SkipReason {
+    fn from(error: io::Error) -> Self {
+        Self::Unreadable(error.to_string())
+    }
+}
+
+/// Notes, as many as are kept.
+pub(super) struct Notes {
+    pub(super) notes: Vec<ScanNote>,
+    limit: usize,
+    pub(super) left_out: u64,
+}
+
+impl Notes {
+    pub(super) const fn new(limit: usize) -> Self {
+        Self { notes: Vec::new(), limit, left_out: 0 }
+    }
+
+    pub(super) fn add(&mut self, path: PathBuf, reason: SkipReason) {
+        match self.notes.len() < self.limit {
+            true => self.notes.push(ScanNote { path, reason }),
+            false => self.left_out += 1,
+        }
+    }
+}
 
 /// A file that can be shared.
 pub(super) struct Candidate {

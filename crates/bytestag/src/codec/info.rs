@@ -4,7 +4,7 @@ use rs2p_kad::{Key, KeyError};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use super::canonical::{Object, push_text};
+use crate::codec::canonical::{Object, push_text};
 use crate::codec::value::{ValueId, sha1_of};
 
 /// The description of a file: its SHA-1 hash, and the hashes of its parts in order.
@@ -249,6 +249,18 @@ impl FileInfo {
     fn that_fits(self) -> Result<Self, InfoError> {
         check_length(self.to_bytes().len())?;
         Ok(self)
+    }
+}
+
+impl ValueId {
+    /// Returns `true` if `bytes` match both the index and the key.
+    ///
+    /// The key must be the SHA-1 hash of `bytes`, or of the file that they describe. No other key
+    /// can be verified, so nodes should store no other values.
+    #[must_use]
+    pub fn belongs(&self, bytes: &[u8]) -> bool {
+        let is_of_key = || FileInfo::from_bytes(bytes).is_ok_and(|info| *info.hash() == self.key);
+        self.fits(bytes) && (self.key == self.index || is_of_key())
     }
 }
 
