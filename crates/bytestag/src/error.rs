@@ -80,6 +80,7 @@ pub enum PutError {
     #[error("the value cannot be kept here: {0}")]
     Contents(String),
     /// No other node accepted the value. This node keeps it and retries in the background.
+    /// [`Dht::why_unpublished`](crate::Dht::why_unpublished) returns the reason.
     #[error(
         "no node took the value: {refused} refused, {silent} were silent. It is kept here and tried again"
     )]
@@ -92,6 +93,41 @@ pub enum PutError {
     /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
+}
+
+/// The reason why no other node has accepted a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Unpublished {
+    /// The node has no contacts.
+    #[error("no other node is known")]
+    Alone,
+    /// The closest nodes timed out, or lost the value in transfer.
+    #[error("the closest nodes do not answer")]
+    Silent,
+    /// The closest nodes have reached their capacity, or their limit of values under the key.
+    #[error("the closest nodes have no room for it")]
+    Full,
+    /// The closest nodes receive too many values, or are fetching this one.
+    #[error("the closest nodes are busy")]
+    Busy,
+    /// The closest nodes cannot write to their stores.
+    #[error("the closest nodes cannot write to their disks")]
+    Disk,
+    /// By the clocks of the closest nodes, the value is from the future or has expired.
+    #[error("the closest nodes reject its timestamp: check this machine's clock")]
+    Clock,
+    /// The key is neither the hash of the value, nor that of a file that it describes.
+    #[error("the closest nodes reject it under this key")]
+    Invalid,
+    /// The closest nodes gave no reason, as legacy peers never do.
+    #[error(
+        "the closest nodes refuse it without a reason: they may be full, or this machine's clock may be wrong"
+    )]
+    Refused,
+    /// This node cannot read the value: see [`DhtEvent::Failing`](crate::DhtEvent::Failing).
+    #[error("this node cannot read it")]
+    Unreadable,
 }
 
 /// An error reading or writing the bytes of a value.

@@ -77,7 +77,9 @@ pub use codec::version::PROTOCOL_VERSION;
 pub use config::{DhtConfig, MAX_VALUE};
 pub use contents::{Contents, Library, MemoryContents, Record};
 pub use dht::machine::Dht;
-pub use error::{ContentsError, GetError, PutError, ReachError};
+#[doc(hidden)]
+pub use dht::machine::{Read, ReadDone};
+pub use error::{ContentsError, GetError, PutError, ReachError, Unpublished};
 pub use event::{Copies, DhtEvent, Found, Got};
 #[cfg(feature = "plain")]
 pub use files::fetch::{FetchError, FetchProgress, Fetched};

@@ -161,6 +161,10 @@ const MEMBERS: &[&str] = &[
     "rs2p_client",
     "rs2p_from",
     "rs2p_token",
+    "rs2p_time",
+    "rs2p_refused",
+    "rs2p_sharers",
+    "rs2p_sharers6",
 ];
 
 /// The members of a node or a value in a list.

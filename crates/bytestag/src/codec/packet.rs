@@ -1,8 +1,10 @@
 //! Encodes and decodes requests, replies and transfer pieces: see `docs/protocol/bytestag.md`.
 
+mod answer;
+mod decline;
 mod nodes;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,13 +12,14 @@ use bytes::Bytes;
 use rs2p_kad::{Key, Node};
 use serde_json::Value;
 
-use self::nodes::{read_compact, read_nodes, write_compact, write_node};
+pub(crate) use self::answer::Answer;
+pub(crate) use self::decline::Decline;
 use crate::codec::address::IpVersions;
 use crate::codec::datagram::{self, Object};
 use crate::codec::members::MAX_ITEMS;
 use crate::codec::tokens::Token;
 use crate::codec::value::ValueId;
-use crate::codec::version::{self, EXTENDED, PROTOCOL_VERSION, SEEN_FROM};
+use crate::codec::version::{self, EXTENDED, PROTOCOL_VERSION};
 
 /// The id and socket address of a node.
 pub type Contact = Node<SocketAddr>;
@@ -26,6 +29,9 @@ pub const NETWORK: &str = "BYTESTAG";
 
 /// Nodes in a reply, at most.
 pub(crate) const MAX_NODES: usize = 20;
+
+/// Sharers of a key that a node keeps, that a reply names, and that a lookup asks, at most.
+pub(crate) const MAX_SHARERS: usize = 8;
 
 /// The most value entries in a sent reply. Legacy peers never read a reply with about 300 entries
 /// (D1 in `docs/protocol/bytestag.md`).
@@ -41,15 +47,12 @@ const INLINE: &str = "rs2p_value";
 /// with these nodes: 26 bytes for each in base64, its id, its IPv4 address, its port.
 const NODES: &str = "rs2p_nodes";
 
-/// The member of an answer with nodes that are reached over IPv6, which have 38 bytes each.
-const NODES_V6: &str = "rs2p_nodes6";
-
 /// The member of a question by which the asker can use nodes of both IP versions. Without it, it is
 /// told of those of the version by which the question came.
 const BOTH: &str = "rs2p_ip46";
 
-/// The member by which a reply to a store says that the value is kept already.
-const KEPT: &str = "rs2p_kept";
+/// The member with the time of the sender's clock in seconds, beside timestamps of values.
+const TIME: &str = "rs2p_time";
 
 /// The member of a request whose sender is not to be entered in routing tables.
 const CLIENT: &str = "rs2p_client";
@@ -72,8 +75,8 @@ const OWN_NETWORK: &str = "rs2p";
 /// The call of a node that stops.
 const LEAVE: &str = "leave";
 
-/// Bytes that a node or an entry takes in an answer at most.
-const LONGEST_ITEM: usize = 160;
+/// The call of a node that shares a key.
+const ANNOUNCE: &str = "announce";
 
 /// The longest id of a transfer or a request that is echoed, in bytes.
 const MAX_ID: usize = 128;
@@ -117,6 +120,8 @@ pub(crate) struct Request {
     pub(crate) both_ip_versions: bool,
     /// What this node has sent to the sender's address before, if that is the sender's own.
     pub(crate) token: Option<Token>,
+    /// What the sender's clock shows, in seconds.
+    pub(crate) time: Option<i64>,
     pub(crate) ask: Ask,
 }
 
@@ -145,6 +150,10 @@ pub(crate) enum Ask {
         value: Option<Bytes>,
         /// Nodes near to the key as well.
         wants_nodes: bool,
+    },
+    /// The sender shares values under this key: no answer is wanted.
+    Announce {
+        key: Key,
     },
     /// The sender stops: no answer is wanted.
     Leave,
@@ -192,6 +201,7 @@ impl Request {
             is_client: object.contains_key(CLIENT),
             both_ip_versions: object.contains_key(BOTH),
             token: object.get(TOKEN).and_then(read_token),
+            time: object.get(TIME).and_then(Value::as_i64),
             ask: if is_own {
                 Ask::read_own(object)?
             } else {
@@ -234,7 +244,11 @@ impl Ask {
 
     /// A call of the network of rs2p nodes; others are ignored.
     fn read_own(object: &Object) -> Option<Self> {
-        (object.get("rpc")?.as_str()? == LEAVE).then_some(Self::Leave)
+        match object.get("rpc")?.as_str()? {
+            LEAVE => Some(Self::Leave),
+            ANNOUNCE => Some(Self::Announce { key: object.get("key").and_then(key)? }),
+            _ => None,
+        }
     }
 
     /// The members that say it.
@@ -247,6 +261,11 @@ impl Ask {
             Self::Leave => {
                 put("netid", OWN_NETWORK.into());
                 put("rpc", LEAVE.into());
+            }
+            Self::Announce { key } => {
+                put("netid", OWN_NETWORK.into());
+                put("rpc", ANNOUNCE.into());
+                put("key", key.to_base64().into());
             }
             Self::FindNode { key } => {
                 put("rpc", "findnode".into());
@@ -297,6 +316,8 @@ pub(crate) struct Extensions {
     pub(crate) is_client: bool,
     /// What the receiver has issued for the sender.
     pub(crate) token: Option<Token>,
+    /// What the sender's clock shows, if the receiver is known to be an rs2p node.
+    pub(crate) time: Option<i64>,
 }
 
 /// A request as a datagram. Without an id no reply is wanted.
@@ -318,6 +339,9 @@ pub(crate) fn request(
         object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
         if extended.ip_versions == IpVersions::BOTH {
             object.insert(BOTH.into(), true.into());
+        }
+        if let (Some(time), Ask::Store { .. }) = (extended.time, ask) {
+            object.insert(TIME.into(), time.into());
         }
         match extended.token {
             Some(token) => drop(object.insert(TOKEN.into(), write_token(token))),
@@ -346,122 +370,6 @@ pub(crate) fn with_token(request: &[u8], token: Token) -> Option<Bytes> {
     let mut object = datagram::decode(request).ok()?;
     object.insert(TOKEN.into(), write_token(token));
     Some(datagram::encode(&object))
-}
-
-/// What a reply says beside who sent it.
-#[derive(Debug, Default)]
-pub(crate) struct Answer {
-    pub(crate) nodes: Option<Vec<Contact>>,
-    pub(crate) entries: Option<Vec<Entry>>,
-    pub(crate) transfer: Option<TransferId>,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) kept: bool,
-    pub(crate) extended: bool,
-    /// From where the question came.
-    pub(crate) seen_from: Option<IpAddr>,
-    /// For further requests of the same node.
-    pub(crate) token: Option<Token>,
-}
-
-impl Answer {
-    /// As a datagram of at most so many bytes: compressed, without the value, and with fewer nodes or
-    /// entries, if it would be longer. Nothing if even that is too long.
-    pub(crate) fn write_within(
-        &mut self,
-        own: &Key,
-        request_id: &Value,
-        limit: usize,
-    ) -> Option<Bytes> {
-        loop {
-            let object = self.object(own, request_id.clone());
-            let mut datagram = datagram::encode(&object);
-            if datagram.len() > limit {
-                datagram = datagram::compress(&object);
-            }
-            let Some(excess) = datagram.len().checked_sub(limit + 1) else {
-                return Some(datagram);
-            };
-            let dropped = excess / LONGEST_ITEM + 1;
-            let nodes = self.nodes.as_mut().filter(|nodes| nodes.len() > 1);
-            let entries = self.entries.as_mut().filter(|entries| entries.len() > 1);
-            match (self.value.take(), nodes, entries) {
-                (Some(_), ..) => {}
-                (None, Some(nodes), _) => {
-                    nodes.truncate(nodes.len().saturating_sub(dropped).max(1))
-                }
-                (None, None, Some(entries)) => {
-                    entries.truncate(entries.len().saturating_sub(dropped).max(1));
-                }
-                (None, None, None) => return None,
-            }
-        }
-    }
-
-    /// As a datagram, to the request with this id.
-    #[cfg(test)]
-    pub(crate) fn write(&self, own: &Key, request_id: Value) -> Bytes {
-        datagram::encode(&self.object(own, request_id))
-    }
-
-    fn object(&self, own: &Key, request_id: Value) -> Object {
-        let mut object = common(own);
-        object.insert("reply_id".into(), request_id);
-        if let Some(nodes) = &self.nodes {
-            if self.extended {
-                let (v4, v6) = write_compact(nodes);
-                object.insert(NODES.into(), v4.into());
-                if !v6.is_empty() {
-                    object.insert(NODES_V6.into(), v6.into());
-                }
-            } else {
-                object.insert("nodes".into(), nodes.iter().map(write_node).collect());
-            }
-        }
-        if let Some(entries) = &self.entries {
-            object.insert("vals".into(), entries.iter().map(Entry::write).collect());
-        }
-        if let Some(transfer) = &self.transfer {
-            object.insert("xferid".into(), transfer.as_str().into());
-        }
-        if let Some(value) = &self.value {
-            object.insert(INLINE.into(), STANDARD.encode(value).into());
-        }
-        if self.kept {
-            object.insert(KEPT.into(), true.into());
-        }
-        if self.extended {
-            object.insert(EXTENDED.into(), PROTOCOL_VERSION.into());
-            if let Some(ip) = self.seen_from {
-                object.insert(SEEN_FROM.into(), ip.to_string().into());
-            }
-            if let Some(token) = self.token {
-                object.insert(TOKEN.into(), write_token(token));
-            }
-        }
-        object
-    }
-
-    /// Parses a reply. `nodes` and `entries` are `None` if they are missing or contain an invalid
-    /// item: like legacy peers, the node discards the whole list.
-    pub(crate) fn read(body: &Object) -> Self {
-        let version = version::of_answer(body);
-        // A later version may give these members another meaning.
-        let is_later = version > Some(PROTOCOL_VERSION);
-        let extension = |member| body.get(member).filter(|_| !is_later);
-        Self {
-            nodes: match extension(NODES) {
-                Some(nodes) => read_compact(nodes, body.get(NODES_V6)),
-                None => body.get("nodes").and_then(read_nodes),
-            },
-            entries: body.get("vals").and_then(read_entries),
-            transfer: body.get("xferid").and_then(short_text),
-            value: extension(INLINE).and_then(bytes),
-            kept: extension(KEPT) == Some(&Value::Bool(true)),
-            extended: version == Some(PROTOCOL_VERSION),
-            seen_from: extension(SEEN_FROM).and_then(|ip| ip.as_str()?.parse().ok()),
-            token: extension(TOKEN).and_then(read_token),
-        }
-    }
 }
 
 /// A piece of a transfer as a datagram.

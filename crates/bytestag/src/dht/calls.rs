@@ -88,6 +88,7 @@ pub(crate) enum Searcher {
     Lookup,
     Get,
     Put,
+    Announcement,
 }
 
 /// What a deadline means.

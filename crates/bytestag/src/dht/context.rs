@@ -14,9 +14,10 @@ use crate::codec::packet::{self, Ask, Contact, Extensions};
 use crate::config::DhtConfig;
 use crate::dht::calls::{Call, Calls, Purpose};
 use crate::dht::outbox::Outbox;
+use crate::dht::overlap::Overlap;
 use crate::dht::peers::Peers;
 use crate::dht::rates::Rates;
-use crate::dht::store::Store;
+use crate::dht::store::{Store, Waiter};
 use crate::transfer::Transfers;
 use crate::transfer::load::Load;
 
@@ -37,6 +38,7 @@ pub(crate) struct Context {
     pub(crate) store: Store,
     pub(crate) transfers: Transfers,
     pub(crate) load: Load,
+    pub(crate) overlap: Overlap,
     last_request: u64,
 }
 
@@ -54,6 +56,7 @@ impl Context {
             store: Store::new(&config),
             transfers: Transfers::new(&config),
             load: Load::default(),
+            overlap: Overlap::default(),
             last_request: 0,
             config,
         }
@@ -107,7 +110,11 @@ impl Context {
         purpose: Purpose,
     ) {
         let request_id = Key::random(&mut self.rng);
-        let datagram = packet::request(&self.id, ask, Some(&request_id), self.extensions(&to.0));
+        let mut ask = ask.clone();
+        if let Ask::Store { stamp, .. } = &mut ask {
+            *stamp = stamp.saturating_sub(self.store.stamps().lead());
+        }
+        let datagram = packet::request(&self.id, &ask, Some(&request_id), self.extensions(&to.0));
         let timeouts =
             if purpose.is_quick() { self.peers.timeouts(&to.0, longest) } else { longest };
         let call = Call::new(self.now, to, (purpose, datagram.clone()), timeouts, longest);
@@ -126,14 +133,17 @@ impl Context {
     pub(crate) fn extensions(&self, to: &SocketAddr) -> Option<Extensions> {
         let DhtConfig { ip_versions, is_client, extended, .. } = self.config;
         let token = self.peers.token(self.now, to);
-        extended.then_some(Extensions { ip_versions, is_client, token })
+        let time = self.peers.is_extended(to).then(|| self.store.stamps().to_wire(self.now));
+        extended.then_some(Extensions { ip_versions, is_client, token, time })
     }
 
     /// Reads the values that transfers wait for, and sends the datagrams that they have queued.
     pub(crate) fn flush_transfers(&mut self) {
         while let Some(unread) = self.transfers.poll_unread() {
-            let value = self.store.read(&unread.id(), &mut self.out);
-            self.transfers.provide(self.now, &mut self.rng, &self.config, unread, value);
+            let waiter = Waiter::Transfer(unread);
+            if let Some(value) = self.store.read(self.now, unread.id(), waiter, &mut self.out) {
+                self.transfers.provide(self.now, &mut self.rng, &self.config, unread, value);
+            }
         }
         while let Some((to, datagram)) = self.transfers.poll_datagram() {
             // The rate limit does not apply to frames.

@@ -15,6 +15,8 @@ use crate::dht::calls::Searcher;
 use crate::dht::context::Context;
 use crate::dht::puts::Puts;
 use crate::dht::search::{Response, Search, Wants};
+use crate::dht::server;
+use crate::dht::store::Waiter;
 use crate::error::GetError;
 use crate::event::{DhtEvent, Got};
 use crate::transfer::downloads::{Ended, Purpose};
@@ -39,6 +41,19 @@ const MAX_TRIES: u32 = 6;
 #[derive(Debug, Default)]
 pub(crate) struct Gets {
     running: BTreeMap<RequestId, Box<Get>>,
+    /// Those that wait for this node's own copy.
+    reading: BTreeMap<RequestId, Wanted>,
+}
+
+/// What the caller of a get asks for.
+#[derive(Debug)]
+pub(crate) struct Wanted {
+    pub(crate) key: Key,
+    pub(crate) index: Option<Key>,
+    /// The nodes to try first.
+    pub(crate) from: Vec<Contact>,
+    /// The key of the link that the value belongs to, whose sharers are tried last.
+    pub(crate) link: Option<Key>,
 }
 
 /// A value being fetched.
@@ -71,6 +86,14 @@ struct Get {
     wrong: usize,
     /// Nodes whose file with the value has changed.
     changed: usize,
+    /// This node had a copy at the start, which it could not read.
+    was_here: bool,
+    /// The link whose sharers are still to be asked.
+    link: Option<Key>,
+    /// Why the nodes closest to the key were of no use, once the search is for the link.
+    failure: Option<GetError>,
+    /// The value whose offers are declined meanwhile.
+    declines: Option<ValueId>,
 }
 
 /// A node that says it has a value.
@@ -94,26 +117,36 @@ struct Fetching {
 }
 
 impl Gets {
-    /// Begins to fetch a value, first from the nodes in `from`.
-    pub(crate) fn start(
+    /// Begins to fetch a value: from this node if it has a copy.
+    pub(crate) fn start(&mut self, cx: &mut Context, request: RequestId, wanted: Wanted) {
+        let (key, values) = (wanted.key, cx.store.values());
+        let here = match wanted.index {
+            Some(index) => Some(ValueId { key, index }).filter(|id| values.get(id).is_some()),
+            None => values.ids_of(&key).next(),
+        };
+        let Some(id) = here else { return self.search(cx, request, wanted) };
+        self.reading.insert(request, wanted);
+        if let Some(value) = cx.store.read(cx.now, id, Waiter::Get(request), &mut cx.out) {
+            self.on_read(cx, request, id, value.ok());
+        }
+    }
+
+    /// This node's own copy was read, or cannot be.
+    pub(crate) fn on_read(
         &mut self,
         cx: &mut Context,
         request: RequestId,
-        key: Key,
-        index: Option<Key>,
-        from: impl IntoIterator<Item = Contact>,
+        id: ValueId,
+        value: Option<Bytes>,
     ) {
+        let Some(wanted) = self.reading.remove(&request) else { return };
+        let Some(value) = value else { return self.search(cx, request, wanted) };
+        cx.out.emit(DhtEvent::Got { request, result: Ok(Got { id, value, from: None }) });
+    }
+
+    fn search(&mut self, cx: &mut Context, request: RequestId, wanted: Wanted) {
+        let Wanted { key, index, from, link } = wanted;
         let wanted = index.map(|index| ValueId { key, index });
-        let here = match wanted {
-            Some(id) => Some(id).filter(|id| cx.store.values().get(id).is_some()),
-            None => cx.store.values().ids_of(&key).next(),
-        };
-        if let Some(id) = here
-            && let Ok(value) = cx.store.read(&id, &mut cx.out)
-        {
-            let result = Ok(Got { id, value, from: None });
-            return cx.out.emit(DhtEvent::Got { request, result });
-        }
         let mut search = Search::new(cx, (Searcher::Get, request), key, Wants::Values(index));
         let (own, mut holders) = (cx.id, VecDeque::new());
         for node in from.into_iter().filter(|node| node.id != own).take(MAX_HINTS) {
@@ -140,6 +173,10 @@ impl Gets {
             contributors: BTreeSet::new(),
             wrong: 0,
             changed: 0,
+            link: link.filter(|link| *link != key),
+            was_here: cx.store.values().ids_of(&key).any(|id| wanted.is_none_or(|it| it == id)),
+            failure: None,
+            declines: None,
         };
         self.running.insert(request, Box::new(get));
         self.advance(cx, request);
@@ -149,8 +186,15 @@ impl Gets {
     /// is left to try.
     pub(crate) fn advance(&mut self, cx: &mut Context, request: RequestId) {
         let Some(get) = self.running.get_mut(&request) else { return };
+        let has_arrived = |id: &ValueId| !get.was_here && cx.store.values().get(id).is_some();
+        if let Some(id) = get.wanted.filter(|id| get.fetching.is_empty() && has_arrived(id)) {
+            let wanted =
+                Wanted { key: id.key, index: Some(id.index), from: vec![], link: get.link };
+            self.remove(cx, request);
+            return self.start(cx, request, wanted);
+        }
         if let Err(error) = get.advance(cx) {
-            self.running.remove(&request);
+            self.remove(cx, request);
             cx.out.emit(DhtEvent::Got { request, result: Err(error) });
         }
     }
@@ -195,7 +239,8 @@ impl Gets {
         request: RequestId,
         mut ended: Ended,
     ) {
-        if ended.is_stream && ended.is_whole {
+        let is_adopted = ended.adopter.is_some();
+        if ended.is_stream && ended.is_whole && !is_adopted {
             cx.transfers.downloads.close(&ended, true);
         }
         let Some(get) = self.running.get_mut(&request) else { return };
@@ -219,6 +264,8 @@ impl Gets {
                 self.succeed(cx, puts, request, (id, value), node);
             }
             Settled::Again => get.ask_for_bytes(cx, fetching),
+            // The holder has not been asked for the value yet.
+            Settled::Leave if is_adopted => get.ask_for_bytes(cx, fetching),
             Settled::Leave => {
                 cx.load.give_back(node.address, Way::Fetched);
                 self.advance(cx, request);
@@ -234,11 +281,13 @@ impl Gets {
         (id, value): (ValueId, Bytes),
         from: Contact,
     ) {
-        let Some(get) = self.running.remove(&request) else { return };
+        let Some(get) = self.remove(cx, request) else { return };
+        server::on_fetched(cx, from.address, id, &value);
         for fetching in &get.fetching {
             fetching.stop(cx);
         }
-        let lacks = get.lacks.filter(|node| cx.config.caches && node.id != from.id);
+        let caches = cx.config.caches && get.failure.is_none();
+        let lacks = get.lacks.filter(|node| caches && node.id != from.id);
         // Without a time stamp it was only at its owner, who publishes it.
         if let (Some(node), Some(stamp)) = (lacks, get.stamp) {
             puts.cache(cx, (id, stamp), value.clone(), node);
@@ -247,8 +296,16 @@ impl Gets {
         cx.out.emit(DhtEvent::Got { request, result });
     }
 
+    fn remove(&mut self, cx: &mut Context, request: RequestId) -> Option<Box<Get>> {
+        let get = self.running.remove(&request)?;
+        if let Some(id) = get.declines {
+            cx.overlap.end_fetch(id);
+        }
+        Some(get)
+    }
+
     pub(crate) fn len(&self) -> usize {
-        self.running.len()
+        self.running.len() + self.reading.len()
     }
 }
 
@@ -277,7 +334,14 @@ impl Get {
             if self.holders.is_empty() {
                 self.search.step(cx);
                 if self.search.is_done() && self.fetching.is_empty() {
-                    return Err(self.error());
+                    let error = self.error();
+                    let Some((link, id)) = self.link.take().zip(self.wanted) else {
+                        return Err(error);
+                    };
+                    let owner = (Searcher::Get, self.request);
+                    self.search = Search::new(cx, owner, link, Wants::Linked(id));
+                    self.failure = Some(error);
+                    continue;
                 }
             } else {
                 cx.load.wait(self.request);
@@ -296,10 +360,19 @@ impl Get {
     }
 
     fn fetch(&mut self, cx: &mut Context, holder: Holder) {
+        if let (None, Some(id)) = (self.declines, self.wanted) {
+            self.declines = Some(id);
+            cx.overlap.begin_fetch(id);
+        }
         cx.load.take(holder.node.address, Way::Fetched);
+        let value = self.wanted.filter(|_| holder.extended).map(|id| (holder.node.address, id));
+        let adopted = value.and_then(|it| cx.transfers.downloads.adopt(cx.now, it, self.request));
         let (transfer, offset) = (String::new(), 0);
         let fetching = Fetching { holder, transfer, offset, tries: 0, was_wrong: false };
-        self.ask_for_bytes(cx, fetching);
+        match adopted {
+            Some(transfer) => self.fetching.push(Fetching { transfer, ..fetching }),
+            None => self.ask_for_bytes(cx, fetching),
+        }
     }
 
     fn ask_for_bytes(&mut self, cx: &mut Context, mut fetching: Fetching) {
@@ -352,8 +425,10 @@ impl Get {
             Some(id) if !self.known.is_empty() => {
                 GetError::Unavailable { id, sources: self.known.len(), wrong: self.wrong }
             }
-            _ if self.search.answers() == 0 => GetError::Alone,
-            _ => GetError::Absent { key: self.search.key(), asked: self.search.answers() },
+            _ => self.failure.clone().unwrap_or(match self.search.answers() {
+                0 => GetError::Alone,
+                asked => GetError::Absent { key: self.search.key(), asked },
+            }),
         }
     }
 

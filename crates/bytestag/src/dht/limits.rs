@@ -21,6 +21,12 @@ pub(crate) const VALUES_PER_KEY: PeerLimit = PeerLimit::new(
      `DhtConfig::max_values_per_key`)",
 );
 
+pub(crate) const CLOCK: PeerLimit = PeerLimit::new(
+    "clock",
+    "refused a value, because it is dated in the future or too long ago",
+    "check the clocks of this machine and of the peer",
+);
+
 pub(crate) const STREAMS: PeerLimit = PeerLimit::new(
     "streams",
     "refused a download, because this node sends too many values at once",

@@ -1,5 +1,6 @@
 //! The node's state machine, which dispatches inputs and timeouts to its parts.
 
+mod driver;
 mod operations;
 mod replies;
 
@@ -17,6 +18,7 @@ use crate::codec::frame::Frame;
 use crate::codec::packet::{Ask, Contact, Packet, Request};
 use crate::config::DhtConfig;
 use crate::contents::Contents;
+use crate::dht::announcements::Announcements;
 use crate::dht::contacts::Contacts;
 use crate::dht::context::Context;
 use crate::dht::gets::Gets;
@@ -30,6 +32,7 @@ use crate::dht::puts::Puts;
 use crate::dht::refresh::Refresh;
 use crate::dht::same_id::SameId;
 use crate::dht::server::{self, Server};
+pub use crate::dht::store::{Read, ReadDone};
 use crate::error::ContentsError;
 use crate::event::DhtEvent;
 use crate::transfer::TransferEvent;
@@ -55,6 +58,7 @@ pub struct Dht {
     lookups: Lookups,
     gets: Gets,
     puts: Puts,
+    announcements: Announcements,
     server: Server,
     has_left: bool,
     /// When the driver last called.
@@ -77,6 +81,7 @@ impl Dht {
             lookups: Lookups::default(),
             gets: Gets::default(),
             puts: Puts::default(),
+            announcements: Announcements::default(),
             server: Server::new(seed),
             has_left: false,
             called: Time::default(),
@@ -121,6 +126,8 @@ impl Dht {
         if paused >= LATE {
             debug!(?paused, "this node was stopped for a while");
             cx.calls.wait_again(now);
+            cx.transfers.wait_again(now);
+            cx.store.wait_again(now);
         }
         if paused >= GIVEN_UP {
             self.network_changed(now);
@@ -221,7 +228,8 @@ impl Dht {
 
     /// Passes on the results of transfers, until nothing is left to do.
     fn pump(&mut self) {
-        let Self { cx, gets, puts, .. } = self;
+        let Self { cx, gets, puts, announcements, .. } = self;
+        cx.store.announcer.set_contacts(cx.table.len());
         loop {
             cx.flush_transfers();
             if let Some(event) = cx.transfers.poll_event(cx.now) {
@@ -229,7 +237,13 @@ impl Dht {
                     TransferEvent::Sent(job, outcome) => puts.on_sent(cx, job, outcome),
                     TransferEvent::Received(ended) => match ended.purpose {
                         Purpose::Get(request) => gets.on_received(cx, puts, request, ended),
-                        Purpose::Store(id, record) => server::on_received(cx, ended, id, record),
+                        Purpose::Store(id, record) => {
+                            let adopted = ended.adopter.map(|request| (request, ended.clone()));
+                            server::on_received(cx, ended, id, record);
+                            if let Some((request, ended)) = adopted {
+                                gets.on_received(cx, puts, request, ended);
+                            }
+                        }
                     },
                     TransferEvent::Slow(request, transfer) => gets.on_slow(cx, request, &transfer),
                 }
@@ -240,6 +254,8 @@ impl Dht {
                 }
             } else if Puts::next_due(cx).is_some_and(|due| due <= cx.now) {
                 puts.start_due(cx);
+            } else if Announcements::next_due(cx).is_some_and(|due| due <= cx.now) {
+                announcements.start_due(cx);
             } else {
                 return;
             }
@@ -270,6 +286,9 @@ impl Machine for Dht {
         while let Some(late) = self.cx.calls.pop_late(now) {
             self.on_late(late);
         }
+        while let Some((waiter, id, value)) = self.cx.store.pop_late_read(now, &mut self.cx.out) {
+            self.on_read(waiter, id, value);
+        }
         let cx = &mut self.cx;
         cx.transfers.handle_timeout(now, &mut cx.rng, &cx.config);
         self.joiner.handle_timeout(cx, &mut self.refresh);
@@ -295,6 +314,7 @@ impl Machine for Dht {
             self.refresh.poll_timeout(),
             self.cx.store.poll_timeout(),
             Puts::next_due(&self.cx),
+            Announcements::next_due(&self.cx),
         ];
         deadlines.into_iter().flatten().min()
     }

@@ -3,6 +3,7 @@
 //! `machine` passes each call, datagram and deadline to the part that it concerns. A part owns its
 //! state, and works on the [`Context`](context::Context) that all parts share.
 
+mod announcements;
 mod calls;
 mod contacts;
 mod context;
@@ -13,6 +14,7 @@ mod limits;
 mod lookups;
 pub(crate) mod machine;
 mod outbox;
+mod overlap;
 mod own_address;
 mod peers;
 mod pings;

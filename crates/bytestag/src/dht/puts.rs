@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use rs2p_base::{RequestId, Time};
 use rs2p_kad::Key;
+use tracing::debug;
 
 use crate::codec::packet::{Answer, Ask, Contact, MAX_INLINE};
 use crate::codec::value::{ValueId, sha1_of};
@@ -12,8 +13,8 @@ use crate::contents::Record;
 use crate::dht::calls::{Purpose, Searcher};
 use crate::dht::context::Context;
 use crate::dht::search::{Response, Search, Wants};
-use crate::dht::store::Attempt;
-use crate::error::PutError;
+use crate::dht::store::Waiter;
+use crate::error::{PutError, Unpublished};
 use crate::event::{Copies, DhtEvent};
 use crate::transfer::load::Way;
 use crate::transfer::uploads::{Job, Outcome};
@@ -42,6 +43,8 @@ struct Put {
     targets: VecDeque<Contact>,
     in_flight: BTreeMap<Key, Target>,
     copies: Copies,
+    /// A reason that a node gave for its refusal.
+    declined: Option<Unpublished>,
     wanted: usize,
 }
 
@@ -89,12 +92,34 @@ impl Puts {
         if cx.table.is_empty() {
             return;
         }
-        while let Some((id, data)) = cx.store.begin_republication(cx.now, &mut cx.rng, &mut cx.out)
-        {
-            self.publish(cx, id, data, Cause::Publisher);
+        while let Some(id) = cx.store.begin_republication(cx.now) {
+            if let Some(data) = cx.store.read(cx.now, id, Waiter::Republication, &mut cx.out) {
+                self.republish(cx, id, data.ok());
+            }
         }
-        while let Some((id, data)) = cx.store.begin_replication(cx.now, &mut cx.out) {
+        while let Some(id) = cx.store.begin_replication(cx.now) {
+            if let Some(data) = cx.store.read(cx.now, id, Waiter::Replication, &mut cx.out) {
+                self.replicate(cx, id, data.ok());
+            }
+        }
+    }
+
+    /// An own value that is due was read, or cannot be. It may have been withdrawn meanwhile.
+    pub(crate) fn republish(&mut self, cx: &mut Context, id: ValueId, data: Option<Bytes>) {
+        if let Some(data) = data.filter(|_| cx.store.values().is_original(&id)) {
+            self.publish(cx, id, data, Cause::Publisher);
+        } else {
+            cx.store.end_republication();
+            cx.store.reschedule(cx.now, id, Err(Unpublished::Unreadable), &mut cx.rng);
+        }
+    }
+
+    /// The same for a value of another node, which may have expired meanwhile.
+    pub(crate) fn replicate(&mut self, cx: &mut Context, id: ValueId, data: Option<Bytes>) {
+        if let Some(data) = data.filter(|_| cx.store.values().record(&id).is_some()) {
             self.publish(cx, id, data, Cause::Replicator);
+        } else {
+            cx.store.end_replication(cx.now, id, &mut cx.rng);
         }
     }
 
@@ -226,6 +251,7 @@ impl Put {
             targets: VecDeque::new(),
             in_flight: BTreeMap::new(),
             copies: Copies::default(),
+            declined: None,
             wanted: cx.config.copies,
         }
     }
@@ -298,6 +324,7 @@ impl Put {
 
     fn on_store_answer(&mut self, cx: &mut Context, target: Target, answer: &Answer) {
         let node = target.node;
+        self.note_reason(answer);
         match &answer.transfer {
             // It has it, and may have noted that it was published again: legacy peers do not.
             None if self.holders.contains_key(&node.id) => self.settle(cx, target).had += 1,
@@ -340,11 +367,19 @@ impl Put {
         }
         let Copies { stored, had, refused, silent } = self.copies;
         let (attempt, result) = if stored + had > 0 {
-            (Attempt::Published(self.stamp), Ok(self.copies))
+            (Ok(self.stamp), Ok(self.copies))
         } else {
-            let attempt = if cx.table.is_empty() { Attempt::Alone } else { Attempt::Failed };
-            (attempt, Err(PutError::Nowhere { refused, silent }))
+            let reason = match refused {
+                _ if cx.table.is_empty() => Unpublished::Alone,
+                0 => Unpublished::Silent,
+                _ => self.declined.unwrap_or(Unpublished::Refused),
+            };
+            debug!(id = %self.id, %reason, "no node has accepted a value");
+            (Err(reason), Err(PutError::Nowhere { refused, silent }))
         };
+        if stored + had + refused > 0 {
+            cx.store.set_refused(self.id, refused > stored + had);
+        }
         cx.store.reschedule(cx.now, self.id, attempt, &mut cx.rng);
         let request = (self.cause == Cause::User).then_some(self.request);
         cx.out.emit(DhtEvent::Published { request, id: self.id, result });
@@ -363,6 +398,7 @@ impl Put {
 
     /// Takes in what a node says of the value during the search.
     fn learn(&mut self, node: &Contact, answer: &Answer) {
+        self.note_reason(answer);
         let offered = self.search.as_mut().filter(|search| search.has_offered(&node.id));
         if let Some(search) = offered {
             if !answer.kept && answer.token.is_some() {
@@ -380,6 +416,12 @@ impl Put {
             let is_older = entry.stamp.is_some_and(|stamp| stamp < self.stamp.as_secs() as f64);
             self.holders.insert(node.id, !(is_own && is_older));
         }
+    }
+
+    /// Keeps the first reason for a refusal. A node that is only busy is worth an early retry.
+    fn note_reason(&mut self, answer: &Answer) {
+        let reason = answer.declined.map(Unpublished::from);
+        self.declined = reason.filter(|it| *it == Unpublished::Busy).or(self.declined).or(reason);
     }
 
     fn has_enough(&self) -> bool {

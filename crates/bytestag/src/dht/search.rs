@@ -1,11 +1,14 @@
 //! Lookups of the nodes closest to a key, and of the values under it.
 
+mod named;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use rs2p_base::RequestId;
 use rs2p_kad::{Distance, Key, Lookup};
 
+use self::named::Named;
 use crate::codec::address::{self, IpVersions};
 use crate::codec::packet::{Answer, Ask, Contact, Entry};
 use crate::codec::value::ValueId;
@@ -35,6 +38,9 @@ pub(crate) struct Search {
     /// Those of them whose answer is late.
     overdue: Vec<Contact>,
     entries: Vec<(Entry, usize)>,
+    /// The nodes that have listed entries.
+    listing: BTreeSet<Contact>,
+    sharers: Named,
     offer: Option<Offer>,
 }
 
@@ -56,6 +62,8 @@ pub(crate) enum Wants {
     Values(Option<Key>),
     /// Nodes near to the key, and which of them have the value of this index.
     Placement(Key),
+    /// The sharers of the key, and which of them have this value of another key.
+    Linked(ValueId),
 }
 
 /// What has become of a request of a search.
@@ -89,6 +97,8 @@ impl Search {
             waiting: BTreeSet::new(),
             overdue: Vec::new(),
             entries: Vec::new(),
+            listing: BTreeSet::new(),
+            sharers: Named::default(),
             offer: None,
         }
     }
@@ -131,16 +141,16 @@ impl Search {
         match self.wants {
             Wants::Nodes => Ask::FindNode { key },
             Wants::Values(index) => Ask::FindValue { key, index, wants_nodes: false },
-            Wants::Placement(index) => {
+            Wants::Placement(index) | Wants::Linked(ValueId { index, .. }) => {
                 Ask::FindValue { key, index: Some(index), wants_nodes: true }
             }
         }
     }
 
-    /// Asks those whose turn it is.
+    /// Asks those whose turn it is: the closest nodes, and then the sharers that these have named.
     pub(crate) fn step(&mut self, cx: &mut Context) {
         while self.asked < MAX_ASKED {
-            let Some(node) = self.lookup.next() else { return };
+            let Some(node) = self.lookup.next() else { break };
             self.asked += 1;
             self.waiting.insert(node);
             let ask = self.ask_of(cx, &node);
@@ -149,6 +159,21 @@ impl Search {
                 self.lookup.delayed(&node.id);
             }
             cx.ask(&node, &ask, self.purpose);
+        }
+        let (key, index) = match self.wants {
+            Wants::Values(index) => (self.key(), index),
+            Wants::Linked(id) => (id.key, Some(id.index)),
+            Wants::Nodes | Wants::Placement(_) => return,
+        };
+        while self.has_found_closest()
+            && let Some(node) = self.sharers.pop()
+        {
+            if node.id == cx.id || key == self.key() && self.listing.contains(&node) {
+                self.sharers.on_ended(&node);
+            } else {
+                self.asked += 1;
+                cx.ask(&node, &Ask::FindValue { key, index, wants_nodes: false }, self.purpose);
+            }
         }
     }
 
@@ -193,7 +218,8 @@ impl Search {
         values_do: bool,
     ) {
         self.waiting.remove(node);
-        let entries = answer.entries.as_deref().unwrap_or_default();
+        let is_new = answer.entries.is_some() && self.listing.insert(*node);
+        let entries = answer.entries.as_deref().filter(|_| is_new).unwrap_or_default();
         let of_key = entries.iter().filter(|entry| entry.id.key == self.key());
         let told: Vec<Entry> = of_key.copied().collect();
         for entry in told {
@@ -203,6 +229,11 @@ impl Search {
                 None => {}
             }
         }
+        if self.sharers.on_ended(node) {
+            return;
+        }
+        let reported = |told| address::reported(told, &node.address, self.ip_versions);
+        self.sharers.add(answer.sharers.iter().flatten().filter_map(reported));
         if self.waiting.iter().any(|asked| asked.id == node.id) {
             // The lookup asks it at another address by now.
             return;
@@ -243,6 +274,7 @@ impl Search {
 
     /// A node does not answer. Nothing happens if it is not waited for any more.
     fn on_silence(&mut self, node: &Contact) {
+        self.sharers.on_ended(node);
         if self.waiting.remove(node) {
             self.lookup.failed(&node.id);
         }
@@ -250,6 +282,10 @@ impl Search {
 
     /// Whether nothing more is to come.
     pub(crate) fn is_done(&self) -> bool {
+        self.has_found_closest() && !self.sharers.is_waiting()
+    }
+
+    fn has_found_closest(&self) -> bool {
         self.lookup.is_done() || self.waiting.is_empty()
     }
 

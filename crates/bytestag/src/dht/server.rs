@@ -1,7 +1,9 @@
 //! Answers the requests of other nodes.
 
+mod sharers;
 mod storing;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -10,7 +12,8 @@ use rs2p_base::Time;
 use rs2p_kad::Key;
 use serde_json::Value;
 
-pub(crate) use self::storing::on_received;
+use self::sharers::Sharers;
+pub(crate) use self::storing::{on_fetched, on_received};
 use crate::codec::address::{IpVersions, is_for};
 use crate::codec::datagram::MAX_SENT;
 use crate::codec::frame::{Frame, Refusal};
@@ -22,6 +25,7 @@ use crate::codec::value::ValueId;
 use crate::codec::version::PROTOCOL_VERSION;
 use crate::dht::context::Context;
 use crate::dht::limits;
+use crate::dht::store::Waiter;
 use crate::recent::Recent;
 
 #[derive(Debug)]
@@ -31,10 +35,24 @@ pub(crate) struct Server {
     /// request would open a second transfer that never receives data (D4 in
     /// `docs/protocol/bytestag.md`).
     remembered: Recent<(SocketAddr, String), (Time, Bytes), REMEMBERED>,
+    sharers: Sharers,
+    /// The answers that wait for a short value from the disk. The reads limit their number.
+    waiting: BTreeMap<u64, Unsent>,
+    last_waiting: u64,
+}
+
+/// An answer that is still to be sent.
+#[derive(Debug)]
+struct Unsent {
+    to: SocketAddr,
+    request_id: Value,
+    answer: Answer,
+    budget: Budget,
 }
 
 /// What may be sent for a request. The source of a datagram can be forged, so that all of it would go to a
 /// third party.
+#[derive(Debug)]
 pub(crate) struct Budget {
     bytes: usize,
     /// Sent after the answer, if there is room for both.
@@ -60,6 +78,13 @@ impl Budget {
         self.bytes /= MAX_ANSWER;
     }
 
+    fn send(&mut self, cx: &mut Context, to: SocketAddr, request_id: &Value, mut answer: Answer) {
+        if let Some(datagram) = self.write(&cx.id, request_id, &mut answer) {
+            cx.out.send(to, datagram);
+            check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
+        }
+    }
+
     /// An answer that leaves room for the ping, or takes it if it needs it.
     fn write(&mut self, own: &Key, request_id: &Value, answer: &mut Answer) -> Option<Bytes> {
         let rest = self.ping.as_ref().and_then(|ping| self.bytes.checked_sub(ping.len()));
@@ -73,7 +98,13 @@ impl Budget {
 
 impl Server {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { tokens: Tokens::new(seed), remembered: Recent::default() }
+        Self {
+            tokens: Tokens::new(seed),
+            remembered: Recent::default(),
+            sharers: Sharers::default(),
+            waiting: BTreeMap::new(),
+            last_waiting: 0,
+        }
     }
 
     /// Corrects the version of a request of `length` bytes, and removes its token if that is
@@ -105,6 +136,28 @@ impl Server {
         }
     }
 
+    /// Sends an answer that has waited for a value, with or without it.
+    pub(crate) fn on_read(&mut self, cx: &mut Context, number: u64, value: Option<Bytes>) {
+        let Some(Unsent { to, request_id, answer, mut budget }) = self.waiting.remove(&number)
+        else {
+            return;
+        };
+        budget.send(cx, to, &request_id, Answer { value, ..answer });
+        if let Some(ping) = budget.ping {
+            cx.out.send(to, ping);
+        }
+    }
+
+    /// Sends an answer together with a short value.
+    fn send_with_value(&mut self, cx: &mut Context, id: ValueId, unsent: Unsent) {
+        self.last_waiting += 1;
+        let (number, to) = (self.last_waiting, unsent.to);
+        self.waiting.insert(number, unsent);
+        if let Some(value) = cx.store.read(cx.now, id, Waiter::Answer(number, to), &mut cx.out) {
+            self.on_read(cx, number, value.ok());
+        }
+    }
+
     fn answer(
         &mut self,
         cx: &mut Context,
@@ -123,7 +176,7 @@ impl Server {
         let issued = Some(self.tokens.issue(cx.now, from)).filter(|issued| token != Some(*issued));
         let seen_from = Some(from.ip());
         let plain = Answer { extended, seen_from, token: issued, ..Answer::default() };
-        let mut answer = match request.ask {
+        let answer = match request.ask {
             Ask::Ping => Answer { extended: false, ..plain },
             Ask::FindNode { key } => {
                 let nodes = Some(nearest(cx, &key, &asker));
@@ -133,6 +186,19 @@ impl Server {
                 let mut answer = on_find_value(cx, key, index, plain);
                 if answer.entries.is_none() || wants_nodes && extended {
                     answer.nodes = Some(nearest(cx, &key, &asker));
+                }
+                let stamps = cx.store.stamps();
+                answer.shift_stamps(-stamps.lead());
+                answer.time = answer.entries.is_some().then(|| stamps.to_wire(cx.now));
+                let is_usable = |node: &Contact| is_for(&node.address, &from, ip_versions);
+                answer.sharers = Some(self.sharers.of(cx.now, &key).filter(is_usable).collect());
+                // A node that looks for a place for the value has it already.
+                let is_wanted = extended && index.is_some() && !wants_nodes;
+                if let Some(id) = short_value(&answer).filter(|_| is_wanted) {
+                    let budget = Budget { bytes: budget.bytes, ping: budget.ping.take() };
+                    let unsent =
+                        Unsent { to: from, request_id: request.request_id, answer, budget };
+                    return self.send_with_value(cx, id, unsent);
                 }
                 answer
             }
@@ -155,6 +221,8 @@ impl Server {
                     return;
                 }
                 let value = value.filter(|_| extended).map(|value| (value, token.is_some()));
+                let time = request.time.filter(|_| extended);
+                let stamp = stamp.saturating_add(cx.store.stamps().correction(cx.now, time));
                 let mut answer = storing::on_store(cx, from, id, (size, stamp), value, plain);
                 if wants_nodes && extended {
                     answer.nodes = Some(nearest(cx, &id.key, &asker));
@@ -169,12 +237,16 @@ impl Server {
                 cx.out.send(from, datagram);
                 return check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
             }
+            Ask::Announce { key } => {
+                // The token proves the address, so no node can name a third party.
+                if let (Some(id), Some(_), true) = (request.sender, token, extended) {
+                    self.sharers.insert(cx.now, key, Contact::new(id, from));
+                }
+                return;
+            }
             Ask::Leave | Ask::Unknown => return,
         };
-        if let Some(datagram) = budget.write(&cx.id, &request.request_id, &mut answer) {
-            cx.out.send(from, datagram);
-            check_listed(cx, answer.nodes.as_deref().unwrap_or_default());
-        }
+        budget.send(cx, from, &request.request_id, answer);
     }
 
     /// Asks for a request for a value once more, with a valid token.
@@ -224,10 +296,7 @@ fn check_listed(cx: &mut Context, listed: &[Contact]) {
 fn on_find_value(cx: &Context, key: Key, index: Option<Key>, plain: Answer) -> Answer {
     let wanted = index.map(|index| ValueId { key, index });
     if let Some(entry) = wanted.and_then(|id| cx.store.values().get(&id)) {
-        let is_short = entry.size.is_some_and(|size| size as usize <= MAX_INLINE);
-        let value = (is_short && plain.extended).then(|| cx.store.values().read(&entry.id));
-        let value = value.and_then(Result::ok).flatten();
-        return Answer { entries: Some(vec![entry]), value, ..plain };
+        return Answer { entries: Some(vec![entry]), ..plain };
     }
     // Legacy peers take any value of the key for the one that they asked for, and would not
     // store it here. Whoever names one is told of no others, and of nodes instead.
@@ -237,6 +306,12 @@ fn on_find_value(cx: &Context, key: Key, index: Option<Key>, plain: Answer) -> A
     let under_key = cx.store.values().listed(&key).take(MAX_ENTRIES);
     let entries: Vec<_> = under_key.filter_map(|id| cx.store.values().get(&id)).collect();
     Answer { entries: Some(entries).filter(|all| !all.is_empty()), ..plain }
+}
+
+/// The value of an answer's first entry, if it fits into the answer.
+fn short_value(answer: &Answer) -> Option<ValueId> {
+    let entry = answer.entries.as_ref()?.first()?;
+    (entry.size? as usize <= MAX_INLINE).then_some(entry.id)
 }
 
 fn on_get_value(

@@ -1,7 +1,10 @@
 //! The values of a node, and when each is republished or replicated.
 
+mod announcer;
 mod publishers;
+mod reads;
 mod schedule;
+mod stamps;
 mod values;
 
 use std::collections::BTreeMap;
@@ -11,10 +14,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rand::Rng;
-use rs2p_base::Time;
+use rs2p_base::{RequestId, Time};
 use tracing::info;
 
+use self::announcer::Announcer;
+pub(crate) use self::publishers::Publisher;
+use self::reads::{Outcome, Reads, Terms};
+pub use self::reads::{Read, ReadDone};
 use self::schedule::Schedule;
+use self::stamps::Stamps;
 use self::values::Values;
 pub(crate) use self::values::{Verdict, lifetime};
 use crate::codec::frame::Refusal;
@@ -22,8 +30,9 @@ use crate::codec::value::ValueId;
 use crate::config::DhtConfig;
 use crate::contents::{Contents, Library, MemoryContents, Record};
 use crate::dht::outbox::Outbox;
-use crate::error::ContentsError;
+use crate::error::{ContentsError, Unpublished};
 use crate::event::DhtEvent;
+use crate::transfer::Unread;
 
 /// Keeps the schedules in step with the values.
 pub(crate) struct Store {
@@ -32,19 +41,28 @@ pub(crate) struct Store {
     publisher: Schedule,
     /// For those of other nodes.
     replicator: Schedule,
+    pub(crate) announcer: Announcer,
+    /// The reads that the driver carries out, if it does.
+    reads: Option<Reads<Waiter>>,
+    /// Reads the backend on another thread, unless that is in memory.
+    reader: Option<Arc<dyn Library>>,
     /// The read error that was reported last.
     failing: Option<String>,
 }
 
-/// How an attempt to publish an own value has ended.
+/// What waits for the bytes of a value.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Attempt {
-    /// Other nodes have the value, with this timestamp.
-    Published(Time),
-    /// The node has no contacts.
-    Alone,
-    Failed,
+pub(crate) enum Waiter {
+    Transfer(Unread),
+    /// The answer with this number, to this address, which can do without them.
+    Answer(u64, SocketAddr),
+    Get(RequestId),
+    Republication,
+    Replication,
 }
+
+/// The bytes of a value, or the reason that a peer gets.
+pub(crate) type Loaded = Result<Bytes, Refusal>;
 
 impl Store {
     pub(crate) fn new(config: &DhtConfig) -> Self {
@@ -52,6 +70,9 @@ impl Store {
             values: Values::new(Box::new(MemoryContents::default())),
             publisher: Schedule::new(config.republish, PUBLISHED_AT_ONCE),
             replicator: Schedule::new(config.replicate, PUBLISHED_AT_ONCE),
+            announcer: Announcer::default(),
+            reads: None,
+            reader: None,
             failing: None,
         }
     }
@@ -77,20 +98,97 @@ impl Store {
         &self.values
     }
 
-    /// Returns the bytes of a value, or the reason that a peer gets. Reports an error, but not
-    /// again for each part of the same file.
-    pub(crate) fn read(&mut self, id: &ValueId, out: &mut Outbox) -> Result<Bytes, Refusal> {
-        let error = match self.values.read(id) {
-            Ok(value) => return value.ok_or(Refusal::Absent),
-            Err(error) => error,
+    pub(crate) const fn stamps(&self) -> Stamps {
+        self.values.stamps
+    }
+
+    pub(crate) fn set_system_time(&mut self, now: Time, system: Time) {
+        self.values.stamps.set_system_time(now, system);
+    }
+
+    // Reads.
+
+    pub(crate) fn defer_reads(
+        &mut self,
+        reader: Option<Arc<dyn Library>>,
+        submit: Box<dyn FnMut(Read) + Send>,
+    ) {
+        (self.reader, self.reads) = (reader, Some(Reads::new(submit)));
+    }
+
+    /// Reads a value. Returns nothing if the driver does that: then the result comes from
+    /// [`on_read`](Self::on_read) or [`pop_late_read`](Self::pop_late_read).
+    pub(crate) fn read(
+        &mut self,
+        now: Time,
+        id: ValueId,
+        waiter: Waiter,
+        out: &mut Outbox,
+    ) -> Option<Loaded> {
+        if let Some(reads) = &mut self.reads
+            && let Some(source) = self.values.source(&id, self.reader.as_ref())
+        {
+            let terms = match waiter {
+                Waiter::Answer(_, to) => Terms { timeout: ANSWER_WAITS, unproven: Some(to) },
+                Waiter::Transfer(it) => Terms { timeout: READ_TIMEOUT, unproven: it.unproven() },
+                _ => Terms { timeout: READ_TIMEOUT, unproven: None },
+            };
+            return reads.push(now, (id, source), terms, waiter).map(|_| Err(Refusal::Busy));
+        }
+        let value = self.values.read(&id);
+        Some(self.report((waiter, id, value), out).2)
+    }
+
+    /// The driver has ended a read.
+    pub(crate) fn on_read(
+        &mut self,
+        done: ReadDone,
+        out: &mut Outbox,
+    ) -> Option<(Waiter, ValueId, Loaded)> {
+        let ended = self.reads.as_mut()?.on_done(done)?;
+        Some(self.report(ended, out))
+    }
+
+    /// The next read that has taken too long.
+    pub(crate) fn pop_late_read(
+        &mut self,
+        now: Time,
+        out: &mut Outbox,
+    ) -> Option<(Waiter, ValueId, Loaded)> {
+        let ended = self.reads.as_mut()?.pop_late(now)?;
+        Some(self.report(ended, out))
+    }
+
+    /// Begins the waits for reads anew.
+    pub(crate) fn wait_again(&mut self, now: Time) {
+        if let Some(reads) = &mut self.reads {
+            reads.wait_again(now);
+        }
+    }
+
+    fn report(
+        &mut self,
+        (waiter, id, value): (Waiter, ValueId, Outcome),
+        out: &mut Outbox,
+    ) -> (Waiter, ValueId, Loaded) {
+        let value = match value {
+            Ok(value) => value.ok_or(Refusal::Absent),
+            // The peer requests the value next, which shows whether it is readable.
+            Err(_) if matches!(waiter, Waiter::Answer(..)) => Err(Refusal::Absent),
+            Err(error) => Err(self.report_error(id, &error, out)),
         };
+        (waiter, id, value)
+    }
+
+    /// Reports an error, but not again for each part of the same file.
+    fn report_error(&mut self, id: ValueId, error: &ContentsError, out: &mut Outbox) -> Refusal {
         let reason = error.to_string();
         if self.failing.as_ref() != Some(&reason) {
             self.failing = Some(reason.clone());
-            out.emit(DhtEvent::Failing { id: *id, reason });
+            out.emit(DhtEvent::Failing { id, reason });
         }
         let is_shared = matches!(error, ContentsError::Library(_));
-        Err(if is_shared { Refusal::Changed } else { Refusal::Absent })
+        if is_shared { Refusal::Changed } else { Refusal::Absent }
     }
 
     // Own values.
@@ -106,6 +204,7 @@ impl Store {
         let [added, removed] = self.values.share(library, values);
         for id in removed {
             self.publisher.remove(&id);
+            self.announcer.remove_refused(&id);
         }
         for id in added {
             self.publisher.add(now, id);
@@ -127,48 +226,34 @@ impl Store {
     /// Removes a value, and returns whether it was there.
     pub(crate) fn withdraw(&mut self, id: &ValueId) -> bool {
         self.publisher.remove(id);
+        self.announcer.remove_refused(id);
         self.values.remove(id).is_some()
     }
 
-    /// Returns the next own value that is due and readable. It takes one of a few places until
+    /// Returns the next own value that is due. It takes one of a few places until
     /// [`end_republication`](Self::end_republication).
-    pub(crate) fn begin_republication(
-        &mut self,
-        now: Time,
-        rng: &mut impl Rng,
-        out: &mut Outbox,
-    ) -> Option<(ValueId, Bytes)> {
-        loop {
-            let id = self.publisher.pop_due(now)?;
-            if let Ok(value) = self.read(&id, out) {
-                return Some((id, value));
-            }
-            self.publisher.release();
-            if self.values.is_original(&id) {
-                self.publisher.failed(now, id, rng);
-            } else {
-                self.publisher.remove(&id);
-            }
-        }
+    pub(crate) fn begin_republication(&mut self, now: Time) -> Option<ValueId> {
+        self.publisher.pop_due(now)
     }
 
     pub(crate) fn end_republication(&mut self) {
         self.publisher.release();
     }
 
-    /// Schedules the next publication of an own value, unless it was withdrawn.
+    /// Schedules the next publication of an own value, unless it was withdrawn. `attempt` has the
+    /// timestamp with which other nodes have the value.
     pub(crate) fn reschedule(
         &mut self,
         now: Time,
         id: ValueId,
-        attempt: Attempt,
+        attempt: Result<Time, Unpublished>,
         rng: &mut impl Rng,
     ) {
         if !self.values.is_original(&id) {
-            return;
+            return self.publisher.remove(&id);
         }
         match attempt {
-            Attempt::Published(stamp) => {
+            Ok(stamp) => {
                 self.values.stamp(&id, stamp);
                 let was_waiting = self.unpublished() > 0;
                 self.publisher.done(now, id, rng);
@@ -177,10 +262,21 @@ impl Store {
                     info!(values, "other nodes have all values that this node publishes");
                 }
             }
-            // It waits for the first contact.
-            Attempt::Alone => self.publisher.add(now, id),
-            Attempt::Failed => self.publisher.failed(now, id, rng),
+            Err(reason) => self.publisher.failed(now, id, reason, rng),
         }
+    }
+
+    /// Records whether most nodes have refused an own value, which is announced then.
+    pub(crate) fn set_refused(&mut self, id: ValueId, is_refused: bool) {
+        if is_refused && self.values.is_original(&id) {
+            self.announcer.add_refused(id, self.values.record(&id).is_none());
+        } else {
+            self.announcer.remove_refused(&id);
+        }
+    }
+
+    pub(crate) fn why_unpublished(&self, id: &ValueId) -> Option<Unpublished> {
+        self.publisher.reason(id)
     }
 
     /// Makes the own values due whose publication has failed.
@@ -234,20 +330,10 @@ impl Store {
         Ok(displaced)
     }
 
-    /// Returns the next value of another node that is due and readable. It takes one of a few
-    /// places until [`end_replication`](Self::end_replication).
-    pub(crate) fn begin_replication(
-        &mut self,
-        now: Time,
-        out: &mut Outbox,
-    ) -> Option<(ValueId, Bytes)> {
-        loop {
-            let id = self.replicator.pop_due(now)?;
-            if let Ok(value) = self.read(&id, out) {
-                return Some((id, value));
-            }
-            self.replicator.release();
-        }
+    /// Returns the next value of another node that is due. It takes one of a few places until
+    /// [`end_replication`](Self::end_replication).
+    pub(crate) fn begin_replication(&mut self, now: Time) -> Option<ValueId> {
+        self.replicator.pop_due(now)
     }
 
     pub(crate) fn end_replication(&mut self, now: Time, id: ValueId, rng: &mut impl Rng) {
@@ -265,9 +351,10 @@ impl Store {
         }
     }
 
-    /// When the next value expires.
+    /// When the next value expires, or a read times out.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.values.poll_timeout()
+        let read = self.reads.as_ref().and_then(Reads::poll_timeout);
+        self.values.poll_timeout().into_iter().chain(read).min()
     }
 
     /// When the next value is to be republished or replicated, if there is a place for it.
@@ -278,3 +365,9 @@ impl Store {
 
 /// Own values that are republished at a time, and others' that are replicated.
 const PUBLISHED_AT_ONCE: usize = 4;
+
+/// How long a read may take: a disk that spins up needs up to 20 s.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long an answer waits for a short value: half of the shortest timeout of a request.
+const ANSWER_WAITS: Duration = Duration::from_millis(50);

@@ -1,14 +1,14 @@
 //! The background task of a node: it resolves seed names, saves contacts, and detects when the host
-//! changes its address or wakes from sleep.
+//! changes its address, sets its clock back, or wakes from sleep.
 
 #[cfg(feature = "net")]
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig};
-use rs2p_base::{Endpoint, Machine as _};
+use rs2p_base::{Endpoint, Machine as _, Time};
 #[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use tokio::task::JoinSet;
@@ -64,6 +64,7 @@ async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>
                 let before = std::mem::replace(&mut routes, Routes::now());
                 let has_changed = routes.has_changed_since(&before);
                 let _ = node.call(|dht, now| {
+                    dht.set_system_time(now, system_time());
                     if has_changed {
                         dht.network_changed(now);
                     }
@@ -80,6 +81,11 @@ async fn run(node: Weak<Node<Dht>>, mut save: Save, mut tasks: EventStream<Task>
             }
         }
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
+fn system_time() -> Time {
+    Time::default() + SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 /// From which addresses this machine reaches the rest of the world, over IPv4 and IPv6.

@@ -31,6 +31,7 @@ use crate::net::disk::DiskContents;
 #[cfg(feature = "net")]
 use crate::net::node::blocking;
 use crate::net::node::{Boxed, DhtNode};
+use crate::net::reader::Reader;
 
 /// Configures and starts a node. The order of the options does not matter.
 #[derive(Clone, Debug, Default)]
@@ -202,7 +203,12 @@ impl DhtNodeBuilder {
                 v4: addresses.iter().any(SocketAddr::is_ipv4),
                 v6: addresses.iter().any(SocketAddr::is_ipv6),
             };
-            let dht = Dht::new(id, config, seed);
+            let mut dht = Dht::new(id, config, seed);
+            #[cfg(feature = "net")]
+            let store = saved.as_ref().map(|saved| saved.contents.reader());
+            #[cfg(not(feature = "net"))]
+            let store = None;
+            let reader = Reader::of(&mut dht, store);
             let (shares, save): (Shares, Save) = (Shares::default(), Box::new(|_| {}));
             #[cfg(feature = "net")]
             let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
@@ -213,6 +219,7 @@ impl DhtNodeBuilder {
             };
             let node = Arc::new(builder.start(dht));
             background::start(&node, save)?;
+            tokio::spawn(reader.run(Arc::downgrade(&node)));
             let node = DhtNode {
                 node,
                 id,

@@ -1,14 +1,18 @@
 //! The storage backend that keeps values in a file.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_kad::Key;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
 
 use crate::codec::value::ValueId;
-use crate::contents::{Contents, Record};
+use crate::config::MAX_VALUE;
+use crate::contents::{Contents, Library, Record};
 use crate::error::ContentsError;
 
 /// A backend that stores values in a file.
@@ -25,6 +29,7 @@ pub struct DiskContents {
     store: Weak<Store>,
     /// Whether values of others leave some of the disk free.
     is_reserving: bool,
+    spare: Spare,
 }
 
 impl DiskContents {
@@ -39,7 +44,8 @@ impl DiskContents {
         let store = Arc::new(store);
         let opened = Arc::downgrade(&store);
         let writer = Writer::start(store, WriterConfig::default())?;
-        Ok(Self { writer, store: opened, is_reserving: false })
+        let spare = Spare::new(writer.path());
+        Ok(Self { writer, store: opened, is_reserving: false, spare })
     }
 
     /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
@@ -60,9 +66,9 @@ impl DiskContents {
         Some(room.min(stored.saturating_add(disk.free) / 10))
     }
 
-    fn is_short_of_space(&self, value: &Bytes) -> bool {
-        let disk = Disk::of(self.writer.path()).filter(|_| self.is_reserving);
-        disk.is_some_and(|disk| disk.free < disk.reserved() + value.len() as u64)
+    /// What reads values on other threads.
+    pub(crate) fn reader(&self) -> Arc<dyn Library> {
+        Arc::new(StoreReader(self.writer.clone()))
     }
 
     /// Returns the writer of the file.
@@ -84,9 +90,7 @@ impl Contents for DiskContents {
     }
 
     fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ContentsError> {
-        let value = self.writer.get(&name_of(VALUE, id));
-        let value = value.map_err(|error| ContentsError::Store(error.to_string()))?;
-        Ok(value.map(Bytes::from))
+        read(&self.writer, id)
     }
 
     fn write(
@@ -99,7 +103,7 @@ impl Contents for DiskContents {
             if let Some(problem) = &*self.writer.problems().borrow() {
                 return Err(ContentsError::Store(problem.to_string()));
             }
-            if self.is_short_of_space(value) {
+            if self.is_reserving && self.spare.get(self.writer.path()) < value.len() as u64 {
                 return Err(ContentsError::Store("the disk is almost full".into()));
             }
         }
@@ -117,6 +121,63 @@ impl Contents for DiskContents {
         changes.remove(name_of(RECORD, id)).remove(name_of(VALUE, id));
         // What cannot be removed now expires again when the node comes back.
         let _ = self.writer.write(changes);
+    }
+}
+
+struct StoreReader(Writer);
+
+impl Library for StoreReader {
+    fn read(&self, id: &ValueId) -> Result<Option<Bytes>, ContentsError> {
+        read(&self.0, id)
+    }
+}
+
+fn read(writer: &Writer, id: &ValueId) -> Result<Option<Bytes>, ContentsError> {
+    let value = writer.get(&name_of(VALUE, id));
+    let value = value.map_err(|error| ContentsError::Store(error.to_string()))?;
+    Ok(value.map(Bytes::from))
+}
+
+/// The free bytes of a disk beyond its reserve. A thread measures them, because even that can block.
+struct Spare {
+    bytes: Arc<AtomicU64>,
+    /// Wakes the thread, once there is one, and ends it when it is dropped.
+    wake: Option<SyncSender<()>>,
+}
+
+impl Spare {
+    fn new(file: &Path) -> Self {
+        Self { bytes: Arc::new(Self::measure(file).into()), wake: None }
+    }
+
+    /// Returns the last measurement, and requests the next one. While the disk is almost full, it is
+    /// measured every second.
+    fn get(&mut self, file: &Path) -> u64 {
+        if self.wake.is_none() {
+            let (wake, woken) = sync_channel(1);
+            let (file, bytes) = (file.to_owned(), Arc::clone(&self.bytes));
+            let run = move || {
+                loop {
+                    let is_short = bytes.load(Ordering::Relaxed) < MAX_VALUE as u64;
+                    let wait = if is_short { Duration::from_secs(1) } else { Duration::MAX };
+                    if woken.recv_timeout(wait) == Err(RecvTimeoutError::Disconnected) {
+                        return;
+                    }
+                    bytes.store(Self::measure(&file), Ordering::Relaxed);
+                }
+            };
+            let thread = std::thread::Builder::new().name("rs2p-disk".to_owned()).spawn(run);
+            self.wake = thread.is_ok().then_some(wake);
+        }
+        if let Some(wake) = &self.wake {
+            // If the queue is full, a measurement is requested already.
+            let _ = wake.try_send(());
+        }
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    fn measure(file: &Path) -> u64 {
+        Disk::of(file).map_or(u64::MAX, |disk| disk.free.saturating_sub(disk.reserved()))
     }
 }
 
@@ -166,8 +227,6 @@ fn id_of(name: &[u8]) -> Option<ValueId> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use rs2p_base::Time;
 
     use super::*;

@@ -5,3 +5,4 @@ pub(crate) mod builder;
 #[cfg(feature = "net")]
 pub(crate) mod disk;
 pub(crate) mod node;
+mod reader;

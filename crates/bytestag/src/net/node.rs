@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
-use crate::error::{GetError, PutError, ReachError};
+use crate::error::{GetError, PutError, ReachError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::files::fetch::Sources;
 use crate::files::shares::Shares;
@@ -207,7 +207,8 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the value exceeds [`MAX_VALUE`](crate::MAX_VALUE), cannot be stored locally, or is
-    /// accepted by no other node. In the last case, the node retries in the background.
+    /// accepted by no other node. In the last case, the node retries in the background, and
+    /// [`why_unpublished`](Self::why_unpublished) returns the reason.
     pub async fn put(&self, value: impl Into<Bytes>) -> Result<(ValueId, Copies), DhtError> {
         self.put_under(None, value).await
     }
@@ -240,6 +241,14 @@ impl DhtNode {
             return Err(DhtError::Unsaved(problem));
         }
         Ok((id, result?))
+    }
+
+    /// Returns why no other node has accepted an own value: see [`Dht::why_unpublished`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn why_unpublished(&self, id: ValueId) -> Result<Option<Unpublished>, DhtError> {
+        Ok(self.node.read(|dht| dht.why_unpublished(&id))?)
     }
 
     /// Stops publishing a value and removes the local copy. Returns `true` if there was one.

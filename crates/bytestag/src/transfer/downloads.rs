@@ -94,9 +94,11 @@ pub(crate) enum Purpose {
 }
 
 /// A transfer that has ended, whole or not.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Ended {
     pub(crate) purpose: Purpose,
+    /// The operation that waits for a value which another node stores here.
+    pub(crate) adopter: Option<RequestId>,
     pub(crate) from: SocketAddr,
     pub(crate) transfer: TransferId,
     pub(crate) data: Vec<u8>,
@@ -121,6 +123,7 @@ struct Sender {
 struct Download {
     name: Name,
     purpose: Purpose,
+    adopter: Option<RequestId>,
     limit: usize,
     body: Body,
     idle: Duration,
@@ -233,8 +236,18 @@ impl Downloads {
         if let Purpose::Get(_) = purpose {
             self.checks.set(self.next, Some(now + CHECK_SPEED));
         }
-        let download =
-            Download { name, purpose, limit, body, idle, ends, request, received, checked };
+        let download = Download {
+            name,
+            purpose,
+            adopter: None,
+            limit,
+            body,
+            idle,
+            ends,
+            request,
+            received,
+            checked,
+        };
         self.open.insert(self.next, download);
         self.deadlines.set(self.next, Some(now + first));
         if self.granted.len() > MAX_GRANTED
@@ -379,6 +392,53 @@ impl Downloads {
         }
     }
 
+    /// A transfer by which a peer stores this value here.
+    pub(crate) fn find_store(&self, id: &ValueId) -> Option<(Name, Record)> {
+        self.open.values().find_map(|download| match download.purpose {
+            Purpose::Store(stored, record) if stored == *id => {
+                Some((download.name.clone(), record))
+            }
+            _ => None,
+        })
+    }
+
+    /// Has an operation wait for the transfer by which `from` stores this value here, if there is one.
+    pub(crate) fn adopt(
+        &mut self,
+        now: Time,
+        (from, id): (SocketAddr, ValueId),
+        request: RequestId,
+    ) -> Option<TransferId> {
+        let (number, download) = self.open.iter_mut().find(|(_, download)| {
+            let is_same = matches!(download.purpose, Purpose::Store(stored, _) if stored == id);
+            is_same && download.name.1 == from && download.adopter.is_none()
+        })?;
+        download.adopter = Some(request);
+        self.checks.set(*number, Some(now + CHECK_SPEED));
+        Some(download.name.0.clone())
+    }
+
+    /// Ends a windowed transfer as a success, because its value has arrived in another way.
+    pub(crate) fn complete(&mut self, now: Time, name: &Name) {
+        let Some(id) = self.by_name.get(name).copied() else { return };
+        self.take(now, id);
+        if let (Some((_, is_right)), Ok(transfer)) = (self.finished.get_mut(name), name.0.parse()) {
+            *is_right = true;
+            self.tell_end(name.1, transfer, true);
+        }
+    }
+
+    /// Begins all waits anew: a pause of this node is no silence of the senders.
+    pub(crate) fn wait_again(&mut self, now: Time) {
+        for (id, download) in &mut self.open {
+            download.ends = now + LONGEST;
+            let request =
+                download.request.as_ref().filter(|_| matches!(download.body, Body::Empty));
+            let wait = request.map_or(download.idle, |request| request.timeout);
+            self.deadlines.set(*id, Some(now + wait));
+        }
+    }
+
     /// Gives a transfer up: nothing more of it is taken.
     pub(crate) fn cancel(&mut self, now: Time, name: &Name) {
         if let Some(id) = self.by_name.get(name).copied()
@@ -409,9 +469,11 @@ impl Downloads {
                 _ => self.senders.get(&download.name.1).map_or(0, |sender| sender.received),
             };
             let new = received.saturating_sub(std::mem::replace(&mut download.checked, received));
-            if new < GOOD_SPEED
-                && let Purpose::Get(request) = download.purpose
-            {
+            let request = match download.purpose {
+                Purpose::Get(request) => Some(request),
+                Purpose::Store(..) => download.adopter,
+            };
+            if let Some(request) = request.filter(|_| new < GOOD_SPEED) {
                 self.slow.push_back((request, download.name.0.clone()));
             }
             self.checks.set(id, Some(now + CHECK_SPEED));
@@ -461,8 +523,8 @@ impl Downloads {
                 (receiver.into_data(), is_whole)
             }
         };
-        let purpose = download.purpose;
-        let ended = Ended { purpose, from, transfer, data, is_whole, is_stream, refusal };
+        let (purpose, adopter) = (download.purpose, download.adopter);
+        let ended = Ended { purpose, adopter, from, transfer, data, is_whole, is_stream, refusal };
         self.ended.push_back(ended);
     }
 

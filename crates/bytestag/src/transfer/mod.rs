@@ -61,6 +61,14 @@ impl Unread {
             Self::Upload(unread) => unread.id,
         }
     }
+
+    /// The receiver, unless it has proved its address.
+    pub(crate) const fn unproven(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Stream(_) => None,
+            Self::Upload(unread) => unread.unproven,
+        }
+    }
 }
 
 impl Transfers {
@@ -120,6 +128,7 @@ impl Transfers {
         value: Option<(ValueId, u64)>,
     ) -> Result<(), Refusal> {
         if self.streams.knows(to, transfer) {
+            self.streams.on_repeated(to, transfer);
             return Ok(());
         }
         let (id, offset) = value.ok_or(Refusal::Absent)?;
@@ -158,6 +167,12 @@ impl Transfers {
         self.uploads.handle_timeout(now, rng, config);
         self.streams.handle_timeout(now, config.idle);
         self.downloads.handle_timeout(now);
+    }
+
+    /// Begins the waits anew, after a pause of the node or a jump of its clock.
+    pub(crate) fn wait_again(&mut self, now: Time) {
+        self.streams.wait_again(now);
+        self.downloads.wait_again(now);
     }
 
     pub(crate) fn poll_unread(&mut self) -> Option<Unread> {

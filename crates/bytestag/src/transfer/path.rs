@@ -172,6 +172,13 @@ impl Path {
         lost
     }
 
+    /// Forgets what is in flight, and returns it.
+    pub(crate) fn restart(&mut self, now: Time) -> Vec<PieceId> {
+        (self.in_flight, self.timeouts) = (0, 0);
+        self.wait(now);
+        self.sent.drain(..).flatten().map(|sent| sent.piece).collect()
+    }
+
     fn timeout(&self) -> Duration {
         let known = self.congestion.round_trip().map(|round_trip| round_trip * 2 + ALLOWANCE);
         let timeout = known.unwrap_or(FIRST_TIMEOUT) * 2_u32.pow(self.timeouts.min(6));

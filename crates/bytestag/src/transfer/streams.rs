@@ -21,6 +21,9 @@ use crate::transfer::uploads::{Job, Outcome};
 /// Values that are sent or wait for it, at most: in all, and to one peer.
 const MAX_OPEN: [usize; 2] = [256, 32];
 
+/// Values that are read for one address at a time: the next one, and one ahead.
+const MAX_READING: usize = 2;
+
 /// Paths without a transfer that are remembered, with how much they carry.
 const MAX_IDLE_PATHS: usize = 256;
 
@@ -45,6 +48,8 @@ struct Route {
     /// Streams of which all pieces have arrived, and which the receiver has not ended yet.
     arrived: BTreeSet<u64>,
     streams: usize,
+    /// Values that are being read.
+    reading: usize,
 }
 
 /// Whose turn it is: requested values first, then the order of requests.
@@ -54,6 +59,7 @@ type Turn = (bool, u64);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unread {
     stream: u64,
+    to: SocketAddr,
     pub(crate) id: ValueId,
     offset: u64,
 }
@@ -170,6 +176,7 @@ impl Streams {
             ready: BTreeSet::new(),
             arrived: BTreeSet::new(),
             streams: 0,
+            reading: 0,
         });
         route.streams += 1;
         route.ready.insert(turn);
@@ -189,8 +196,11 @@ impl Streams {
 
     /// A value was read, or cannot be sent.
     pub(crate) fn provide(&mut self, now: Time, unread: &Unread, value: Result<Bytes, Refusal>) {
-        let Some(stream) = self.open.get_mut(&unread.stream) else { return };
-        let to = stream.to;
+        let to = unread.to;
+        if let Some(route) = self.paths.get_mut(&to) {
+            route.reading = route.reading.saturating_sub(1);
+        }
+        let Some(stream) = self.open.get_mut(&unread.stream) else { return self.fill(now, to) };
         match value {
             Ok(value) => {
                 let offset = usize::try_from(unread.offset).unwrap_or(usize::MAX).min(value.len());
@@ -224,8 +234,10 @@ impl Streams {
             }
             let data = match &stream.content {
                 Content::Bytes(data) => data.clone(),
+                Content::Value(..) if route.reading >= MAX_READING => break,
                 Content::Value(id, offset) => {
-                    self.unread.push_back(Unread { stream: turn.1, id: *id, offset: *offset });
+                    self.unread.push_back(Unread { stream: turn.1, to, id: *id, offset: *offset });
+                    route.reading += 1;
                     route.ready.remove(&turn);
                     // It comes next, and the others wait for their turn to be read.
                     break;
@@ -236,12 +248,15 @@ impl Streams {
                 route.ready.remove(&turn);
             }
             let Some(number) = number else { continue };
-            let is_last = route.ready.is_empty();
+            let transfer = stream.transfer;
+            // A value that has to be read first can take any time.
+            let next = route.ready.first().and_then(|turn| self.open.get(&turn.1));
+            let is_last = next.is_none_or(|next| matches!(next.content, Content::Value(..)));
             let (sequence, asks) = route.path.send(now, (turn.1, number), is_last);
             let wants_ack = asks || !route.path.has_room();
             let from = usize::from(number) * PIECE;
             let piece = Piece {
-                transfer: stream.transfer,
+                transfer,
                 sequence,
                 number,
                 size: data.len() as u32,
@@ -281,6 +296,24 @@ impl Streams {
             if stream.has_more() {
                 route.ready.insert(stream.turn(id));
             }
+        }
+    }
+
+    /// The receiver has requested a transfer again. It would give up on a node that is silent while
+    /// it waits for its disk.
+    pub(crate) fn on_repeated(&mut self, to: SocketAddr, transfer: Key) {
+        if self.paths.get(&to).is_some_and(|route| route.reading > 0) {
+            let busy = Frame::Refused { transfer, reason: Refusal::Busy };
+            self.datagrams.push_back((to, busy.write()));
+        }
+    }
+
+    /// Sends what is in flight again, so that a pause counts neither as a round trip nor as silence.
+    pub(crate) fn wait_again(&mut self, now: Time) {
+        let restart = |(to, route): (&SocketAddr, &mut Route)| (*to, route.path.restart(now));
+        for (to, lost) in self.paths.iter_mut().map(restart).collect::<Vec<_>>() {
+            self.on_lost(to, lost);
+            self.fill(now, to);
         }
     }
 

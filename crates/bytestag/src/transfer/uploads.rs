@@ -72,6 +72,8 @@ pub(crate) enum Outcome {
 pub(crate) struct Unread {
     upload: u64,
     pub(crate) id: ValueId,
+    /// The receiver, unless it has confirmed a piece.
+    pub(crate) unproven: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -233,7 +235,11 @@ impl Uploads {
     ) {
         let Some(upload) = self.open.get_mut(&id) else { return };
         let Some(data) = upload.data.clone() else {
-            self.unread.extend(upload.value.map(|(value, _)| Unread { upload: id, id: value }));
+            let unproven = upload.allowance.map(|_| upload.to);
+            let unread = |(value, _)| Unread { upload: id, id: value, unproven };
+            self.unread.extend(upload.value.map(unread));
+            // The last piece is confirmed, and must not be repeated while the disk is slow.
+            self.deadlines.set(id, None);
             return;
         };
         if from >= data.len() {

@@ -21,7 +21,7 @@ const LIMIT: usize = 6;
 const BYTES: u64 = 8_000;
 
 /// Every member that means anything.
-const MEMBERS: [&str; 20] = [
+const MEMBERS: [&str; 23] = [
     "netid",
     "nodeid",
     "rpc",
@@ -40,6 +40,9 @@ const MEMBERS: [&str; 20] = [
     "rs2p",
     "rs2p_value",
     "rs2p_kept",
+    "rs2p_time",
+    "rs2p_refused",
+    "rs2p_sharers",
     "rs2p_nodes",
     "payload",
 ];

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::nodes::{read_nodes, write_node};
 use super::*;
 use crate::files::share::vectors::{Case, cases, hex_key};
 

@@ -14,10 +14,11 @@ use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
 use crate::contents::Library;
 use crate::dht::contacts;
+use crate::dht::gets::Wanted;
 use crate::dht::join::MAX_ADDRESSES;
 use crate::dht::machine::Dht;
 use crate::dht::search::Wants;
-use crate::error::{GetError, PutError, ReachError};
+use crate::error::{GetError, PutError, ReachError, Unpublished};
 use crate::event::{DhtEvent, Found};
 use crate::status::DhtStatus;
 
@@ -91,6 +92,7 @@ impl Dht {
     /// they detect a change; otherwise the node learns of it from its contacts.
     pub fn network_changed(&mut self, now: Time) {
         self.joiner.on_network_changed(self.cx.at(now), &mut self.refresh);
+        self.cx.store.announcer.restart();
     }
 
     /// Announces this node's shutdown, so that peers do not wait for its responses.
@@ -125,12 +127,7 @@ impl Dht {
         index: Option<Key>,
         from: impl IntoIterator<Item = Contact>,
     ) -> RequestId {
-        let request = self.cx.next_request();
-        match self.is_busy().map(GetError::Busy) {
-            None => self.gets.start(self.cx.at(now), request, key, index, from),
-            Some(error) => self.cx.out.emit(DhtEvent::Got { request, result: Err(error) }),
-        }
-        request
+        self.start_get(now, Wanted { key, index, from: from.into_iter().collect(), link: None })
     }
 
     /// Publishes a value of at most [`MAX_VALUE`] bytes under its SHA-1 hash, or under the `key` of
@@ -153,6 +150,13 @@ impl Dht {
             return Err(PutError::Busy(limit));
         }
         self.puts.start(self.cx.at(now), key, value)
+    }
+
+    /// Returns why no other node accepted an own value at the last attempt to publish it. Returns
+    /// `None` if one did, or if no attempt has ended.
+    #[must_use]
+    pub fn why_unpublished(&self, id: &ValueId) -> Option<Unpublished> {
+        self.cx.store.why_unpublished(id)
     }
 
     /// Stops publishing a value and removes the local copy. Returns `true` if there was one. Other
@@ -233,6 +237,15 @@ impl Dht {
         }
     }
 
+    pub(super) fn start_get(&mut self, now: Time, wanted: Wanted) -> RequestId {
+        let request = self.cx.next_request();
+        match self.is_busy().map(GetError::Busy) {
+            None => self.gets.start(self.cx.at(now), request, wanted),
+            Some(error) => self.cx.out.emit(DhtEvent::Got { request, result: Err(error) }),
+        }
+        request
+    }
+
     fn look_up(&mut self, now: Time, key: Key, wants: Wants) -> RequestId {
         let request = self.cx.next_request();
         match self.is_busy() {
@@ -262,6 +275,12 @@ impl Dht {
 
     fn operation_count(&self) -> usize {
         let Self { pings, joiner, refresh, lookups, gets, puts, .. } = self;
-        pings.len() + joiner.len() + refresh.len() + lookups.len() + gets.len() + puts.len()
+        pings.len()
+            + joiner.len()
+            + refresh.len()
+            + lookups.len()
+            + gets.len()
+            + puts.len()
+            + self.announcements.len()
     }
 }

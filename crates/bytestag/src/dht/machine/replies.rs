@@ -36,11 +36,13 @@ impl Dht {
             // Another node lives at this address now.
             return self.on_silent(&call);
         }
-        let (cx, answer) = (&mut self.cx, Answer::read(&reply.body));
+        let (cx, mut answer) = (&mut self.cx, Answer::read(&reply.body));
+        answer.shift_stamps(cx.store.stamps().correction(cx.now, answer.time));
         if id == cx.id {
             self.same_id.on_reply(cx, from);
         } else if self.own_address.on_answer(cx, from, &answer) {
             self.joiner.on_network_changed(cx, &mut self.refresh);
+            cx.store.announcer.restart();
         }
         let version = version::of_answer(&reply.body);
         cx.peers.on_extensions(cx.now, from, version, &answer, call.purpose.is_ping());
@@ -108,7 +110,7 @@ impl Dht {
         let (Purpose::Search(searcher, request), Some(id)) = (call.purpose, call.node) else {
             return;
         };
-        let Self { cx, joiner, refresh, lookups, gets, puts, .. } = self;
+        let Self { cx, joiner, refresh, lookups, gets, puts, announcements, .. } = self;
         let node = &Contact::new(id, call.to);
         match searcher {
             Searcher::Join => joiner.on_response(cx, refresh, request, node, response),
@@ -116,6 +118,7 @@ impl Dht {
             Searcher::Lookup => lookups.on_response(cx, request, node, response),
             Searcher::Get => gets.on_response(cx, puts, request, node, response),
             Searcher::Put => puts.on_response(cx, request, node, response),
+            Searcher::Announcement => announcements.on_response(cx, request, node, response),
         }
     }
 }

@@ -8,12 +8,13 @@ use rs2p_base::Time;
 use rs2p_kad::{Address as _, Key};
 use tracing::debug;
 
-use crate::codec::packet::{Answer, Contact};
+use crate::codec::packet::{Answer, Contact, Decline};
 use crate::codec::value::ValueId;
 use crate::contents::Record;
 use crate::dht::context::Context;
 use crate::dht::limits;
 use crate::dht::store::{Verdict, lifetime};
+use crate::error::ContentsError;
 use crate::event::DhtEvent;
 use crate::transfer::downloads::{Ended, Purpose};
 
@@ -30,18 +31,25 @@ pub(super) fn on_store(
     let nearer = count_nearer(cx, &id.key);
     let lives = lifetime(cx.config.expire, nearer, cx.config.copies);
     let verdict = cx.store.judge(cx.now, id, (size, stamp), lives, &cx.config, &mut cx.rng);
-    match verdict {
+    let declined = match verdict {
         Verdict::Known | Verdict::Renewed => return Answer { kept: plain.extended, ..plain },
         Verdict::NoRoom => {
             report_full(cx, from);
-            return plain;
+            Some(Decline::Full)
         }
-        Verdict::WrongSize | Verdict::WrongTime => return plain,
+        Verdict::WrongSize => Some(Decline::Invalid),
+        Verdict::WrongTime => {
+            report_time(cx, from, stamp);
+            Some(Decline::Time)
+        }
         Verdict::Accept if !cx.store.values().has_place(&id, from.into(), &cx.config) => {
             cx.out.report_limit(cx.now, &limits::VALUES_PER_KEY, from);
-            return plain;
+            Some(Decline::Full)
         }
-        Verdict::Accept => {}
+        Verdict::Accept => None,
+    };
+    if declined.is_some() {
+        return Answer { declined, ..plain };
     }
     let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
     let record = Record { size: size.unsigned_abs(), stamp, lives, original: false };
@@ -50,11 +58,15 @@ pub(super) fn on_store(
         if value.len() as u64 != record.size || !is_proven {
             return plain;
         }
-        let kept = keep(cx, from, id, record, &value);
-        return Answer { kept, ..plain };
+        let declined = accept(cx, from, id, record, &value).err();
+        return Answer { kept: declined.is_none(), declined, ..plain };
     }
-    if !cx.transfers.downloads.has_room(from) {
-        return plain;
+    // Only rs2p nodes repeat an offer.
+    if plain.extended {
+        cx.overlap.on_offer(cx.now, from);
+    }
+    if plain.extended && cx.overlap.is_fetching(&id) || !cx.transfers.downloads.has_room(from) {
+        return Answer { declined: Some(Decline::Busy), ..plain };
     }
     let transfer = Key::<20>::random(&mut cx.rng).to_base64();
     let idle = cx.config.idle;
@@ -66,26 +78,69 @@ pub(super) fn on_store(
 /// All of a value that another stores here has come.
 pub(crate) fn on_received(cx: &mut Context, mut ended: Ended, id: ValueId, record: Record) {
     let value = Bytes::from(std::mem::take(&mut ended.data));
-    let kept = (ended.is_whole || !ended.is_stream) && keep(cx, ended.from, id, record, &value);
+    let kept =
+        (ended.is_whole || !ended.is_stream) && accept(cx, ended.from, id, record, &value).is_ok();
     if ended.is_stream {
         cx.transfers.downloads.close(&ended, kept);
     }
 }
 
-/// Keeps a value of another if it is what it is said to be.
-fn keep(cx: &mut Context, from: SocketAddr, id: ValueId, record: Record, value: &Bytes) -> bool {
-    let belongs = cx.config.keeps_foreign_keys || id.belongs(value);
-    if !id.fits(value) || !belongs {
-        return false;
+/// This node has fetched a value from `holder`, and verified its index. If the holder is about to
+/// store it here, the node keeps it: for a quarter of its lifetime, which the offer extends.
+pub(crate) fn on_fetched(cx: &mut Context, holder: SocketAddr, id: ValueId, value: &Bytes) {
+    // The peer has a transfer that is no longer needed, and counts the value as stored.
+    if let Some((name, record)) = cx.transfers.downloads.find_store(&id)
+        && cx.peers.is_extended(&name.1)
+        && accept(cx, name.1, id, record, value).is_ok()
+    {
+        return cx.transfers.downloads.complete(cx.now, &name);
     }
-    let record = Record { size: value.len() as u64, ..record };
+    let (size, lives) = (value.len() as u64, cx.config.expire);
+    if cx.overlap.is_publishing(cx.now, &holder)
+        && cx.store.values().get(&id).is_none()
+        && cx.store.values().has_room(size, &cx.config)
+        && count_nearer(cx, &id.key) < cx.config.copies
+        && (id.key == id.index || id.belongs(value))
+    {
+        let record = Record { size, stamp: cx.now - lives / 4 * 3, lives, original: false };
+        // Otherwise the offer brings the value once more.
+        let _ = keep(cx, holder, id, record, value);
+    }
+}
+
+/// Keeps a value of another if it is what it is said to be.
+fn accept(
+    cx: &mut Context,
+    from: SocketAddr,
+    id: ValueId,
+    record: Record,
+    value: &Bytes,
+) -> Result<(), Decline> {
+    let is_right = if cx.config.keeps_foreign_keys { id.fits(value) } else { id.belongs(value) };
+    if !is_right {
+        return Err(Decline::Invalid);
+    }
+    // The user may have published it meanwhile, and that must not expire.
+    if cx.store.values().is_original(&id) {
+        return Ok(());
+    }
+    keep(cx, from, id, Record { size: value.len() as u64, ..record }, value)
+}
+
+fn keep(
+    cx: &mut Context,
+    from: SocketAddr,
+    id: ValueId,
+    record: Record,
+    value: &Bytes,
+) -> Result<(), Decline> {
     if record.expires().is_some_and(|at| at <= cx.now) {
-        return false;
+        return Err(Decline::Time);
     }
     // Others may have filled it since this one was let in.
     if !cx.store.values().has_room(record.size, &cx.config) {
         report_full(cx, from);
-        return false;
+        return Err(Decline::Full);
     }
     match cx.store.keep_foreign(cx.now, from, (id, record, value), &cx.config, &mut cx.rng) {
         Ok(displaced) => {
@@ -93,12 +148,13 @@ fn keep(cx: &mut Context, from: SocketAddr, id: ValueId, record: Record, value: 
                 cx.out.emit(DhtEvent::Expired { id });
             }
             cx.out.emit(DhtEvent::Stored { id, size: record.size });
-            true
+            Ok(())
         }
+        Err(ContentsError::Full) => Err(Decline::Full),
         Err(error) => {
             // Who keeps the values reports what is wrong, once for all of them.
             debug!(%error, "a value is refused");
-            false
+            Err(Decline::Disk)
         }
     }
 }
@@ -126,5 +182,13 @@ fn report_full(cx: &mut Context, peer: SocketAddr) {
         let is_count = cx.store.values().foreign_count().0 >= cx.config.max_values;
         let limit = if is_count { &limits::VALUES } else { &limits::CAPACITY };
         cx.out.report_limit(cx.now, limit, peer);
+    }
+}
+
+/// Reports a rejected timestamp, unless the value has only just expired, or only at this node.
+fn report_time(cx: &mut Context, peer: SocketAddr, stamp: i64) {
+    let stamp = Time::from_secs(u64::try_from(stamp).unwrap_or(0));
+    if stamp > cx.now || cx.now.since(stamp) / 2 > cx.config.expire {
+        cx.out.report_limit(cx.now, &limits::CLOCK, peer);
     }
 }

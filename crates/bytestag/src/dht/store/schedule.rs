@@ -7,9 +7,13 @@ use rand::{Rng, RngExt as _};
 use rs2p_base::{Deadlines, Time};
 
 use crate::codec::value::ValueId;
+use crate::error::Unpublished;
 
 /// How long after a first failure it is tried again; twice as long after each further one.
 const RETRY: Duration = Duration::from_secs(30);
+
+/// The same if the other nodes were only busy.
+const RETRY_BUSY: Duration = Duration::from_secs(1);
 
 /// How long after a failure it is tried again at most.
 const LONGEST_RETRY: Duration = Duration::from_secs(3_600);
@@ -21,6 +25,8 @@ pub(crate) struct Schedule {
     due: Deadlines<ValueId>,
     /// Failures in a row.
     failed: BTreeMap<ValueId, u32>,
+    /// Why the last attempt has failed.
+    reasons: BTreeMap<ValueId, Unpublished>,
     /// Those that have not succeeded yet.
     fresh: BTreeSet<ValueId>,
     running: usize,
@@ -31,7 +37,7 @@ pub(crate) struct Schedule {
 impl Schedule {
     pub(crate) fn new(every: Duration, at_once: usize) -> Self {
         let (due, failed, fresh) = (Deadlines::new(), BTreeMap::new(), BTreeSet::new());
-        Self { due, failed, fresh, running: 0, at_once, every }
+        Self { due, failed, reasons: BTreeMap::new(), fresh, running: 0, at_once, every }
     }
 
     /// It is due now.
@@ -50,18 +56,29 @@ impl Schedule {
     /// random, so that values that came together do not stay together.
     pub(crate) fn done(&mut self, at: Time, id: ValueId, rng: &mut impl Rng) {
         self.failed.remove(&id);
+        self.reasons.remove(&id);
         self.fresh.remove(&id);
         let early = rng.random_range(0.0..0.05);
         self.due.set(id, Some(at + self.every.mul_f64(1.0 - early)));
     }
 
-    /// It failed: it is tried again sooner than a round later.
-    pub(crate) fn failed(&mut self, now: Time, id: ValueId, rng: &mut impl Rng) {
+    /// It failed: it is tried again sooner than a round later, or with the first contact.
+    pub(crate) fn failed(&mut self, now: Time, id: ValueId, why: Unpublished, rng: &mut impl Rng) {
+        self.reasons.insert(id, why);
+        if why == Unpublished::Alone {
+            return self.add(now, id);
+        }
+        let first = if why == Unpublished::Busy { RETRY_BUSY } else { RETRY };
         let failed = self.failed.entry(id).or_default();
         *failed = failed.saturating_add(1);
-        let wait = RETRY * 2_u32.pow((*failed - 1).min(10));
+        let wait = first * 2_u32.pow((*failed - 1).min(10));
         let wait = wait.min(LONGEST_RETRY).mul_f64(rng.random_range(0.75..1.25));
         self.due.set(id, Some(now + wait));
+    }
+
+    /// Why the last attempt has failed, if it has.
+    pub(crate) fn reason(&self, id: &ValueId) -> Option<Unpublished> {
+        self.reasons.get(id).copied()
     }
 
     /// What has failed is due now: the reason for it is gone.
@@ -79,6 +96,7 @@ impl Schedule {
     pub(crate) fn remove(&mut self, id: &ValueId) {
         self.due.set(*id, None);
         self.failed.remove(id);
+        self.reasons.remove(id);
         self.fresh.remove(id);
     }
 

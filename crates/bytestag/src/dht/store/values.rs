@@ -13,6 +13,8 @@ use crate::codec::value::ValueId;
 use crate::config::{DhtConfig, MAX_VALUE};
 use crate::contents::{Contents, EmptyLibrary, Library, Record};
 use crate::dht::store::publishers::{Place, Publisher, Publishers};
+use crate::dht::store::reads::{Disk, Source};
+use crate::dht::store::stamps::Stamps;
 use crate::error::ContentsError;
 
 /// What is to become of a value that is offered.
@@ -43,6 +45,7 @@ pub(crate) struct Values {
     foreign_bytes: u64,
     foreign: usize,
     expiry: Deadlines<ValueId>,
+    pub(super) stamps: Stamps,
 }
 
 /// How far ahead of this clock a publisher's may be.
@@ -63,6 +66,7 @@ impl Values {
             foreign_bytes: 0,
             foreign: 0,
             expiry: Deadlines::new(),
+            stamps: Stamps::default(),
         }
     }
 
@@ -89,6 +93,16 @@ impl Values {
             self.foreign_bytes += record.size;
             self.foreign += 1;
         }
+    }
+
+    fn write(
+        &mut self,
+        id: &ValueId,
+        record: Record,
+        value: Option<&Bytes>,
+    ) -> Result<(), ContentsError> {
+        let record = Record { stamp: self.stamps.to_stored(record.stamp), ..record };
+        self.contents.write(id, &record, value)
     }
 
     fn uncount(&mut self, record: &Record) {
@@ -122,7 +136,7 @@ impl Values {
             }
             let renewed = Record { stamp, lives, ..record };
             // If it cannot be written down, it is renewed until the node stops.
-            let _ = self.contents.write(id, &renewed, None);
+            let _ = self.write(id, renewed, None);
             self.note(*id, renewed);
             return Verdict::Renewed;
         }
@@ -177,7 +191,7 @@ impl Values {
         record: Record,
         value: &Bytes,
     ) -> Result<(), ContentsError> {
-        self.contents.write(&id, &record, Some(value))?;
+        self.write(&id, record, Some(value))?;
         self.note(id, record);
         Ok(())
     }
@@ -186,7 +200,7 @@ impl Values {
     pub(crate) fn stamp(&mut self, id: &ValueId, stamp: Time) {
         if let Some(record) = self.kept.get(id).copied() {
             let record = Record { stamp, ..record };
-            let _ = self.contents.write(id, &record, None);
+            let _ = self.write(id, record, None);
             self.note(*id, record);
         }
     }
@@ -229,6 +243,15 @@ impl Values {
             return Ok(Some(value));
         }
         if self.shared.contains_key(id) { self.library.read(id) } else { Ok(None) }
+    }
+
+    /// What reads a value on another thread, given what reads the `store`. Nothing if the value is
+    /// in memory, or not here.
+    pub(crate) fn source(&self, id: &ValueId, store: Option<&Arc<dyn Library>>) -> Option<Source> {
+        if self.kept.contains_key(id) {
+            return store.map(|store| (Disk::Store, Arc::clone(store)));
+        }
+        self.shared.contains_key(id).then(|| (Disk::Files, Arc::clone(&self.library)))
     }
 
     /// Whether it is here: its length and when it was published, if that is known.

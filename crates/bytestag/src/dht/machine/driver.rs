@@ -1,0 +1,84 @@
+//! What the async handle adds to the machine: reads on other threads, links, and the system's time.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rs2p_base::{RequestId, Time};
+use rs2p_kad::Key;
+
+use crate::codec::frame::Refusal;
+use crate::codec::packet::Contact;
+use crate::codec::value::ValueId;
+use crate::contents::Library;
+use crate::dht::gets::Wanted;
+use crate::dht::machine::Dht;
+use crate::dht::store::{Read, ReadDone, Waiter};
+
+impl Dht {
+    /// Has the driver read shared values, and stored ones if there is a `store` that reads them.
+    /// The driver runs each [`Read`] that `submit` receives on a thread that may block, and passes
+    /// its result to [`handle_read`](Self::handle_read). At most eight are outstanding.
+    #[doc(hidden)]
+    pub fn defer_reads(
+        &mut self,
+        store: Option<Arc<dyn Library>>,
+        submit: impl FnMut(Read) + Send + 'static,
+    ) {
+        self.cx.store.defer_reads(store, Box::new(submit));
+    }
+
+    /// Continues what has waited for a read.
+    #[doc(hidden)]
+    pub fn handle_read(&mut self, now: Time, done: ReadDone) {
+        if self.has_left {
+            return;
+        }
+        self.wake(now);
+        if let Some((waiter, id, value)) = self.cx.store.on_read(done, &mut self.cx.out) {
+            self.on_read(waiter, id, value);
+        }
+        self.pump();
+    }
+
+    /// Reports the time of the system's clock, which is behind `now` if it was set back.
+    #[doc(hidden)]
+    pub fn set_system_time(&mut self, now: Time, system: Time) {
+        self.cx.store.set_system_time(now, system);
+    }
+
+    /// Replaces the shared values that links name, the most important first. The node announces
+    /// itself as their sharer.
+    #[doc(hidden)]
+    pub fn set_links(&mut self, now: Time, links: impl IntoIterator<Item = ValueId>) {
+        self.cx.at(now).store.announcer.set_links(links);
+        self.pump();
+    }
+
+    /// As [`get`](Self::get), for a value that belongs to the link with the key `link`. If no node
+    /// has a copy, the sharers of the link are asked.
+    #[doc(hidden)]
+    pub fn get_linked(
+        &mut self,
+        now: Time,
+        id: ValueId,
+        from: impl IntoIterator<Item = Contact>,
+        link: Key,
+    ) -> RequestId {
+        let from = from.into_iter().collect();
+        self.start_get(now, Wanted { key: id.key, index: Some(id.index), from, link: Some(link) })
+    }
+
+    /// Passes a value that was read, or the reason why not, to the part that waits for it.
+    pub(super) fn on_read(&mut self, waiter: Waiter, id: ValueId, value: Result<Bytes, Refusal>) {
+        let Self { cx, gets, puts, server, .. } = self;
+        match waiter {
+            Waiter::Transfer(unread) => {
+                cx.transfers.provide(cx.now, &mut cx.rng, &cx.config, unread, value);
+            }
+            Waiter::Answer(number, _) => server.on_read(cx, number, value.ok()),
+            Waiter::Get(request) => gets.on_read(cx, request, id, value.ok()),
+            Waiter::Republication => puts.republish(cx, id, value.ok()),
+            Waiter::Replication => puts.replicate(cx, id, value.ok()),
+        }
+    }
+}
