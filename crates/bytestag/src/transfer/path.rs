@@ -43,6 +43,8 @@ pub(crate) struct Path {
     timeouts: u32,
     /// When the last acknowledgement came, or the first piece after a pause left.
     heard: Time,
+    /// When the newest piece left that has arrived.
+    newest_at: Time,
     deadline: Time,
 }
 
@@ -71,6 +73,7 @@ impl Path {
             unasked: 0,
             timeouts: 0,
             heard: now,
+            newest_at: now,
             deadline: now,
         }
     }
@@ -126,7 +129,9 @@ impl Path {
         // A piece counts as lost only when later ones have arrived that left a little later, since
         // paths change the order of datagrams.
         let reordered = self.congestion.round_trip().unwrap_or_default() / 4;
-        let newest_at = took.map_or(now, |sent| sent.at);
+        // Acknowledgements of reordered pieces name the same newest piece again.
+        self.newest_at = took.map_or(self.newest_at, |sent| sent.at);
+        let newest_at = self.newest_at;
         let known = usize::try_from((newest + 1).saturating_sub(first)).unwrap_or(usize::MAX);
         for (number, slot) in (first..).zip(self.sent.iter_mut().take(known)) {
             let Some(sent) = *slot else { continue };
