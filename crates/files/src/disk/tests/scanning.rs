@@ -81,7 +81,7 @@ fn a_scan_reports_its_progress_and_can_be_stopped() {
     let place = Place::new();
     let path = place.write("file", noise(0, 300_000));
     let mut seen = Vec::new();
-    let mut watch = |progress: crate::Progress| {
+    let mut watch = |progress: crate::storage::Progress| {
         seen.push((progress.done, progress.total));
         ControlFlow::Continue(())
     };
