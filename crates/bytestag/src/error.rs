@@ -7,6 +7,7 @@ use rs2p_base::Endpoint;
 use rs2p_kad::Key;
 use thiserror::Error;
 
+use crate::codec::packet::Decline;
 use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
 
@@ -128,6 +129,18 @@ pub enum Unpublished {
     /// This node cannot read the value: see [`DhtEvent::Failing`](crate::DhtEvent::Failing).
     #[error("this node cannot read it")]
     Unreadable,
+}
+
+impl From<Decline> for Unpublished {
+    fn from(reason: Decline) -> Self {
+        match reason {
+            Decline::Full => Self::Full,
+            Decline::Busy => Self::Busy,
+            Decline::Disk => Self::Disk,
+            Decline::Time => Self::Clock,
+            Decline::Invalid => Self::Invalid,
+        }
+    }
 }
 
 /// An error reading or writing the bytes of a value.

@@ -56,8 +56,6 @@
 mod codec;
 mod config;
 mod contents;
-#[cfg(feature = "net")]
-mod deprecated;
 mod dht;
 mod error;
 mod event;
@@ -71,6 +69,7 @@ mod transfer;
 pub use codec::address::IpVersions;
 #[doc(hidden)]
 pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
+pub use codec::info::{CollectionInfo, FileInfo, InfoError, PartsIn};
 pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK};
 pub use codec::value::ValueId;
 pub use codec::version::PROTOCOL_VERSION;
@@ -81,28 +80,27 @@ pub use dht::machine::Dht;
 pub use dht::machine::{Read, ReadDone};
 pub use error::{ContentsError, GetError, PutError, ReachError, Unpublished};
 pub use event::{Copies, DhtEvent, Found, Got};
-#[cfg(feature = "plain")]
-pub use files::fetch::{FetchError, FetchProgress, Fetched};
 #[doc(hidden)]
-pub use files::share::{
+pub use files::{
     Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
     PartSource, ReadError, RecordError, safe_paths,
 };
-pub use files::share::{
-    CollectionInfo, FileInfo, InfoError, Magnet, MagnetError, PART_SIZE, PartsIn, Scan, ScanConfig,
-    ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument,
-    TorrentError, safe_path,
+pub use files::{
+    Magnet, MagnetError, PART_SIZE, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress,
+    ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument, TorrentError, safe_path,
 };
-#[cfg(feature = "plain")]
-pub use files::shares::ShareSummary;
-#[cfg(feature = "plain")]
-pub use files::sharing::{ShareError, SharePreview, Shared};
 #[cfg(feature = "plain")]
 pub use net::builder::{DhtNodeBuilder, DhtStartError};
 #[cfg(feature = "net")]
 pub use net::disk::DiskContents;
 #[cfg(feature = "plain")]
+pub use net::fetch::{FetchError, FetchProgress, Fetched};
+#[cfg(feature = "plain")]
 pub use net::node::{DhtError, DhtNode};
+#[cfg(feature = "plain")]
+pub use net::shares::ShareSummary;
+#[cfg(feature = "plain")]
+pub use net::sharing::{ShareError, SharePreview, Shared};
 #[cfg(feature = "upnp")]
 pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,

@@ -9,11 +9,71 @@ type Layers = &'static [&'static [&'static str]];
 type Tree = (&'static str, &'static str, Layers);
 
 const TREES: &[Tree] = &[
+    ("crates/bytestag/src/", "crate::", BYTESTAG),
+    ("crates/bytestag/src/codec/", "crate::codec::", BYTESTAG_CODEC),
+    ("crates/bytestag/src/dht/", "crate::dht::", BYTESTAG_DHT),
+    ("crates/bytestag/src/files/", "crate::files::", BYTESTAG_FILES),
+    ("crates/bytestag/src/net/", "crate::net::", BYTESTAG_NET),
+    ("crates/bytestag/src/net/fetch/", "crate::net::fetch::", BYTESTAG_FETCH),
+    ("crates/bytestag/src/transfer/", "crate::transfer::", BYTESTAG_TRANSFER),
     ("crates/chord/src/", "crate::", CHORD),
     ("crates/files/src/", "crate::", FILES),
     ("crates/mesh/src/", "crate::", MESH),
     ("crates/mesh/src/net/", "crate::net::", MESH_NET),
     ("crates/sync/src/", "crate::", SYNC),
+];
+
+const BYTESTAG: Layers = &[
+    &["net"],
+    &["dht", "files"],
+    &["transfer"],
+    &["contents", "event", "status"],
+    &["error"],
+    &["config"],
+    &["codec", "recent"],
+];
+
+const BYTESTAG_CODEC: Layers = &[
+    &["packet"],
+    &["frame", "version"],
+    &["datagram", "info", "tokens"],
+    &["address", "canonical", "members", "value"],
+];
+
+const BYTESTAG_DHT: Layers = &[
+    &["machine"],
+    &["gets", "join"],
+    &["announcements", "lookups", "puts", "refresh", "server"],
+    &["contacts", "keep_alive", "own_address", "pings", "same_id"],
+    &["search"],
+    &["context"],
+    // The services in the context.
+    &["store"],
+    &["calls", "limits", "outbox", "overlap", "peers", "rates"],
+];
+
+const BYTESTAG_FILES: Layers = &[
+    &["catalog"],
+    &["scan"],
+    &["collection", "part_source", "record", "walk"],
+    &["shared_file", "torrent"],
+    &["bencode", "file_name", "magnet", "parts", "vectors"],
+];
+
+const BYTESTAG_NET: Layers = &[
+    &["builder", "deprecated"],
+    &["fetch", "sharing"],
+    &["node"],
+    &["background", "disk", "reader", "shares", "sources"],
+];
+
+const BYTESTAG_FETCH: Layers =
+    &[&["files", "folder", "meaning", "parts"], &["description", "partial"], &["error"]];
+
+const BYTESTAG_TRANSFER: Layers = &[
+    &["streams"],
+    &["downloads", "path", "uploads"],
+    &["congestion", "load", "places", "receiver"],
 ];
 
 const FILES: Layers = &[

@@ -199,7 +199,7 @@ mod tests {
     use flate2::write::ZlibEncoder;
 
     use super::*;
-    use crate::files::share::vectors::cases;
+    use crate::files::vectors::cases;
 
     #[test]
     fn a_small_datagram_that_inflates_without_end_is_refused() {

@@ -51,7 +51,7 @@ pub(crate) fn sha1_of(bytes: &[u8]) -> Key {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::share::vectors::{cases, hex_key};
+    use crate::files::vectors::{cases, hex_key};
 
     #[test]
     fn a_value_is_named_by_its_sha1() {

@@ -1,9 +1,33 @@
-//! Sharing and fetching files and folders.
+//! Shared files, without a node: their parts, directories and links.
 
+mod bencode;
+mod catalog;
 #[cfg(feature = "plain")]
-pub(crate) mod fetch;
-pub(crate) mod share;
+mod collection;
+mod file_name;
+mod magnet;
+mod part_source;
+mod parts;
+mod record;
+mod scan;
+mod shared_file;
+mod torrent;
+#[cfg(test)]
+pub(crate) mod vectors;
+mod walk;
+
+pub use bencode::{Bencode, BencodeError};
+pub use catalog::{Catalog, CatalogChanges};
 #[cfg(feature = "plain")]
-pub(crate) mod shares;
+pub(crate) use collection::Collection;
 #[cfg(feature = "plain")]
-pub(crate) mod sharing;
+pub(crate) use file_name::INCOMPLETE;
+pub use file_name::{safe_path, safe_paths};
+pub use magnet::{Magnet, MagnetError, Topic};
+pub use part_source::{PartSource, ReadError};
+pub use parts::{HashedFile, PART_SIZE, PartHasher};
+pub use record::RecordError;
+pub use scan::{Known, Scan, ScanPreview, ScanProgress};
+pub use shared_file::{Mark, Modified, SharedFile};
+pub use torrent::{TorrentDocument, TorrentError};
+pub use walk::{ScanConfig, ScanNote, ScanRoot, SkipReason};

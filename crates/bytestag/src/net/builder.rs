@@ -22,7 +22,6 @@ use crate::config::DhtConfig;
 use crate::contents::Contents as _;
 use crate::dht::machine::Dht;
 use crate::error::ContentsError;
-use crate::files::shares::Shares;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
 use crate::net::background::{self, Save};
@@ -32,6 +31,7 @@ use crate::net::disk::DiskContents;
 use crate::net::node::blocking;
 use crate::net::node::{Boxed, DhtNode};
 use crate::net::reader::Reader;
+use crate::net::shares::Shares;
 
 /// Configures and starts a node. The order of the options does not matter.
 #[derive(Clone, Debug, Default)]

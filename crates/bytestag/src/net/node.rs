@@ -26,11 +26,11 @@ use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
 use crate::error::{GetError, PutError, ReachError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
-use crate::files::fetch::Sources;
-use crate::files::shares::Shares;
 use crate::net::background;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
+use crate::net::shares::Shares;
+use crate::net::sources::Sources;
 use crate::status::DhtStatus;
 
 /// A running node of the Kademlia DHT. Clones are handles to the same node; it stops when the last

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::*;
-use crate::files::share::vectors::{Case, cases, hex_key};
+use crate::files::vectors::{Case, cases, hex_key};
 
 fn file_of(fields: &Value) -> FileInfo {
     let parts = fields["part_hashes_hex"].as_array().unwrap();

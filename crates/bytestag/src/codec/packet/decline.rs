@@ -1,7 +1,5 @@
 //! The reasons for which an rs2p node does not store a value.
 
-use crate::error::Unpublished;
-
 /// The reason in the answer to a store request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decline {
@@ -26,17 +24,5 @@ impl Decline {
     pub(super) fn read(word: &str) -> Option<Self> {
         let all = [Self::Full, Self::Busy, Self::Disk, Self::Time, Self::Invalid];
         all.into_iter().find(|reason| reason.word() == word)
-    }
-}
-
-impl From<Decline> for Unpublished {
-    fn from(reason: Decline) -> Self {
-        match reason {
-            Decline::Full => Self::Full,
-            Decline::Busy => Self::Busy,
-            Decline::Disk => Self::Disk,
-            Decline::Time => Self::Clock,
-            Decline::Invalid => Self::Invalid,
-        }
     }
 }

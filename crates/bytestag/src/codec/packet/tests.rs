@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::nodes::{read_nodes, write_node};
 use super::*;
-use crate::files::share::vectors::{Case, cases, hex_key};
+use crate::files::vectors::{Case, cases, hex_key};
 
 /// Numbers say the same however they are written: Bytestag writes whole seconds without a point.
 fn is_same(ours: &Value, theirs: &Value) -> bool {

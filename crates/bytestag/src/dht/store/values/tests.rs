@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::contents::MemoryContents;
-use crate::files::share::vectors::{Case, cases, hex_key};
+use crate::files::vectors::{Case, cases, hex_key};
 use rs2p_kad::{Node, RoutingTable, TableConfig};
 use std::net::SocketAddr;
 

@@ -7,7 +7,6 @@ mod folder;
 mod meaning;
 mod partial;
 mod parts;
-mod sources;
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +19,8 @@ use self::files::{FileFetch, Progress, Tally};
 use self::folder::{Folder, OpenedFolder};
 use self::meaning::Meaning;
 use self::partial::write_whole;
-pub(crate) use self::sources::Sources;
-use crate::files::share::{FileInfo, Magnet, Topic, safe_path};
+use crate::codec::info::FileInfo;
+use crate::files::{Magnet, Topic, safe_path};
 use crate::net::node::{Boxed, DhtNode, blocking};
 
 /// The result of [`DhtNode::fetch`].

@@ -195,7 +195,7 @@ const MAX_BYTES: usize = 15 << 20;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::share::PartHasher;
+    use crate::files::PartHasher;
 
     fn file(path: PathBuf, bytes: &[u8], seconds: i64, mark: Option<Mark>) -> SharedFile {
         let part_size = NonZeroU32::new(4).unwrap();

@@ -9,7 +9,8 @@ use rs2p_kad::Key;
 
 use super::error::FetchError;
 use super::partial::hash_of;
-use crate::files::share::{FileInfo, INCOMPLETE, safe_paths};
+use crate::codec::info::FileInfo;
+use crate::files::{INCOMPLETE, safe_paths};
 
 /// A directory that is not complete yet, under a name that shows it.
 pub(super) struct Folder {

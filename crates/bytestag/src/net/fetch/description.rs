@@ -3,7 +3,7 @@
 use rs2p_kad::Key;
 
 use super::error::FetchError;
-use crate::files::share::{CollectionInfo, FileInfo, PartsIn};
+use crate::codec::info::{CollectionInfo, FileInfo, PartsIn};
 use crate::net::node::DhtNode;
 
 impl DhtNode {

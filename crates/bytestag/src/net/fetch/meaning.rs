@@ -6,9 +6,9 @@ use bytes::Bytes;
 use rs2p_kad::Key;
 
 use super::error::FetchError;
+use crate::codec::info::{CollectionInfo, FileInfo};
 use crate::codec::value::ValueId;
 use crate::error::GetError;
-use crate::files::share::{CollectionInfo, FileInfo};
 use crate::net::node::{DhtError, DhtNode};
 
 /// Descriptions that are tried when a link does not say which one of a key it means.

@@ -11,12 +11,12 @@ use tracing::debug;
 
 use super::error::FetchError;
 use super::partial::Partial;
-use super::sources::Sources;
+use crate::codec::info::FileInfo;
 use crate::codec::value::ValueId;
 use crate::error::GetError;
 use crate::event::Got;
-use crate::files::share::FileInfo;
 use crate::net::node::{DhtError, DhtNode};
+use crate::net::sources::Sources;
 
 /// Parts that are fetched at a time, once a node is known that has some. It sends one after the
 /// other; what is requested ahead keeps it busy over long distances.

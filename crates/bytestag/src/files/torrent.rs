@@ -89,7 +89,7 @@ mod tests {
     use rs2p_kad::Key;
 
     use super::*;
-    use crate::files::share::vectors::{cases, hex_key};
+    use crate::files::vectors::{cases, hex_key};
 
     #[test]
     fn torrents_of_the_original_are_known_and_named_by_the_bytes_as_they_came() {

@@ -1,7 +1,7 @@
 //! Former names, which keep the programs of earlier releases compiling.
 
 use crate::net::background::KnownNodes;
-use crate::{DhtError, DhtNode};
+use crate::net::node::{DhtError, DhtNode};
 
 #[doc(hidden)]
 impl DhtNode {

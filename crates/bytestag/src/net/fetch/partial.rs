@@ -10,8 +10,9 @@ use rs2p_files::fs::{open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
 use super::error::FetchError;
+use crate::codec::info::FileInfo;
 use crate::codec::value::ValueId;
-use crate::files::share::{FileInfo, INCOMPLETE, PART_SIZE, PartHasher};
+use crate::files::{INCOMPLETE, PART_SIZE, PartHasher};
 use crate::net::node::blocking;
 
 /// A file that is not complete yet, under a name that shows it.

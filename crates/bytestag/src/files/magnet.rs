@@ -264,7 +264,7 @@ const INDEX: &str = "x.index";
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::share::vectors::{cases, hex_key};
+    use crate::files::vectors::{cases, hex_key};
 
     #[test]
     fn links_are_read_as_the_original_does() {

@@ -13,12 +13,11 @@ pub(crate) use rs2p_store::Changes;
 #[cfg(feature = "net")]
 use rs2p_store::{Store, StoreError};
 
+use crate::codec::info::InfoError;
 use crate::codec::value::ValueId;
 use crate::contents::Library;
 use crate::error::ContentsError;
-use crate::files::share::{
-    Catalog, Collection, InfoError, Magnet, Scan, ScanConfig, ScanRoot, SharedFile,
-};
+use crate::files::{Catalog, Collection, Magnet, Scan, ScanConfig, ScanRoot, SharedFile};
 
 /// A file or directory that a node shares: see [`DhtNode::shares`](crate::DhtNode::shares).
 #[derive(Clone, Debug)]

@@ -277,7 +277,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::files::share::vectors::cases;
+    use crate::files::vectors::cases;
 
     fn assert_is(value: &Bencode, expected: &Value, case: &str) {
         match value {

@@ -8,8 +8,9 @@ use tokio::task::JoinSet;
 
 use super::error::FetchError;
 use super::partial::{Opened, Partial};
+use crate::codec::info::FileInfo;
 use crate::codec::value::ValueId;
-use crate::files::share::{FileInfo, PART_SIZE};
+use crate::files::PART_SIZE;
 use crate::net::node::{DhtNode, blocking};
 
 /// The progress of a fetch.

@@ -13,12 +13,13 @@ use rs2p_store::{Refused, Writer};
 use thiserror::Error;
 use tracing::info;
 
+use crate::codec::info::InfoError;
 use crate::error::PutError;
-use crate::files::share::{
-    InfoError, Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
+use crate::files::{
+    Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
 };
-use crate::files::shares::{Changes, ShareSummary, Shares, magnet_of};
 use crate::net::node::{Boxed, DhtError, DhtNode, blocking};
+use crate::net::shares::{Changes, ShareSummary, Shares, magnet_of};
 
 /// Is told how far a scan has come, and can stop it.
 type Progress = dyn FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send;

@@ -8,7 +8,7 @@ use rs2p_kad::Key;
 use thiserror::Error;
 
 use crate::error::GetError;
-use crate::files::share::MagnetError;
+use crate::files::MagnetError;
 use crate::net::node::DhtError;
 
 /// An error fetching files. Partial data stays next to its destination, under a name that ends in
