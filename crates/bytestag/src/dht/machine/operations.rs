@@ -56,8 +56,8 @@ impl Dht {
         request
     }
 
-    /// Adds a seed, as in [`DhtConfig::seeds`]. The node retries it while no other node responds,
-    /// and occasionally afterwards.
+    /// Adds a seed, as in [`DhtConfig::seeds`](crate::DhtConfig::seeds). The node retries it while
+    /// no other node responds, and occasionally afterwards.
     pub fn add_seed(&mut self, now: Time, seed: Endpoint) {
         self.joiner.add_seed(now, seed);
     }
@@ -105,7 +105,8 @@ impl Dht {
     }
 
     /// Looks up the nodes closest to `key`. The result is a [`DhtEvent::Found`], which is empty if
-    /// the node has no contacts or [too many](DhtConfig::operations) operations are in progress.
+    /// the node has no contacts or [too many](crate::DhtConfig::operations) operations are in
+    /// progress.
     pub fn find(&mut self, now: Time, key: Key) -> RequestId {
         self.look_up(now, key, Wants::Nodes)
     }
