@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use rs2p_files::fs::Space;
 use rs2p_kad::Key;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
 
@@ -189,16 +190,9 @@ struct Disk {
 }
 
 impl Disk {
-    #[cfg(unix)]
     fn of(file: &Path) -> Option<Self> {
-        let disk = rustix::fs::statvfs(file).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-        Some(Self { all: bytes(disk.f_blocks), free: bytes(disk.f_bavail) })
-    }
-
-    #[cfg(not(unix))]
-    const fn of(_: &Path) -> Option<Self> {
-        None
+        let Space { all, free, .. } = Space::of(file).filter(|_| cfg!(unix))?;
+        Some(Self { all, free })
     }
 
     /// What values of others leave free.
