@@ -22,6 +22,7 @@ use self::partial::write_whole;
 use crate::codec::info::FileInfo;
 use crate::files::{Magnet, Topic, safe_path};
 use crate::net::node::{Boxed, DhtNode, blocking};
+use crate::net::sources::Sources;
 
 /// The result of [`DhtNode::fetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,22 +66,21 @@ impl DhtNode {
         to: impl AsRef<Path>,
         mut progress: impl FnMut(FetchProgress<'_>) + Send,
     ) -> Result<Fetched, FetchError> {
-        self.fetch_link(magnet, to.as_ref(), &mut progress).await
+        let key = match magnet.topic()? {
+            Topic::Bytestag(key) => key,
+            Topic::BitTorrent(key) => return Err(FetchError::Torrent(key)),
+        };
+        let node = Self { sources: Sources::of_link(key).into(), ..self.clone() };
+        node.fetch_link(Link { key, magnet, to: to.as_ref() }, &mut progress).await
     }
 
     fn fetch_link<'a>(
         &'a self,
-        magnet: &'a Magnet,
-        to: &'a Path,
+        link: Link<'a>,
         progress: &'a mut Progress<'_>,
     ) -> Boxed<'a, Result<Fetched, FetchError>> {
         Box::pin(async move {
-            let key = match magnet.topic()? {
-                Topic::Bytestag(key) => key,
-                Topic::BitTorrent(key) => return Err(FetchError::Torrent(key)),
-            };
-            let link = Link { key, magnet, to };
-            let mut candidates = self.candidates(key, magnet.index()).await?;
+            let mut candidates = self.candidates(link.key, link.magnet.index()).await?;
             // Descriptions whose parts are missing may be invented, so there is no waiting for these
             // parts until all others have been tried.
             let (mut incomplete, mut wrong) = (Vec::new(), None);
@@ -116,10 +116,13 @@ impl DhtNode {
                 let name = name.or(link.magnet.name()).map(str::to_owned);
                 safe_path(name.as_slice(), &key)
             };
-            let places = |name: PathBuf| candidates(link.to, &name);
+            let places = |name: PathBuf| {
+                let to = link.to.to_owned();
+                blocking(move || candidates(&to, &name))
+            };
             match meaning {
                 Meaning::Bytes(bytes) => {
-                    let places = places(name(None));
+                    let places = places(name(None)).await;
                     let size = bytes.len() as u64;
                     let write = move |path: &Path| {
                         write_whole(path, &bytes)?;
@@ -134,7 +137,7 @@ impl DhtNode {
                 }
                 Meaning::File(info) => {
                     let given = info.filename().and_then(<[_]>::last);
-                    let places = places(name(given.map(String::as_str)));
+                    let places = places(name(given.map(String::as_str))).await;
                     let info = self.with_parts(info).await?;
                     let mut tally = Tally::of(std::slice::from_ref(&info));
                     let file = blocking(move || {
@@ -150,7 +153,7 @@ impl DhtNode {
                     Ok(Fetched { files: vec![path.clone()], path, size })
                 }
                 Meaning::Collection(collection) => {
-                    let places = places(name(collection.name()));
+                    let places = places(name(collection.name())).await;
                     let files = self.files_of(collection).await?;
                     self.fetch_folder(key, files, places, progress).await
                 }

@@ -60,6 +60,7 @@ pub struct DhtNode {
     #[cfg(feature = "net")]
     pub(crate) writer: Option<Writer>,
     pub(crate) shares: Arc<Mutex<Shares>>,
+    /// Each fetch uses a handle with its own.
     pub(crate) sources: Arc<Sources>,
     #[cfg(feature = "upnp")]
     pub(crate) port_mapping: Option<Arc<PortMapping>>,
@@ -196,7 +197,11 @@ impl DhtNode {
         from: impl IntoIterator<Item = Contact>,
     ) -> Result<Got, DhtError> {
         let from: Vec<_> = from.into_iter().collect();
-        match self.request(|dht, now| dht.get(now, key, index, from)).await? {
+        let get = |dht: &mut Dht, now| match self.sources.link.zip(index) {
+            Some((link, index)) => dht.get_linked(now, ValueId { key, index }, from, link),
+            None => dht.get(now, key, index, from),
+        };
+        match self.request(get).await? {
             DhtEvent::Got { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
         }

@@ -223,6 +223,15 @@ impl Shares {
         }
     }
 
+    /// The values that links name: those of the roots, then those of single files.
+    pub(crate) fn links(&self) -> impl Iterator<Item = ValueId> {
+        let of_root = |root: &PathBuf| match self.collections.get(root) {
+            Some(collection) => collection.as_ref().ok()?.magnet.index().map(ValueId::plain),
+            None => self.catalog.file(root).map(|file| file.info_id()),
+        };
+        self.roots.keys().filter_map(of_root).chain(self.catalog.files().map(|file| file.info_id()))
+    }
+
     /// All values that are shared, and their sizes.
     pub(crate) fn values(&self) -> (Arc<dyn Library>, BTreeMap<ValueId, u64>) {
         let catalog = Arc::clone(&self.catalog);

@@ -134,7 +134,7 @@ impl DhtNode {
         root: impl Into<ScanRoot>,
         progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
     ) -> Result<Shared, ShareError> {
-        self.share_root(real_root(root.into())?, None, Box::new(progress)).await
+        self.share_root(real_root(root.into()).await?, None, Box::new(progress)).await
     }
 
     /// Lists the files that [`share`](Self::share) would publish, without reading them.
@@ -143,7 +143,7 @@ impl DhtNode {
     /// # Errors
     /// The path is invalid.
     pub async fn preview(&self, root: impl Into<ScanRoot>) -> Result<SharePreview, ShareError> {
-        let root = real_root(root.into())?;
+        let root = real_root(root.into()).await?;
         let catalog = Arc::clone(self.lock_shares().catalog());
         Ok(blocking(move || {
             let found = Scan::preview(std::slice::from_ref(&root), &ScanConfig::default());
@@ -224,7 +224,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if another shared directory contains the path, or the store cannot be written.
     pub async fn unshare(&self, path: impl AsRef<Path>) -> Result<bool, ShareError> {
-        let root = real_root(path.as_ref().into())?;
+        let root = real_root(path.as_ref().into()).await?;
         let path = root.path.clone();
         let was_shared = self.shared_roots().contains(&path);
         if was_shared {
@@ -301,7 +301,10 @@ impl DhtNode {
         // Held to the end, so that an earlier state cannot replace a later one.
         let shares = self.lock_shares();
         let (library, values) = shares.values();
-        self.node.call(|dht, now| dht.share(now, library, values))
+        self.node.call(|dht, now| {
+            dht.share(now, library, values);
+            dht.set_links(now, shares.links());
+        })
     }
 
     /// Continues with what was shared before a restart, if anything was.
@@ -311,9 +314,9 @@ impl DhtNode {
     }
 }
 
-fn real_root(ScanRoot { path, hidden }: ScanRoot) -> Result<ScanRoot, ShareError> {
-    let path = real_path(&path).map_err(|source| ShareError::Path { path, source })?;
-    Ok(ScanRoot { path, hidden })
+async fn real_root(ScanRoot { path, hidden }: ScanRoot) -> Result<ScanRoot, ShareError> {
+    let real = move || real_path(&path).map_err(|source| ShareError::Path { path, source });
+    Ok(ScanRoot { path: blocking(real).await?, hidden })
 }
 
 fn with_magnet(file: &Arc<SharedFile>) -> (Arc<SharedFile>, Magnet) {

@@ -2,6 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use rs2p_kad::Key;
+
 use crate::codec::packet::Contact;
 
 /// Nodes that are remembered.
@@ -11,10 +13,14 @@ const MAX_SOURCES: usize = 16;
 /// finds more nodes.
 const LOOKUP_EVERY: usize = 16;
 
-/// Nodes that had parts, whatever the file. Each part is requested from one of them
+/// Nodes that had parts of a link, whatever the file. Each part is requested from one of them
 /// at first, without a lookup.
 #[derive(Debug, Default)]
-pub(crate) struct Sources(Mutex<Vec<Source>>);
+pub(crate) struct Sources {
+    /// The key of the link that is fetched.
+    pub(crate) link: Option<Key>,
+    nodes: Mutex<Vec<Source>>,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Source {
@@ -24,6 +30,10 @@ struct Source {
 }
 
 impl Sources {
+    pub(super) fn of_link(key: Key) -> Self {
+        Self { link: Some(key), nodes: Mutex::default() }
+    }
+
     /// Whether any node is known that has parts.
     pub(super) fn are_known(&self) -> bool {
         self.lock().iter().any(|source| source.score > 0)
@@ -62,15 +72,13 @@ impl Sources {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Source>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::{Ipv4Addr, SocketAddr};
-
-    use rs2p_kad::Key;
 
     use super::*;
 

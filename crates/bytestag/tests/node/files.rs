@@ -436,3 +436,43 @@ async fn a_part_that_has_changed_is_named_and_the_others_are_kept() {
         async { while !matches!(events.recv().await.unwrap(), DhtEvent::Failing { .. }) {} };
     within(is_told).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn equal_parts_are_fetched_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("disk.img");
+    let content = [bytes(1, 262_144), vec![0; 262_144]].concat().repeat(10);
+    write(&path, &content);
+    let (sharer, fetcher) = sharer_and_fetcher().await;
+    let link = within(sharer.share(&path, |_| ControlFlow::Continue(()))).await.unwrap();
+    let (to, mut events) = (directory.path().join("copy"), fetcher.events().unwrap());
+    within(fetcher.fetch(&link.magnet, &to, |_| {})).await.unwrap();
+    assert!(fs::read(&to).unwrap() == content);
+    fetcher.close().await.unwrap();
+    let mut got = 0;
+    while let Ok(event) = events.recv().await {
+        got += usize::from(matches!(event, DhtEvent::Got { result: Ok(_), .. }));
+    }
+    assert_eq!(got, 3, "the description and two parts");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folder_is_fetched_from_its_sharer_although_lookups_of_its_parts_miss_that() {
+    let directory = tempfile::tempdir().unwrap();
+    let shared = directory.path().join("notes");
+    for number in 0..10 {
+        write(&shared.join(number.to_string()), &bytes(number, 1_000));
+    }
+    let mut config = DhtConfig { capacity: 0, copies: 8, ..DhtConfig::default() };
+    config.lookup.k = 8.try_into().unwrap();
+    let nodes = crate::nodes_with(32, &config).await;
+    let link = within(nodes[5].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
+    // The sharer announces itself in the background.
+    let key = link.magnet.index().unwrap();
+    within(async { while nodes[20].get(key, Some(key)).await.is_err() {} }).await;
+    let to = directory.path().join("copy");
+    within(nodes[20].fetch(&link.magnet, &to, |_| {})).await.unwrap();
+    for number in 0..10 {
+        assert_eq!(fs::read(to.join(number.to_string())).unwrap(), bytes(number, 1_000));
+    }
+}

@@ -2,9 +2,10 @@
 //!
 //! A failed part does not block the others, and is retried later.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rs2p_kad::Key;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::debug;
@@ -48,7 +49,10 @@ impl DhtNode {
         (missing, is_patient): (VecDeque<usize>, bool),
         mut on_bytes: impl FnMut(u64),
     ) -> Result<(), FetchError> {
-        let sources = &*self.sources;
+        let (sources, mut left) = (&*self.sources, missing.len());
+        let (missing, equal) = without_repetitions(missing.into(), info.parts());
+        let places =
+            |part: usize| [part].into_iter().chain(equal.get(&part).into_iter().flatten().copied());
         let pauses = if is_patient { 0 } else { PAUSES.len() };
         let mut queue = Queue { missing, changed: 0, failures: 0, pauses, last: None };
         let mut tasks = JoinSet::new();
@@ -74,8 +78,11 @@ impl DhtNode {
             match got {
                 Ok(Got { value, from: source, .. }) => {
                     sources.note(&from, source);
-                    on_bytes(value.len() as u64);
-                    partial.write(part, value).await?;
+                    for place in places(part) {
+                        on_bytes(value.len() as u64);
+                        partial.write(place, value.clone()).await?;
+                        left -= 1;
+                    }
                     queue.failures = 0;
                     if is_patient {
                         queue.pauses = 0;
@@ -85,7 +92,7 @@ impl DhtNode {
                 Err(error) => return Err(error.into()),
             }
         }
-        let (missing, parts) = (queue.missing.len() + queue.changed, info.parts().len());
+        let (missing, parts) = (left, info.parts().len());
         match queue.last {
             _ if queue.changed > 0 => {
                 Err(FetchError::Changed { path: partial.path().to_owned(), missing, parts })
@@ -97,6 +104,24 @@ impl DhtNode {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the parts to fetch, and for each that occurs again, its further places.
+fn without_repetitions(
+    mut missing: Vec<usize>,
+    hashes: &[Key],
+) -> (VecDeque<usize>, BTreeMap<usize, Vec<usize>>) {
+    let mut equal: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    missing.sort_unstable_by_key(|part| (hashes[*part], *part));
+    missing.dedup_by(|again, first| {
+        let is_equal = hashes[*again] == hashes[*first];
+        if is_equal {
+            equal.entry(*first).or_default().push(*again);
+        }
+        is_equal
+    });
+    missing.sort_unstable();
+    (missing.into(), equal)
 }
 
 impl Queue {
@@ -134,8 +159,6 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use rs2p_kad::Key;
-
     use super::*;
 
     #[test]
