@@ -108,7 +108,7 @@ const LIMITS: &str = "max_links max_links_per_address max_links_without_handshak
     sync.lock_waiters
     chord.record_size chord.full chord.locks chord.max_keys chord.watches chord.watched_keys
     chord.legacy_writes chord.peers files.requests
-    rate per_prefix uploads streams incoming capacity max_values max_values_per_key";
+    rate per_prefix uploads streams incoming capacity max_values max_values_per_key clock";
 
 /// In seconds: from a read in memory to the timeout of a ring.
 const BUCKETS: &[f64] =
