@@ -4,6 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rs2p_base::{CloseReason, Endpoint};
+use rs2p_mesh::ConnectError;
 use thiserror::Error;
 
 use crate::manifest::ManifestError;
@@ -47,6 +49,25 @@ pub enum FetchError {
     /// The network has no key, so links are neither encrypted nor authenticated.
     #[error("{NO_KEY}")]
     NoKey,
+    /// A temporary node was given a link that works only within its network.
+    #[error(
+        "the link has no addresses: fetch it with a node of the network in which it was shared"
+    )]
+    NoInvitation,
+    /// The temporary node for a link with an invitation does not start.
+    #[cfg(feature = "net")]
+    #[error("cannot start a temporary node: {0}")]
+    Start(Arc<rs2p_mesh::StartError>),
+    /// None of the addresses in the link leads to its sharer.
+    #[error(
+        "cannot reach the sharer at {}. Check that the share still runs, and that no firewall or router blocks its port",
+        describe(.attempts)
+    )]
+    #[non_exhaustive]
+    Unreachable {
+        /// Each address, and how it has failed.
+        attempts: Vec<(Endpoint, ConnectError)>,
+    },
     /// No holder has answered.
     #[error(
         "no node has offered this link within {seconds} s: check that a node of this network still shares it, and that the link is complete"
@@ -110,6 +131,18 @@ pub enum FetchError {
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+fn describe(attempts: &[(Endpoint, ConnectError)]) -> String {
+    let describe = |(address, error): &(Endpoint, ConnectError)| match error {
+        ConnectError::Dial(error) => format!("{address} ({})", error.text),
+        // A node with another key closes the link without an answer.
+        ConnectError::Closed(CloseReason::PeerClosed) => {
+            format!("{address} (another program or share listens there)")
+        }
+        error => format!("{address} ({error})"),
+    };
+    attempts.iter().map(describe).collect::<Vec<_>>().join(", ")
 }
 
 const NO_KEY: &str = "private sharing needs a network key: start all nodes with the same one";

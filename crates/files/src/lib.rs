@@ -24,8 +24,9 @@
 //! # }
 //! ```
 //!
-//! Start with `FilesSocket`, the handle to a running node. `Files` is the protocol as a state machine without
-//! I/O. It shares the key, the port and the connections of the node's other protocols, and leaves room for their
+//! Start with `FilesSocket`, the handle to a running node, or with `TemporaryNode` if the machines have no network
+//! in common. `Files` is the protocol as a state machine without I/O.
+//! It shares the key, the port and the connections of the node's other protocols, and leaves room for their
 //! messages. `docs/protocol/files.md` describes the links, the manifest and the messages.
 //!
 //! # Limits
@@ -36,7 +37,7 @@
 //!
 //! # Features
 //!
-//! `net`, enabled by default: `FilesSocket`, over tokio. `protocol`: everything else, without tokio.
+//! `net`, enabled by default: `FilesSocket` and `TemporaryNode`, over tokio. `protocol`: everything else, without tokio.
 
 #[cfg(feature = "protocol")]
 mod config;
@@ -87,10 +88,12 @@ pub use {
 };
 
 #[cfg(feature = "net")]
-pub use net::{FilesSocket, Shared};
+pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
 #[cfg(feature = "protocol")]
-pub use rs2p_mesh::{Bytes, Endpoint, NodeId, RequestId};
+pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId};
 #[cfg(feature = "net")]
-pub use rs2p_mesh::{EventStream, Handle, MeshSocket, NetworkKey, RecvError, Stopped};
+pub use rs2p_mesh::{
+    EventStream, Handle, MeshSocket, NetworkKey, RecvError, StartError, Stopped, Transport,
+};

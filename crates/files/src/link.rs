@@ -80,13 +80,19 @@ impl Link {
 }
 
 impl Invitation {
-    const MAX_ADDRESSES: usize = 16;
+    pub(crate) const MAX_ADDRESSES: usize = 16;
 
     /// Keeps the first addresses that fit into a link.
     #[cfg(any(feature = "net", test))]
     pub(crate) fn new(key: [u8; 32], mut addresses: Vec<Endpoint>) -> Self {
         addresses.truncate(Self::MAX_ADDRESSES);
         Self { key, addresses }
+    }
+
+    /// The same key, with other addresses.
+    #[cfg(feature = "net")]
+    pub(crate) fn at(&self, addresses: Vec<Endpoint>) -> Self {
+        Self::new(self.key, addresses)
     }
 
     /// The key of a network that trusts its members.

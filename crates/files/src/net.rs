@@ -1,5 +1,7 @@
 //! The async handle, which runs the jobs of a node on tokio's blocking threads.
 
+mod direct;
+
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -19,6 +21,8 @@ use crate::job::Job;
 use crate::link::Link;
 use crate::machine::Files;
 use crate::storage::Progress;
+
+pub use direct::{TemporaryBuilder, TemporaryNode};
 
 /// Shares and fetches files on a running node. Clones are handles to the same node.
 ///
@@ -150,15 +154,30 @@ impl FilesSocket {
     /// `progress` is called ten times per second, from the arrival of the manifest on. Dropping the future ends the
     /// fetch. After that, an error or a crash, the same call resumes it.
     ///
+    /// A link with an [`Invitation`](crate::Invitation) belongs to another network. It is fetched by
+    /// [`TemporaryBuilder::fetch`], and this node does not serve the copy.
+    ///
     /// # Errors
     /// No holder answers, the manifest is refused, or the destination is occupied or cannot be written.
     pub async fn fetch(
         &self,
         link: &Link,
         to: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send,
+    ) -> Result<Fetched, FetchError> {
+        match link.invitation() {
+            Some(_) => TemporaryNode::builder().fetch(link, to, progress).await,
+            None => self.fetch_in_network(link, to.as_ref(), progress).await,
+        }
+    }
+
+    async fn fetch_in_network(
+        &self,
+        link: &Link,
+        to: &Path,
         mut progress: impl FnMut(Progress) + Send,
     ) -> Result<Fetched, FetchError> {
-        let (destination, request) = (disk::destination(to.as_ref()), OnceLock::<RequestId>::new());
+        let (destination, request) = (disk::destination(to), OnceLock::<RequestId>::new());
         let _guard = OnDrop(|| {
             if let Some(request) = request.get() {
                 let _ = self.handle.with(|files, cx| files.cancel(cx, *request));

@@ -1,0 +1,257 @@
+//! Temporary nodes, which transfer files between machines that have no network in common.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use rs2p_base::net::Transport;
+use rs2p_base::{DialError, Endpoint};
+use rs2p_mesh::{MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::{FilesSocket, Shared};
+use crate::config::FilesConfig;
+use crate::error::{FetchError, ShareError};
+use crate::event::Fetched;
+use crate::link::{Invitation, Link};
+use crate::machine::Files;
+use crate::storage::Progress;
+
+/// A node with a fresh key and without a store, whose links contain its key and its addresses.
+///
+/// It stops when it is [closed](Self::close), or when it and its handles are dropped. Its links end with it.
+///
+/// ```no_run
+/// use rs2p_files::TemporaryNode;
+///
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = TemporaryNode::builder().start().await?;
+/// let link = node.share("photos", |_| {}).await?.link;
+/// // On another machine:
+/// TemporaryNode::builder().fetch(&link, ".", |_| {}).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct TemporaryNode {
+    files: FilesSocket,
+    /// It has the addresses that the user has given.
+    invitation: Invitation,
+    /// The addresses of the machine at the start.
+    interfaces: Vec<IpAddr>,
+}
+
+/// Configures a [`TemporaryNode`], which either [shares](Self::start) or [fetches](Self::fetch).
+#[derive(Default)]
+pub struct TemporaryBuilder {
+    mesh: MeshBuilder,
+    listen: Option<Endpoint>,
+    advertised: Vec<Endpoint>,
+    has_transport: bool,
+}
+
+impl TemporaryNode {
+    /// Creates a builder.
+    #[must_use]
+    pub fn builder() -> TemporaryBuilder {
+        TemporaryBuilder::default()
+    }
+
+    /// As [`FilesSocket::share`], but the link has an [`Invitation`].
+    ///
+    /// # Errors
+    /// The path cannot be read, or its content exceeds a limit.
+    pub async fn share(
+        &self,
+        path: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        let shared = self.files.share(path, progress).await?;
+        let mesh = self.files.mesh();
+        let invitation = self.invitation.at(match self.invitation.addresses() {
+            [] => addresses(mesh.advertised()?, mesh.addresses(), &self.interfaces),
+            given => given.to_vec(),
+        });
+        Ok(Shared { link: shared.link.with_invitation(invitation), ..shared })
+    }
+
+    /// The handle, for uploads, events and the mesh.
+    #[must_use]
+    pub const fn files(&self) -> &FilesSocket {
+        &self.files
+    }
+
+    /// Stops the node after it has written its queued messages.
+    pub async fn close(self) {
+        self.files.mesh().close().await;
+    }
+}
+
+impl TemporaryBuilder {
+    /// Sets the address on which a node that shares listens. Default: all addresses of the machine, with the port of
+    /// the first [advertised](Self::advertise) address, or else a free one.
+    #[must_use]
+    pub fn listen(mut self, address: Endpoint) -> Self {
+        self.listen = Some(address);
+        self
+    }
+
+    /// Adds an address that links contain in place of those on which the node listens, such as that of a router.
+    /// Links hold up to 16.
+    #[must_use]
+    pub fn advertise(mut self, address: Endpoint) -> Self {
+        self.advertised.push(address);
+        self
+    }
+
+    /// Sets the transport. Both sides need the same one. Default: TCP.
+    #[must_use]
+    pub fn transport(mut self, transport: impl Transport) -> Self {
+        self.mesh = self.mesh.transport(transport);
+        self.has_transport = true;
+        self
+    }
+
+    /// Starts a node that shares, on the current tokio runtime.
+    ///
+    /// # Errors
+    /// The address is in use or not of this machine, or the transport or the system's random number generator fails.
+    pub async fn start(self) -> Result<TemporaryNode, StartError> {
+        let mut key = [0; 32];
+        getrandom::fill(&mut key)?;
+        let port = self.advertised.first().map_or(0, Endpoint::port);
+        let listen = self.listen.unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into());
+        let invitation = Invitation::new(key, self.advertised);
+        let files = join(self.mesh.listen(listen), &invitation).await?;
+        // Where the system refuses the list, links still have the address of the default route.
+        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        let usable = interfaces.iter().filter(|it| it.is_oper_up() && !it.is_link_local());
+        Ok(TemporaryNode { files, invitation, interfaces: usable.map(|it| it.ip()).collect() })
+    }
+
+    /// Fetches a link with an [`Invitation`] as [`FilesSocket::fetch`] does, through a node that does not listen and
+    /// ends with the call. The node dials the addresses of the link in parallel, and again if the connection is lost.
+    ///
+    /// # Errors
+    /// The link has no invitation, none of its addresses answers, or as [`FilesSocket::fetch`].
+    pub async fn fetch(
+        self,
+        link: &Link,
+        to: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send,
+    ) -> Result<Fetched, FetchError> {
+        let invitation = link.invitation().ok_or(FetchError::NoInvitation)?;
+        let addresses = invitation.addresses();
+        if !self.has_transport && addresses.iter().any(|it| it.key().is_some()) {
+            let error = io::Error::other("it needs the transport iroh");
+            let refused = |it: &Endpoint| (it.clone(), DialError::new(it.clone(), &error).into());
+            return Err(FetchError::Unreachable {
+                attempts: addresses.iter().map(refused).collect(),
+            });
+        }
+        let files = join(self.mesh.listen(None), invitation).await;
+        let files = files.map_err(|error| FetchError::Start(error.into()))?;
+        let mesh = files.mesh();
+        dial(mesh, addresses).await?;
+        let fetched = tokio::select! {
+            fetched = files.fetch_in_network(link, to.as_ref(), progress) => fetched,
+            () = redial(mesh, addresses) => Err(FetchError::Stopped),
+        };
+        // The sharer gets the confirmation.
+        mesh.close().await;
+        fetched
+    }
+}
+
+/// Starts a node in the network of an invitation.
+async fn join(mesh: MeshBuilder, invitation: &Invitation) -> Result<FilesSocket, StartError> {
+    let key = invitation.key().map_err(|error| StartError::Transport(io::Error::other(error)))?;
+    // Peers are strangers, so the node does not dial the addresses that they list.
+    let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
+    let files = Files::new(FilesConfig { serves_fetched: false, ..FilesConfig::default() });
+    Ok(FilesSocket::new(mesh.subnet(SUBNET).key(key).mesh_config(config).host(files).await?))
+}
+
+/// Where others can reach a node: the address that it advertises first, and loopback last.
+fn addresses(
+    advertised: Option<Endpoint>,
+    listening: &[SocketAddr],
+    interfaces: &[IpAddr],
+) -> Vec<Endpoint> {
+    if let Some(key) = advertised.as_ref().filter(|it| it.key().is_some()) {
+        return vec![key.clone()];
+    }
+    let (mut all, mut loopback) = (Vec::from_iter(advertised), None);
+    for address in listening {
+        let ips = match address.ip() {
+            IpAddr::V4(any) if any.is_unspecified() => {
+                let ips = interfaces.iter().copied().filter(IpAddr::is_ipv4);
+                ips.chain([Ipv4Addr::LOCALHOST.into()]).collect()
+            }
+            IpAddr::V6(any) if any.is_unspecified() => {
+                let ips = interfaces.iter().copied().filter(IpAddr::is_ipv6);
+                ips.chain([Ipv6Addr::LOCALHOST.into()]).collect()
+            }
+            ip => vec![ip],
+        };
+        for ip in ips {
+            let endpoint = Endpoint::from(SocketAddr::new(ip, address.port()));
+            if ip.is_loopback() {
+                loopback.get_or_insert(endpoint);
+            } else if !all.contains(&endpoint) {
+                all.push(endpoint);
+            }
+        }
+    }
+    all.retain(|it| Some(it) != loopback.as_ref());
+    all.truncate(Invitation::MAX_ADDRESSES - 1);
+    all.extend(loopback);
+    all
+}
+
+/// Connects to one of the addresses. Each attempt begins when one has failed, or shortly after the one before.
+async fn dial(mesh: &MeshSocket, addresses: &[Endpoint]) -> Result<(), FetchError> {
+    let (mut waiting, mut running) = (addresses.iter().cloned(), JoinSet::new());
+    let mut attempts = Vec::new();
+    loop {
+        if let Some(address) = waiting.next() {
+            let mesh = mesh.clone();
+            running.spawn(async move { (address.clone(), mesh.connect(address).await) });
+        }
+        tokio::select! {
+            ended = running.join_next() => match ended {
+                Some(Ok((_, Ok(_)))) => return Ok(()),
+                Some(Ok((address, Err(MeshError::Connect(error))))) => attempts.push((address, error)),
+                Some(_) => return Err(FetchError::Stopped),
+                None => break,
+            },
+            () = sleep(STAGGER), if waiting.len() > 0 => {}
+        }
+    }
+    attempts.sort_by_key(|(address, _)| addresses.iter().position(|it| it == address));
+    Err(FetchError::Unreachable { attempts })
+}
+
+/// Dials whenever the node has no peer, until it has stopped.
+async fn redial(mesh: &MeshSocket, addresses: &[Endpoint]) {
+    while let Ok(peers) = mesh.peers() {
+        if peers.is_empty() {
+            // The fetch has its own time limit.
+            let _ = dial(mesh, addresses).await;
+        }
+        sleep(REDIAL).await;
+    }
+}
+
+/// The name of all temporary networks. Their keys keep them apart.
+const SUBNET: &str = "files";
+
+/// The delay between two attempts that RFC 8305 recommends.
+const STAGGER: Duration = Duration::from_millis(250);
+
+const REDIAL: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests;
