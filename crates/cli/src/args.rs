@@ -31,8 +31,10 @@ A dictionary that all nodes share:
   rs2p sync --connect 127.0.0.1:4445      # in another one, or on another machine
   rs2p -n sync get colour                 # from a script: reads it from the node that runs
 
-Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for files, `rs2p mesh` for
-messages. `rs2p demo` shows a network in a browser. `rs2p help COMMAND` describes a command.
+To send a file, run `rs2p share PATH`, and on the other machine `rs2p fetch LINK`.
+
+Other nodes: `rs2p chord` for more data than one node holds, `rs2p kad` for public files, `rs2p mesh`
+for messages. `rs2p demo` shows a network in a browser. `rs2p help COMMAND` describes a command.
 
 Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node is reached, runs or answers, 4 no such key,
 7 leased to another node or changed by it, 8 incompatible network, 130 interrupted."
@@ -72,7 +74,7 @@ pub(crate) enum Command {
         mut_arg("subnet", |it| it.default_value("chord"))
     )]
     Chord(ChordOptions),
-    /// Run a node of a Kademlia DHT over UDP, compatible with Bytestag: values and shared files.
+    /// Run a node of a Kademlia DHT over UDP, compatible with Bytestag: public values and files.
     ///
     /// The twenty nodes closest to a value store it. The node reads one command per line from standard
     /// input and replies on standard output. At a terminal, it offers a line editor with history and
@@ -324,6 +326,7 @@ In a configuration file, options have the same names; those of this command alon
 
 const KAD_HELP: &str = "\
 A KEY is 20 bytes in hexadecimal, base32 or base64. A link to a file has to be quoted only in a shell.
+Everything in this network is public: `rs2p share --temporary PATH` sends a file privately.
 
 Examples:
   rs2p kad --listen 0.0.0.0:4447 --capacity 20G

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
 use rs2p_chord::{ChordError, LockError, ReadError, Refusal};
+use rs2p_files::ManifestError;
 use rs2p_mesh::{MeshError, SendError};
 use rs2p_sync::SyncError;
 
@@ -105,6 +106,30 @@ impl Classify for FetchError {
             Self::TooLarge { .. } => ErrorKind::TooLarge,
             Self::Io { .. } => ErrorKind::Output,
             Self::Node(error) => error.kind(),
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::ShareError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::FetchError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotFound { .. } => ErrorKind::NotFound,
+            Self::Unreachable { .. } => ErrorKind::Unreachable,
+            Self::HoldersLost { .. } | Self::Changed => ErrorKind::Incomplete,
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            Self::Manifest(ManifestError::Format(_)) => ErrorKind::OtherVersion,
+            Self::NoSpace { .. } => ErrorKind::Full,
+            Self::Io { .. } => ErrorKind::Output,
             _ => ErrorKind::Failed,
         }
     }

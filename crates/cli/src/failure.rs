@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::session::{ErrorKind, Output};
+use crate::session::{CommandError, ErrorKind, Output};
 
 /// An end that is not a good one. Each kind has an exit status of its own.
 #[derive(Debug)]
@@ -22,6 +22,8 @@ pub(crate) enum Failure {
     Child(u8),
     /// SIGINT, or Ctrl-C at the terminal: 130, as shells have it.
     Interrupted,
+    /// The same, and what that means for the work: 130.
+    Unfinished(String),
 }
 
 impl Failure {
@@ -31,6 +33,11 @@ impl Failure {
 
     pub(crate) fn command(kind: ErrorKind, text: Option<&str>) -> Self {
         Self::Command(kind, text.map(ToOwned::to_owned))
+    }
+
+    /// A command has failed in this process.
+    pub(crate) fn of_command(CommandError { text, kind }: CommandError) -> Self {
+        Self::Command(kind, Some(text))
     }
 
     /// The same failure, with its text in a context.
@@ -54,7 +61,7 @@ impl Failure {
             Self::OtherNetwork(_) => 8,
             Self::Command(kind, _) => kind.status(),
             Self::Child(status) => *status,
-            Self::Interrupted => 130,
+            Self::Interrupted | Self::Unfinished(_) => 130,
         }
     }
 
@@ -76,7 +83,8 @@ impl Failure {
             Self::Failed(text)
             | Self::Usage(text)
             | Self::Unreachable(text)
-            | Self::OtherNetwork(text) => Some(text),
+            | Self::OtherNetwork(text)
+            | Self::Unfinished(text) => Some(text),
             Self::Command(_, text) => text.as_deref(),
             Self::Child(_) | Self::Interrupted => None,
         }

@@ -2,7 +2,7 @@
 //!
 //! [`args`] declares the commands, [`settings`] the options of nodes and where those come from. A
 //! [`session`] is a running node that takes commands; what they do is up to its layer: [`mesh`],
-//! [`sync`], [`chord`] or [`kad`]. [`home`] is where a node keeps its identity and data, [`control`]
+//! [`sync`], [`chord`] or [`kad`]. [`files`] shares files privately. [`home`] is where a node keeps its identity and data, [`control`]
 //! how other processes command it. [`http`] serves the same commands over HTTP, and [`monitor`] has
 //! health, members and metrics. [`demo`] runs several nodes, and [`inspect`] none.
 
@@ -18,6 +18,7 @@ mod dictionary;
 mod doctor;
 mod entries;
 mod failure;
+mod files;
 mod home;
 #[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
 mod http;

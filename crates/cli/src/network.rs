@@ -103,15 +103,22 @@ pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Fai
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Failure::failed)?),
         TransportName::Ws => Arc::new(websocket(options)),
         #[cfg(feature = "nat")]
-        TransportName::Iroh => {
-            let iroh = match &options.relay {
-                Some(url) => Iroh::with_relay(url)
-                    .map_err(|error| Failure::Usage(format!("--relay is no URL: {error}")))?,
-                None => Iroh::new(),
-            };
-            Arc::new(iroh.port_mapping(options.port_forwarding))
-        }
+        TransportName::Iroh => iroh(options.relay.as_deref(), options.port_forwarding)?,
     })
+}
+
+/// The transport of `--transport iroh`.
+#[cfg(feature = "nat")]
+pub(crate) fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Arc<dyn Transport>, Failure> {
+    let iroh = relay.map_or_else(|| Ok(Iroh::new()), Iroh::with_relay);
+    let iroh = iroh.map_err(|error| Failure::Usage(format!("--relay is no URL: {error}")))?;
+    Ok(Arc::new(iroh.port_mapping(maps_port)))
+}
+
+#[cfg(not(feature = "nat"))]
+pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Arc<dyn Transport>, Failure> {
+    let text = "this needs the transport iroh: build rs2p with `--features nat`";
+    Err(Failure::command(crate::session::ErrorKind::Unsupported, Some(text)))
 }
 
 /// The transport of `--transport ws` and of `--websocket`.

@@ -126,7 +126,7 @@ impl ChordNode {
 pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     let set = std::iter::once(&commands::SET);
     let own = set.chain(dictionary::COMMANDS).chain(commands::COMMANDS);
-    own.chain(crate::transfer::COMMANDS).chain(mesh::COMMANDS).collect()
+    own.chain(crate::transfer::COMMANDS).chain(mesh::commands()).collect()
 }
 
 #[async_trait]
@@ -249,7 +249,7 @@ impl Layer for ChordNode {
 
     fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
         if of != Completes::Keys {
-            return self.mesh.candidates(of);
+            return self.mesh.candidates(of, begun);
         }
         // Completion cannot wait for the network, so it offers the keys that this node stores.
         let stored = |chord: &Chord| -> BTreeSet<_> {

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use serde_json::Value as Json;
 
+use super::connection::Connection;
 use super::progress::Bar;
 use super::verbs::Target;
 use crate::failure::Failure;
@@ -12,7 +13,15 @@ use crate::stdout;
 
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Failure> {
-    let mut node = target.connect().await?;
+    ask_on(target.connect().await?, target, words).await
+}
+
+/// As [`ask`], on a connection that is open.
+pub(super) async fn ask_on(
+    mut node: Connection,
+    target: &Target,
+    words: &[String],
+) -> Result<(), Failure> {
     let mut bar = Bar::default();
     let mut printed = Ok(());
     let answer = node.ask(words, |event| {
@@ -60,7 +69,7 @@ pub(super) fn finish(target: &Target, answer: &Output) -> Result<(), Failure> {
         } else {
             stdout::write(&data)?;
         }
-        if answer.kind().is_some() && (!is_terminal || is_value) {
+        if answer.needs_remarks() && (!is_terminal || is_value) {
             // Nobody may read remarks.
             let _ = io::stderr().write_all(remarks.as_bytes());
         }

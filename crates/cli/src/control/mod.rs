@@ -3,13 +3,15 @@
 //! A client writes commands, a line each, and reads a JSON object on each line, as over the node's
 //! standard input with `--json`. [`server`] is the node's side; [`ask`] runs one command and ends,
 //! [`lock`] holds a key while a command runs, [`export`] and [`import`] move all records, and
-//! [`attach`] is the prompt. Some commands also reach a node by its [`url`].
+//! [`attach`] is the prompt. Some commands also reach a node by its [`url`]. [`files`] chooses between a
+//! running node and a [`temporary`] one.
 
 mod ask;
 mod attach;
 mod batches;
 mod connection;
 mod export;
+mod files;
 mod health;
 mod import;
 mod lock;
@@ -18,6 +20,7 @@ mod prompt;
 mod search;
 mod server;
 mod socket;
+mod temporary;
 mod url;
 mod value;
 mod verbs;

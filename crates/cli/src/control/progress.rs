@@ -1,10 +1,13 @@
 //! The progress of a command that runs in another process, on standard error.
 
 use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
+use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar};
 use serde_json::Value as Json;
 
+use crate::files::progress_bar::{BYTES, VALUES, advance, style};
 use crate::session::{Output, printable};
 
 /// A bar, once there is something to show. It is invisible where no terminal is.
@@ -12,6 +15,11 @@ use crate::session::{Output, printable};
 pub(super) struct Bar(Option<ProgressBar>);
 
 impl Bar {
+    /// One of several bars.
+    pub(super) fn among(bars: &MultiProgress) -> Self {
+        Self(Some(bars.add(ProgressBar::new(0))))
+    }
+
     /// Shows an event `progress`, what is about to be shared, and its link; others change nothing.
     pub(super) fn show(&mut self, event: &Output) {
         let text = event.to_text(false);
@@ -32,20 +40,22 @@ impl Bar {
             (None, Some(done)) => (done, number("values"), VALUES),
             (None, None) => return,
         };
+        self.at(text("doing"), template, Path::new(text("path")), (done, total.unwrap_or(done)));
+    }
+
+    pub(super) fn at(&mut self, doing: &str, template: &str, path: &Path, at: (u64, u64)) {
         let bar = self.0.get_or_insert_with(|| ProgressBar::new(0));
-        if bar.prefix() != text("doing") {
+        let is_first = bar.prefix() != doing;
+        if is_first {
+            bar.set_style(style(template));
+            bar.set_prefix(printable(doing));
             bar.reset();
-            bar.set_prefix(printable(text("doing")));
-            // The templates are ours, and right.
-            if let Ok(style) = ProgressStyle::with_template(template) {
-                bar.set_style(style.progress_chars("=> "));
-            }
         }
-        let path = std::path::Path::new(text("path"));
-        let name = path.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
-        bar.set_message(printable(&name));
-        bar.set_length(total.unwrap_or(done));
-        bar.set_position(done);
+        advance(bar, is_first, path, at);
+        if is_first && !bar.is_hidden() {
+            // Rate and time left then show that a transfer has stalled.
+            bar.enable_steady_tick(TICK);
+        }
     }
 
     /// Takes the bar away.
@@ -74,11 +84,7 @@ pub(super) fn meter(is_shown: bool, doing: &'static str, unit: &str) -> Meter {
 
 impl Meter {
     pub(super) fn show(&self, done: u64, total: Option<u64>) {
-        if let Ok(style) =
-            ProgressStyle::with_template(self.templates[usize::from(total.is_none())])
-        {
-            self.bar.set_style(style.progress_chars("=> "));
-        }
+        self.bar.set_style(style(self.templates[usize::from(total.is_none())]));
         self.bar.update(|state| {
             state.set_len(total.unwrap_or(done).max(done));
             state.set_pos(done);
@@ -92,13 +98,10 @@ impl Drop for Meter {
     }
 }
 
+const TICK: Duration = Duration::from_millis(200);
+
 const KEYS: &str = "{prefix:10} [{bar:24}] {human_pos}/{human_len} keys";
 
 const SOME_KEYS: &str = "{prefix:10} {spinner} {human_pos} keys";
 
 const SOME_BYTES: &str = "{prefix:10} {spinner} {binary_bytes} {binary_bytes_per_sec}";
-
-const BYTES: &str =
-    "{prefix:10} [{bar:24}] {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {msg}";
-
-const VALUES: &str = "{prefix:10} [{bar:24}] {pos}/{len} values {msg}";

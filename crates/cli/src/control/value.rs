@@ -27,7 +27,7 @@ fn read(input: impl Read) -> io::Result<String> {
     let too_large = |limit: String| {
         io::Error::new(
             io::ErrorKind::FileTooLarge,
-            format!("it is too large for a value: {limit}. Split it, or share it with `rs2p kad`"),
+            format!("it is too large for a value: {limit}. Split it, or send it with `rs2p share`"),
         )
     };
     if bytes.len() > MAX_VALUE {

@@ -10,7 +10,7 @@ use super::prompt::Prompted;
 use super::url::{Access, BY_URL, is_url, local_only, name_or_url};
 use super::value::value_word;
 use super::watch;
-use super::{ask, attach, export, health, import, lock};
+use super::{ask, attach, export, files, health, import, lock};
 use crate::failure::Failure;
 use crate::session::ErrorKind;
 use crate::settings::{Lease, expiry, timeout};
@@ -50,6 +50,14 @@ pub(crate) struct Target {
 }
 
 impl Target {
+    /// Fails if the node is named by its URL.
+    pub(super) fn require_local(&self) -> Result<(), Failure> {
+        if self.node.as_deref().is_some_and(is_url) {
+            return Err(Failure::command(ErrorKind::Unsupported, Some(&local_only())));
+        }
+        Ok(())
+    }
+
     pub(super) async fn connect(&self) -> Result<Connection, Failure> {
         match self.node.as_deref() {
             Some(url) if is_url(url) => {
@@ -275,25 +283,44 @@ Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
         #[command(flatten)]
         target: Target,
     },
-    /// Share a file or a folder, and print the link to it (`rs2p kad`).
-    #[command(after_help = "Example:\n  rs2p share photos")]
+    /// Share a file or a folder, and print the link to it.
+    #[command(after_help = "\
+If no node runs, this starts a temporary one with a fresh key, and serves until Ctrl-C. Its link
+contains the key and the addresses, so `rs2p fetch LINK` needs nothing else. Whoever has the link can
+fetch: keep it secret.
+
+A running node shares within its network, and the command returns at once. `sync`, `chord` and `mesh`
+nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody.
+
+Examples:
+  rs2p share photos
+  rs2p share --temporary photos                         # although a node runs
+  rs2p share --port-forwarding photos                   # behind a router that opens ports on request
+  rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port
+
+Exit status: 0 shared, or ended by Ctrl-C or SIGTERM; 1 failed, or entries are unreadable or have
+changed; 2 the node has no key.")]
     Share {
-        /// The file or folder
-        path: PathBuf,
-        /// Share hidden files and folders as well
-        #[arg(long)]
-        hidden: bool,
+        #[command(flatten)]
+        options: files::ShareOptions,
         #[command(flatten)]
         target: Target,
     },
-    /// Fetch what a link names (`rs2p kad`).
-    #[command(after_help = "Example:\n  rs2p fetch 'magnet:?xt=urn:bstagih:...' downloads")]
+    /// Fetch the file or folder of a link.
+    #[command(after_help = "\
+The link of a temporary share needs no node. Other links need a running node of their network: for a
+magnet link, one of `rs2p kad`. Nothing is replaced, and the same command resumes an interrupted fetch.
+
+Examples:
+  rs2p fetch rs2p:...
+  rs2p fetch - downloads < link.txt     # other users cannot see the link in the list of processes
+  rs2p fetch 'magnet:?xt=urn:bstagih:...' downloads
+
+Exit status: 0 fetched, 1 failed, 2 the link is damaged or for another kind of node, 3 the sharer is
+not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
     Fetch {
-        /// The link that `share` printed
-        link: String,
-        /// Where to put it
-        #[arg(default_value = ".")]
-        path: PathBuf,
+        #[command(flatten)]
+        options: files::FetchOptions,
         #[command(flatten)]
         target: Target,
     },
@@ -397,8 +424,9 @@ impl Verb {
 }
 
 async fn carry_out(mut verb: Verb) -> Result<(), Failure> {
-    if verb.target().node.as_deref().is_some_and(is_url) && !verb.works_by_url() {
-        return Err(Failure::command(ErrorKind::Unsupported, Some(&local_only())));
+    // The link decides whether a fetch needs the node.
+    if !verb.works_by_url() && !matches!(verb, Verb::Fetch { .. }) {
+        verb.target().require_local()?;
     }
     let (target, words) = match verb {
         Verb::Get { key, index, raw, target } => {
@@ -434,14 +462,8 @@ async fn carry_out(mut verb: Verb) -> Result<(), Failure> {
         Verb::Peers { target } => (target, vec!["peers".to_owned()]),
         Verb::Status { target } => (target, vec!["status".to_owned()]),
         Verb::Health { options, target } => return health::run(&target, options).await,
-        Verb::Share { path, hidden, target } => {
-            let flag = hidden.then(|| "--hidden".to_owned());
-            let words = std::iter::once("share".to_owned()).chain(flag).chain([path_word(&path)?]);
-            (target, words.collect())
-        }
-        Verb::Fetch { link, path, target } => {
-            (target, vec!["fetch".to_owned(), link, path_word(&path)?])
-        }
+        Verb::Share { options, target } => return files::share(&target, &options).await,
+        Verb::Fetch { options, target } => return files::fetch(&target, &options).await,
         Verb::Lock { options, target } => {
             return lock::run(&target, &options).await;
         }

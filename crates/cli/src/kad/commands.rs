@@ -39,14 +39,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         Completes::Paths,
     )
     .in_background(),
-    CommandSpec::new(
-        "unshare",
-        "unshare PATH",
-        "stop sharing a file or directory",
-        (1, Some(1)),
-        Completes::Shared,
-    ),
-    plain("shared", "list the shared files, and their links"),
+    crate::files::UNSHARE,
+    crate::files::SHARED,
     CommandSpec::new(
         "fetch",
         "fetch MAGNET [PATH]",
@@ -56,9 +50,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     )
     .needs_network()
     .in_background(),
-    plain(WAIT, "wait until put, get, share and fetch are done"),
-    plain(CANCEL, "stop them"),
-    plain("table", "list the nodes in the routing table"),
+    CommandSpec::plain(WAIT, "wait until put, get, share and fetch are done"),
+    CommandSpec::plain(CANCEL, "stop them"),
+    CommandSpec::plain("table", "list the nodes in the routing table"),
     CommandSpec::new(
         "backup",
         "backup FILE",
@@ -66,13 +60,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         (1, Some(1)),
         Completes::Paths,
     ),
-    plain("status", "how the node is doing"),
+    CommandSpec::plain("status", "how the node is doing"),
     crate::monitor::HEALTH,
     crate::monitor::MEMBERS,
-    plain("id", "print the node's id"),
+    CommandSpec::plain("id", "print the node's id"),
 ];
-
-/// A command without arguments, about this node alone.
-const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
-    CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing)
-}

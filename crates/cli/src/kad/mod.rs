@@ -5,7 +5,6 @@ mod files;
 mod monitor;
 mod nodes;
 mod notice;
-mod progress_bar;
 mod render;
 mod values;
 
@@ -23,6 +22,7 @@ use rs2p_store::StoreError;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::failure::Failure;
+use crate::files::arguments;
 use crate::mesh::listen_failure;
 use crate::session::{
     self, Call, CommandError, CommandSpec, Completes, Layer, Output, Settings, Style, name,
@@ -68,7 +68,7 @@ impl KadNode {
         let KadOptions { node, join, id, capacity, share, port_forwarding, share_hidden, .. } =
             options;
         for path in share {
-            std::fs::metadata(files::place(path))
+            std::fs::metadata(arguments::place(path))
                 .map_err(|error| Failure::Failed(format!("cannot share {path}: {error}")))?;
         }
         let logs_notices = notice::are_events_hidden(node);
@@ -163,7 +163,7 @@ impl Layer for KadNode {
     }
 
     fn first_commands(&self) -> Vec<Vec<String>> {
-        let flag = self.share_hidden.then_some("--hidden");
+        let flag = self.share_hidden.then_some(arguments::HIDDEN);
         let words = |path: &String| {
             ["share"].into_iter().chain(flag).chain([&**path]).map(str::to_owned).collect()
         };
@@ -261,7 +261,7 @@ impl Layer for KadNode {
         match of {
             Completes::Addresses => self.known_addresses(),
             Completes::Keys => self.known_keys(begun),
-            Completes::Paths => files::paths(begun),
+            Completes::Paths => arguments::paths(begun),
             Completes::Shared => self.shared_paths(),
             _ => Vec::new(),
         }

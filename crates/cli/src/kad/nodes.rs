@@ -7,10 +7,10 @@ use rs2p_bytestag::{Contact, DhtError, PROTOCOL_VERSION};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::files::place;
 use super::{KadNode, parse_key};
 use crate::classify::Classify as _;
 use crate::dictionary::{Answer, bytes};
+use crate::files::arguments::place;
 use crate::session::{CommandError, ErrorKind, Output, Span, Style, row};
 use crate::settings::dial_address;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use rs2p_bytestag::{SharePreview, ShareSummary};
 use serde_json::{Value as Json, json};
 
-use super::files::files;
 use crate::dictionary::bytes;
+use crate::files::replies::files;
 use crate::session::{Output, Style};
 use crate::settings::NodeOptions;
 
@@ -34,11 +34,13 @@ pub(super) fn at_start(ready: Output, shares: &[ShareSummary]) -> Output {
     for ShareSummary { path, files: count, size, lost, .. } in shares {
         let lost = match lost {
             0 => String::new(),
-            lost => format!("; {} could not be restored: share the path again", files(*lost)),
+            lost => {
+                format!("; {} could not be restored: share the path again", files(*lost as u64))
+            }
         };
         ready = ready.line([
             (Style::Bold, format!("  {}", path.display())),
-            (Style::Plain, format!(": {}, {}", files(*count), bytes(*size))),
+            (Style::Plain, format!(": {}, {}", files(*count as u64), bytes(*size))),
             (Style::Bad, lost),
         ]);
     }
@@ -52,7 +54,7 @@ pub(super) fn before_sharing(path: &str, preview: &SharePreview) -> Output {
         let below = file.strip_prefix(&root.path).ok().filter(|it| *it != Path::new(""));
         below.unwrap_or(file).to_string_lossy().into_owned()
     };
-    let text = format!("{path}: {}, {}", files(found.paths.len()), bytes(found.size));
+    let text = format!("{path}: {}, {}", files(found.paths.len() as u64), bytes(found.size));
     let mut output = Output::event("sharing")
         .field("path", path)
         .field("files", found.files)

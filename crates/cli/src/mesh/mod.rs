@@ -22,7 +22,9 @@ use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Layer, Output, Settings};
 use crate::settings::MeshOptions;
 
-pub(crate) use part::{COMMANDS, MeshPart};
+use part::COMMANDS;
+
+pub(crate) use part::MeshPart;
 pub(crate) use start::{listen_failure, mesh_builder, start_failure};
 pub(crate) use store_errors::store_failure;
 
@@ -66,7 +68,7 @@ impl PlainMesh {
 
 /// All commands of such a node.
 pub(crate) fn commands() -> Vec<&'static CommandSpec> {
-    COMMANDS.iter().collect()
+    COMMANDS.iter().chain(crate::files::COMMANDS).collect()
 }
 
 #[async_trait]
@@ -117,8 +119,8 @@ impl Layer for PlainMesh {
         self.0.next_event(|_| None).await
     }
 
-    fn candidates(&self, of: Completes, _: &str) -> Vec<String> {
-        self.0.candidates(of)
+    fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
+        self.0.candidates(of, begun)
     }
 
     async fn stopped(&self) {

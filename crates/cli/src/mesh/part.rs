@@ -9,6 +9,7 @@ use std::time::Duration;
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_base::{Endpoint, NetworkKey, NodeId};
 use rs2p_chord::{Bootstrap, Enlisted};
+use rs2p_files::Files;
 use rs2p_mesh::{AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Received};
 use rs2p_wire::Value;
 use serde_json::{Value as Json, json};
@@ -22,13 +23,14 @@ use super::status::{
 };
 use crate::classify::Classify;
 use crate::failure::Failure;
+use crate::files::{self, FilesPart};
 use crate::network;
 use crate::session::{self, Call, CommandError, CommandSpec, Completes, Output, Style, name, row};
 use crate::settings::{MeshOptions, dial_address};
 use crate::words;
 
 /// The commands of a mesh, which layers above a mesh have, too.
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(super) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "connect",
         "connect HOST:PORT",
@@ -90,6 +92,7 @@ pub(crate) struct MeshPart {
     command: &'static str,
     started: Instant,
     socket: MeshSocket,
+    files: FilesPart,
     /// The network's name, where it is not the default.
     subnet: Option<String>,
     /// The network's key, and its file.
@@ -173,7 +176,12 @@ impl MeshPart {
         #[cfg(feature = "nat")]
         let maps_port = maps_port && options.transport != crate::settings::TransportName::Iroh;
         let port_mapping = maps_port.then(|| PortMapping::open(&socket));
+        let relay = cfg_select! {
+            feature = "nat" => options.relay.clone(),
+            _ => None,
+        };
         Ok(Self {
+            files: FilesPart::new(&socket, relay),
             port_mapping: port_mapping.into(),
             command,
             started,
@@ -228,11 +236,9 @@ impl MeshPart {
         self.socket.node().read(|node| node.mesh().peer_count()).unwrap_or(0)
     }
 
-    /// Runs a command of [`COMMANDS`].
-    pub(crate) async fn run(
-        &self,
-        Call { name, words, .. }: Call<'_>,
-    ) -> Result<Output, CommandError> {
+    /// Runs a command of [`COMMANDS`], or one for files.
+    pub(crate) async fn run(&self, call: Call<'_>) -> Result<Output, CommandError> {
+        let Call { name, words, .. } = call;
         let packets = || words::values(words);
         match name {
             "connect" => self.connect(&words[0]).await,
@@ -257,7 +263,7 @@ impl MeshPart {
                 let id = self.socket.id().to_string();
                 Ok(Output::reply("id").field("id", &*id).line([(Style::Name, id)]))
             }
-            other => Err(format!("there is no command `{other}`").into()),
+            _ => self.files.run(call).await,
         }
     }
 
@@ -274,7 +280,9 @@ impl MeshPart {
         loop {
             let output = session::event(events.recv().await, |event| match event {
                 NodeEvent::Mesh(event) => self.tell(&event),
-                NodeEvent::Protocol(event) => tell(&event),
+                NodeEvent::Protocol(event) => {
+                    event.of::<Files>().map_or_else(|| tell(&event), files::event)
+                }
             })?;
             if output.is_some() {
                 return output;
@@ -283,7 +291,7 @@ impl MeshPart {
     }
 
     /// What an argument that begins so can be completed to.
-    pub(crate) fn candidates(&self, of: Completes) -> Vec<String> {
+    pub(crate) fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
         let peers = self.socket.peers().unwrap_or_default();
         match of {
             Completes::Peers => peers.iter().map(|peer| peer.id.to_string()).collect(),
@@ -292,6 +300,8 @@ impl MeshPart {
                 addresses.extend(peers.into_iter().map(|peer| peer.address));
                 addresses.iter().map(ToString::to_string).collect()
             }
+            Completes::Paths => files::arguments::paths(begun),
+            Completes::Shared => self.files.shared_paths(),
             _ => Vec::new(),
         }
     }
@@ -301,8 +311,9 @@ impl MeshPart {
         self.socket.node().stopped().await;
     }
 
-    /// Is found no more by way of seeds.
+    /// Prepares the end: the node is found no more by way of seeds, and stops when its layer closes it.
     pub(crate) async fn leave(&self) {
+        self.files.close().await;
         let enlisted = self.enlisted.lock().await.take();
         if let Some(enlisted) = enlisted {
             // It is a courtesy: others find out by themselves that nobody is here.

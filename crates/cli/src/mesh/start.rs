@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use rs2p_base::net::{ListenError, NetConfig};
+use rs2p_files::Files;
 use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
 use super::store_errors::store_failure;
@@ -27,7 +28,7 @@ pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, F
         builder = builder.listen_over(network::websocket(options), address.clone());
     }
     if let Some(path) = &options.key {
-        builder = builder.key(network::read_key(path)?);
+        builder = builder.key(network::read_key(path)?).protocol(Files::default());
         if let Some(network::Exposure { problem, remedy }) = network::exposure(path) {
             tracing::warn!("{problem}: {remedy}");
         }

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::sync::OwnedRwLockWriteGuard;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 
 use super::background::{Background, LAST_WAIT};
 use super::error_kind::ErrorKind;
@@ -252,8 +252,10 @@ impl Client {
                 Ok(Output::reply(RECORDS).field("layer", self.host.layer.name()))
             }
             (CANDIDATES, [of, begun]) if matches!(self.kind, Kind::Process) => {
-                let of = Completes::of_name(of);
-                let words = of.map(|of| self.host.layer.candidates(of, begun)).unwrap_or_default();
+                let (host, of, begun) = (self.host.clone(), Completes::of_name(of), begun.clone());
+                // Paths are completed from the disk.
+                let list = move || of.map(|of| host.layer.candidates(of, &begun));
+                let words = spawn_blocking(list).await.ok().flatten().unwrap_or_default();
                 Ok(Output::reply(CANDIDATES).field("words", words))
             }
             (WATCH, words) => {

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use super::input::{Input, Inputs, Typed};
 use super::layer::{CommandSpec, Completes};
 use super::printer::shows_colours;
+use crate::files::arguments::has_link;
 
 /// An editor that does not read yet.
 pub(crate) struct Editor {
@@ -47,7 +48,6 @@ impl Editor {
     pub(crate) fn open() -> Option<(Self, Above)> {
         let config = Config::builder()
             .completion_type(CompletionType::List)
-            .auto_add_history(true)
             .history_ignore_space(true)
             .max_history_size(HISTORY)
             .ok()?
@@ -85,7 +85,12 @@ impl Editor {
         }
         std::thread::spawn(move || {
             loop {
-                let inputs = match editor.readline("> ") {
+                let read = editor.readline("> ");
+                if let Some(line) = read.as_deref().ok().filter(|line| !has_link(line)) {
+                    // A session without a history is a session all the same.
+                    let _ = editor.add_history_entry(line);
+                }
+                let inputs = match read {
                     // Pasted text can hold several lines.
                     Ok(text) if text.contains(['\n', '\r']) => {
                         let lines = text.split(['\n', '\r']).filter(|line| !line.trim().is_empty());

@@ -120,6 +120,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("connect", "join"),
     ("download", "fetch"),
     ("upload", "share"),
+    ("add", "set"),
     ("add", "share"),
     ("?", "help"),
     ("man", "help"),

@@ -173,6 +173,11 @@ impl CommandSpec {
         }
     }
 
+    /// A command without arguments.
+    pub(crate) const fn plain(name: &'static str, help: &'static str) -> Self {
+        Self::new(name, name, help, (0, Some(0)), Completes::Nothing)
+    }
+
     /// Whether it can have so many arguments.
     pub(crate) fn takes(&self, words: usize) -> bool {
         let (least, most) = self.arity;

@@ -2,8 +2,9 @@
 
 use std::io;
 
-use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt as _;
 
 use super::printer::{Printer, shows_colours};
 
@@ -18,6 +19,16 @@ pub(super) fn start(level: LevelFilter, above: Option<Printer>) {
     };
     // Set already: only within a test of this program.
     drop(result);
+}
+
+/// Logs the warnings of a temporary node, for which it is normal to be without peers.
+pub(crate) fn start_for_temporary_node() {
+    let builder = tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_target(false);
+    let log = builder.with_ansi(shows_colours(&io::stderr())).with_writer(io::stderr).finish();
+    let targets = Targets::new().with_default(LevelFilter::WARN);
+    let targets = targets.with_target("rs2p_mesh::membership::isolation", LevelFilter::OFF);
+    // As above.
+    let _ = tracing::subscriber::set_global_default(log.with(targets));
 }
 
 /// Writes each line of the log above the editor's.

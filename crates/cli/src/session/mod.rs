@@ -53,15 +53,14 @@ pub(crate) use input::{Input, Inputs, MAX_LINE, Typed, is_interactive, read as r
 pub(crate) use layer::{
     Ahead, Call, Changes, CommandError, CommandSpec, Completes, Interest, Layer, event,
 };
+pub(crate) use logs::start_for_temporary_node;
 pub(crate) use output::{Output, Span, Style, name, printable, row};
 pub(crate) use printer::{Format, Printer, shows_colours};
 pub(crate) use progress::Progress;
 pub(crate) use request::HttpAccess;
-#[cfg(windows)]
-pub(crate) use signals::Signal;
-pub(crate) use signals::Signals;
 #[cfg(unix)]
 pub(crate) use signals::ignored_signals;
+pub(crate) use signals::{Signal, Signals};
 #[cfg(feature = "http")]
 pub(crate) use watch::Subscription;
 pub(crate) use watch::{CURRENT, deleted};

@@ -173,13 +173,18 @@ impl Output {
             return (Vec::new(), self.to_text(false));
         }
         match self.bare() {
-            Some(data) if data.is_empty() || self.kind.is_some() => (data, remarks()),
+            Some(data) if data.is_empty() || self.needs_remarks() => (data, remarks()),
             Some(data) => (data, String::new()),
             None => {
                 let data = self.lines.iter().filter(|line| !is_remark(line));
                 (text_of(data, false).into_bytes(), remarks())
             }
         }
+    }
+
+    /// Whether its data alone would mislead: the command has failed, or may have skipped or renamed files.
+    pub(crate) fn needs_remarks(&self) -> bool {
+        self.kind.is_some() || self.get("reply").is_some_and(|it| it == "share" || it == "fetch")
     }
 
     /// What a script wants of a reply, without quotes, titles or remarks; nothing where the reply
@@ -205,7 +210,7 @@ impl Output {
                 }
             }
             "id" => push_line(&mut data, field("id")?.as_str()?),
-            "share" => push_line(&mut data, field("magnet")?.as_str()?),
+            "share" => push_line(&mut data, field("link").or(field("magnet"))?.as_str()?),
             "put" => push_line(&mut data, field("key")?.as_str()?),
             "fetch" => push_line(&mut data, field("path")?.as_str()?),
             _ => return None,

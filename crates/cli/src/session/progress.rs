@@ -1,5 +1,7 @@
 //! Progress of a long command: a bar at a terminal, events for programs.
 
+use std::sync::Arc;
+
 use super::output::Output;
 use super::printer::Printer;
 
@@ -9,22 +11,34 @@ pub(crate) struct Progress {
     printer: Option<Printer>,
     /// Which command's bar it is.
     number: u64,
+    /// Gets the events of a command that runs without a session.
+    observer: Option<Arc<Observer>>,
 }
+
+type Observer = dyn Fn(&Output) + Send + Sync;
 
 impl Progress {
     pub(crate) fn new(printer: Printer, number: u64) -> Self {
-        Self { printer: Some(printer), number }
+        Self { printer: Some(printer), number, observer: None }
     }
 
     /// For a caller that only waits for the answer.
     pub(super) fn unreported() -> Self {
-        Self { printer: None, number: 0 }
+        Self { printer: None, number: 0, observer: None }
+    }
+
+    /// For a caller that shows the [reports](Self::report) itself.
+    pub(crate) fn observed(observer: impl Fn(&Output) + Send + Sync + 'static) -> Self {
+        Self { observer: Some(Arc::new(observer)), ..Self::unreported() }
     }
 
     /// Sends an event to programs, unless it would have to wait.
     pub(crate) fn report(&self, output: &Output) {
         if let Some(printer) = &self.printer {
             printer.try_print(output);
+        }
+        if let Some(observer) = &self.observer {
+            observer(output);
         }
     }
 

@@ -30,7 +30,7 @@ pub(crate) use options::{
     ChordOptions, KadOptions, MeshOptions, NodeOptions, SeedOptions, SyncOptions, TransportName,
     default_listen,
 };
-pub(crate) use values::{Lease, dial_address, expiry, node_name, timeout};
+pub(crate) use values::{Lease, dial_address, expiry, listen_address, node_name, timeout};
 
 /// Parses the command line. `environment` looks up a variable; an empty one counts as not set.
 ///

@@ -9,7 +9,7 @@ use rs2p_chord::Partition;
 use rs2p_sync::SyncConfig;
 
 /// An address to listen on: `HOST:PORT`, or a port of `localhost` as `PORT` or `:PORT`.
-pub(super) fn listen_address(text: &str) -> Result<Endpoint, String> {
+pub(crate) fn listen_address(text: &str) -> Result<Endpoint, String> {
     address(text, "localhost")
 }
 

@@ -76,7 +76,7 @@ pub(crate) fn commands() -> Vec<&'static CommandSpec> {
         .iter()
         .chain(shared)
         .chain(crate::transfer::COMMANDS)
-        .chain(mesh::COMMANDS)
+        .chain(mesh::commands())
         .collect()
 }
 
@@ -182,7 +182,7 @@ impl Layer for SyncNode {
 
     fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
         if of != Completes::Keys {
-            return self.mesh.candidates(of);
+            return self.mesh.candidates(of, begun);
         }
         /// Keys that are copied under the node's lock.
         const PAGE: usize = 256;

@@ -10,6 +10,7 @@ mod control;
 #[cfg(all(unix, feature = "http"))]
 mod demo;
 mod entries;
+mod files;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod health;

@@ -6,8 +6,9 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use crate::files::{Running, photos};
 use crate::namespace;
-use crate::node::{DEADLINE, Node};
+use crate::node::{DEADLINE, Node, rs2p};
 
 #[test]
 fn every_kind_of_node_gets_its_port_and_releases_it_when_it_stops() {
@@ -41,6 +42,21 @@ fn every_kind_of_node_gets_its_port_and_releases_it_when_it_stops() {
         let removed = removals.recv_timeout(DEADLINE);
         mapped.remove(&removed.unwrap_or_else(|_| panic!("{mapped:?} remain")));
     }
+}
+
+#[test]
+fn a_temporary_share_puts_the_external_address_first_and_releases_it() {
+    if !namespace::is_inside() {
+        return;
+    }
+    let (removals, top) = (router(), tempfile::TempDir::new().unwrap());
+    photos(top.path());
+    let args = ["share", "--json", "--port-forwarding", "--listen", "0.0.0.0:4448", "photos"];
+    let sharer = Running::start(&mut rs2p(&top, &args));
+    let addresses = serde_json::json!(["203.0.113.7:4448", "10.9.0.1:4448", "127.0.0.1:4448"]);
+    assert_eq!(sharer.object(|it| it["reply"] == "share")["addresses"], addresses);
+    assert_eq!(sharer.stop(nix::sys::signal::Signal::SIGINT).0, Some(0));
+    assert_eq!(removals.recv_timeout(DEADLINE), Ok((TCP, 4448)));
 }
 
 fn stop(mut node: Node) {

@@ -221,6 +221,29 @@ fn a_bar_shows_how_far_a_fetch_is_while_other_commands_are_given() {
 }
 
 #[test]
+fn a_temporary_share_shows_the_time_left_and_its_link_stays_out_of_the_history() {
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("film");
+    std::fs::write(&file, vec![7; 3 << 20]).unwrap();
+    let mut sharer = Terminal::run(&["share", "--listen", "0", file.to_str().unwrap()], &[]);
+    sharer.wait("hashing    [");
+    sharer.wait(" left ");
+    sharer.wait("rs2p:");
+    let link = sharer.wait("\r\n");
+    let mut terminal = Terminal::start(&[], &[]);
+    terminal.wait("> ");
+    terminal.press(&format!("fetch rs2p:{link}\r"));
+    terminal.wait("1 file, 3.00 MiB");
+    sharer.wait("sent ");
+    terminal.press("share fi\t");
+    terminal.wait("share film");
+    terminal.press("\r");
+    terminal.wait("no network key");
+    let history = std::fs::read_to_string(terminal.directory.path().join("rs2p/history")).unwrap();
+    assert!(history.contains("share film") && !history.contains(&link), "{history}");
+}
+
+#[test]
 fn ctrl_c_on_an_empty_line_ends_with_status_130() {
     let mut terminal = Terminal::start(&[], &[]);
     terminal.wait("> ");

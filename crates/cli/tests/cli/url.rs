@@ -109,7 +109,9 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
     assert_fails(&mut get(&format!("{}/#token={TOKEN}", url(&node))), 2, "RS2P_TOKEN");
     assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "http://");
     assert_fails(&mut get(&format!("http://{}", reserved_address())), 3, "--http");
-    for line in ["stop", "attach", "len", "backup copy", "export", "lock a -- true"] {
+    for line in
+        ["stop", "attach", "len", "backup copy", "export", "lock a -- true", "share a", "fetch a"]
+    {
         assert_fails(&mut by_url(&node, line), 2, "does not work by URL");
     }
     let token = fs::read_to_string(token_file(&node)).unwrap();
@@ -133,7 +135,17 @@ fn the_node_itself_refuses_other_commands_and_takes_one_on_each_connection() {
         let lines = BufReader::new(stream).lines().map(Result::unwrap);
         lines.filter_map(|line| serde_json::from_str(&line).ok()).collect()
     };
-    for line in ["stop", "[\"stop\"]", "backup copy", "lock a", "watch"] {
+    for line in [
+        "stop",
+        "[\"stop\"]",
+        "backup copy",
+        "lock a",
+        "watch",
+        "share .",
+        "fetch a",
+        "shared",
+        "unshare .",
+    ] {
         assert!(answers(line)[0]["error"].as_str().unwrap().contains("by URL"), "{line}");
     }
     assert_eq!(answers("set a 1\nset b 2").len(), 1);

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 use super::page::{Place, Step};
+use crate::files::Running;
 use crate::node::{DEADLINE, Node, rs2p};
 
 /// Commands that contain one of these are not run. Every other command has to work.
@@ -42,12 +43,17 @@ const REPLACED: &[(&str, &str)] = &[
 
 const KEY: &str = "friends.key";
 
+/// How the pages abbreviate the link of a private share.
+const LINK: &str = "rs2p:...";
+
 pub(super) struct Section {
     /// The nodes of the reader's machine. They end before their directory is removed.
     nodes: Vec<Node>,
+    /// The latest temporary share.
+    sharer: Option<Running>,
     home: Rc<TempDir>,
     /// The link of the latest `share`.
-    magnet: String,
+    link: String,
     has_colour: bool,
 }
 
@@ -66,7 +72,7 @@ impl Section {
             fs::write(&path, content).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
         }
-        Self { nodes: Vec::new(), home, magnet: String::new(), has_colour: false }
+        Self { nodes: Vec::new(), sharer: None, home, link: String::new(), has_colour: false }
     }
 
     /// Returns whether the command was run.
@@ -91,6 +97,15 @@ impl Section {
                 self.start(&words[1..])
             }
             (_, ["rs2p", "network" | "inspect", ..]) => shell(&self.home, &command, step.fails),
+            (_, ["rs2p", "share", ..]) if self.nodes.is_empty() => {
+                let sharer = self.sharer.insert(Running::start(&mut rs2p(&self.home, &words[1..])));
+                self.link = sharer.line();
+            }
+            (_, ["rs2p", "fetch", LINK, ..]) => {
+                let other_machine = TempDir::new().unwrap();
+                shell(&other_machine, &command.replace(LINK, &self.link), step.fails);
+                assert_eq!(fs::read_dir(&other_machine).unwrap().count(), 1);
+            }
             (_, ["rs2p", "watch", prefix, ..]) => self.watch(&command, prefix),
             _ => {
                 let _named = self.provide_nodes(&command, &words);
@@ -102,12 +117,13 @@ impl Section {
     }
 
     fn prompt(&mut self, command: &str, fails: bool) {
-        let command = command.replace("magnet:?xt=urn:bstagih:...", &self.magnet);
+        let command =
+            command.replace("magnet:?xt=urn:bstagih:...", &self.link).replace(LINK, &self.link);
         let answer = self.nodes.last_mut().unwrap().ask(&command);
         assert_eq!(answer["error"].is_string(), fails, "{answer}");
         assert!(answer["reply"] != "get" || !answer["value"].is_null(), "{answer}");
-        if let Some(magnet) = answer["magnet"].as_str() {
-            magnet.clone_into(&mut self.magnet);
+        if let Some(link) = answer["link"].as_str().or(answer["magnet"].as_str()) {
+            link.clone_into(&mut self.link);
         }
     }
 

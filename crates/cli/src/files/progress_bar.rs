@@ -3,8 +3,9 @@
 
 use std::fmt;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle, TermLike};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use crate::session::{Output, Progress, printable};
 
 /// One stage of a command.
-pub(super) struct StageProgress {
+pub(crate) struct StageProgress {
     progress: Progress,
     command: &'static str,
     doing: &'static str,
@@ -25,16 +26,58 @@ pub(super) struct StageProgress {
 }
 
 /// How far it has come.
-pub(super) struct Step<'a> {
-    pub(super) path: &'a Path,
-    pub(super) magnet: Option<&'a Magnet>,
+pub(crate) struct Step<'a> {
+    pub(crate) path: &'a Path,
+    pub(crate) magnet: Option<&'a Magnet>,
     /// Done, and in all.
-    pub(super) files: (u64, u64),
-    pub(super) bytes: (u64, u64),
+    pub(crate) files: Option<(u64, u64)>,
+    pub(crate) bytes: (u64, u64),
+}
+
+impl<'a> Step<'a> {
+    /// A step of a private share or fetch, which counts no files.
+    pub(crate) const fn of_bytes(path: &'a Path, at: rs2p_files::Progress) -> Self {
+        Self { path, magnet: None, files: None, bytes: (at.done, at.total) }
+    }
+}
+
+/// The hashing of `share`, which runs on another thread. Nothing is drawn once this is dropped.
+pub(crate) struct Hashing(Arc<Mutex<Option<StageProgress>>>);
+
+impl Hashing {
+    pub(crate) fn new(progress: &Progress) -> Self {
+        Self(Arc::new(Mutex::new(Some(StageProgress::new(progress, "share", "hashing")))))
+    }
+
+    /// Reports steps, and breaks when nobody waits for the command any more.
+    pub(crate) fn reporter(&self) -> impl FnMut(&Step<'_>) -> ControlFlow<()> + Send + use<> {
+        let stage = self.0.clone();
+        move |step: &Step<'_>| {
+            let mut stage = stage.lock().unwrap_or_else(PoisonError::into_inner);
+            stage.as_mut().map_or(ControlFlow::Break(()), |stage| {
+                stage.at(step);
+                ControlFlow::Continue(())
+            })
+        }
+    }
+
+    /// The same for a private share, whose scan ends by itself with its command.
+    pub(crate) fn of_bytes(&self, path: &Path) -> impl FnMut(rs2p_files::Progress) + Send + use<> {
+        let (mut report, path) = (self.reporter(), path.to_owned());
+        move |at| {
+            let _ = report(&Step::of_bytes(&path, at));
+        }
+    }
+}
+
+impl Drop for Hashing {
+    fn drop(&mut self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
 }
 
 impl StageProgress {
-    pub(super) fn new(progress: &Progress, command: &'static str, doing: &'static str) -> Self {
+    pub(crate) fn new(progress: &Progress, command: &'static str, doing: &'static str) -> Self {
         let bar = progress.columns().map(|columns| {
             let canvas = Canvas { columns, progress: progress.clone(), drawn: Mutex::default() };
             let target = ProgressDrawTarget::term_like_with_hz(Box::new(canvas), PER_SECOND);
@@ -44,8 +87,8 @@ impl StageProgress {
     }
 
     /// Tells how many bytes are done.
-    pub(super) fn at(&mut self, step: &Step<'_>) {
-        let ((files_done, files), (done, total)) = (step.files, step.bytes);
+    pub(crate) fn at(&mut self, step: &Step<'_>) {
+        let (done, total) = step.bytes;
         self.show(BYTES, step.path, (done, total));
         let is_last = total > 0 && done == total;
         let path = step.path;
@@ -55,16 +98,16 @@ impl StageProgress {
                 Some(magnet) => output.field("magnet", magnet.to_string()),
                 None => output,
             };
-            output
-                .field("files", files)
-                .field("files_done", files_done)
-                .field("bytes", total)
-                .field("bytes_done", done)
+            let output = match step.files {
+                Some((done, total)) => output.field("files", total).field("files_done", done),
+                None => output,
+            };
+            output.field("bytes", total).field("bytes_done", done)
         });
     }
 
     /// Tells how many values are done.
-    pub(super) fn values(&mut self, path: &Path, magnet: &Magnet, (done, total): (u64, u64)) {
+    pub(crate) fn values(&mut self, path: &Path, magnet: &Magnet, (done, total): (u64, u64)) {
         self.show(VALUES, path, (done, total));
         self.tell(done, done == total, |output| {
             output
@@ -75,21 +118,13 @@ impl StageProgress {
         });
     }
 
-    fn show(&self, template: &str, path: &Path, (done, total): (u64, u64)) {
-        let Some(bar) = &self.bar else { return };
-        if self.output.is_none()
-            && let Ok(style) = ProgressStyle::with_template(template)
-        {
-            bar.set_style(style.progress_chars("=> "));
+    fn show(&self, template: &str, path: &Path, at: (u64, u64)) {
+        if let Some(bar) = &self.bar {
+            if self.output.is_none() {
+                bar.set_style(style(template));
+            }
+            advance(bar, self.output.is_none(), path, at);
         }
-        if bar.length() != Some(total) {
-            bar.set_length(total);
-        }
-        let name = path.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
-        if bar.message() != *name {
-            bar.set_message(printable(&name));
-        }
-        bar.set_position(done);
     }
 
     fn tell(&mut self, done: u64, is_last: bool, with: impl FnOnce(Output) -> Output) {
@@ -104,6 +139,27 @@ impl StageProgress {
         let output =
             Output::event("progress").field("command", self.command).field("doing", self.doing);
         self.progress.report(&with(output));
+    }
+}
+
+pub(crate) fn style(template: &str) -> ProgressStyle {
+    let style = ProgressStyle::with_template(template);
+    style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("=> ")
+}
+
+/// Moves a bar. `is_first` marks the first step of a stage.
+pub(crate) fn advance(bar: &ProgressBar, is_first: bool, path: &Path, (done, total): (u64, u64)) {
+    if bar.length() != Some(total) {
+        bar.set_length(total);
+    }
+    bar.set_position(done);
+    let name = printable(&path.file_name().unwrap_or_default().to_string_lossy());
+    if is_first || bar.message() != name {
+        bar.set_message(name);
+    }
+    if is_first {
+        // What a resumed transfer has at its start says nothing about its rate.
+        bar.reset_eta();
     }
 }
 
@@ -172,10 +228,11 @@ impl TermLike for Canvas {
     }
 }
 
-const BYTES: &str =
-    "{prefix:10} [{bar:24}] {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {msg}";
+/// It fits into 80 columns.
+pub(crate) const BYTES: &str = "{prefix:10} [{bar:16}] {binary_bytes}/{binary_total_bytes} \
+                                {binary_bytes_per_sec}, {eta} left {wide_msg}";
 
-const VALUES: &str = "{prefix:10} [{bar:24}] {pos}/{len} values {msg}";
+pub(crate) const VALUES: &str = "{prefix:10} [{bar:16}] {pos}/{len} values, {eta} left {wide_msg}";
 
 /// How often a bar is drawn.
 const PER_SECOND: u8 = 10;

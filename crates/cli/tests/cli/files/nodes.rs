@@ -1,0 +1,119 @@
+//! The commands for files of running nodes.
+
+use std::fs;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::{Running, assert_fails, assert_photos, photos, stdout};
+use crate::node::{Node, rs2p};
+
+/// Two connected nodes with a key. The first one has `photos` in its directory.
+fn pair(layer: &str) -> (Node, Node) {
+    let top = TempDir::new().unwrap();
+    stdout(&mut rs2p(&top, &["network", "new", "key"]));
+    let key = top.path().join("key").display().to_string();
+    let mut one = Node::start_as(layer, &["--key", &key]);
+    let two = Node::start_as(layer, &["--key", &key, "--connect", &one.address]);
+    one.event("connect");
+    photos(one.directory());
+    (one, two)
+}
+
+#[test]
+fn each_layer_shares_fetches_lists_and_unshares() {
+    for layer in ["mesh", "sync", "chord"] {
+        let (mut one, mut two) = pair(layer);
+        let shared = one.ask("share photos");
+        let link = shared["link"].as_str().unwrap();
+        let expected = json!({ "reply": "share", "link": link, "path": "photos", "files": 2, "size": 9,
+            "skipped_paths": [], "skipped": 0, "skipped_by": {} });
+        assert_eq!(shared, expected, "{layer}");
+
+        two.say(&format!("fetch <{link}>"));
+        let fetched = two.ask("wait");
+        assert_eq!(
+            (&fetched["path"], &fetched["files"], &fetched["size"]),
+            (&json!("photos"), &json!(2), &json!(9)),
+            "{fetched}"
+        );
+        two.wait("wait", |line| line["reply"] == "wait");
+        assert_photos(&two.directory().join("photos"));
+
+        let listed = one.ask("shared");
+        let path = &listed["paths"][0];
+        assert_eq!(listed["files"], json!([{ "path": path, "size": 9, "files": 2, "link": link }]));
+        assert_eq!(one.event("sent"), json!({ "event": "sent", "peer": two.id, "path": path }));
+        assert_eq!(two.ask("shared")["files"][0]["link"], link, "a receiver serves its copy");
+        assert_eq!(one.ask("unshare ./photos/")["reply"], "unshare");
+        assert_eq!(one.ask("shared")["files"], json!([]));
+        assert!(one.ask("unshare photos")["error"].as_str().unwrap().contains("is not shared"));
+        for mut node in [two, one] {
+            node.ask("quit");
+            assert_eq!(node.end().0.code(), Some(0), "{layer}");
+        }
+    }
+}
+
+#[test]
+fn subcommands_take_paths_from_their_own_directory_and_print_bare_data() {
+    let (one, two) = pair("sync");
+    let here = TempDir::new().unwrap();
+    photos(here.path());
+    fs::rename(here.path().join("photos"), here.path().join("mine")).unwrap();
+    let link = stdout(one.command(&["share", "--hidden", "mine"]).current_dir(&here));
+    assert!(link.starts_with("rs2p:") && !link.contains('\n'), "{link}");
+    let copy = stdout(two.command(&["fetch", &link, "copy"]).current_dir(&here));
+    assert!(copy.ends_with("copy"), "{copy}");
+    assert_photos(&here.path().join("copy"));
+    stdout(one.command(&["unshare", "mine"]).current_dir(&here));
+    assert_fails(&mut one.command(&["share", "absent"]), 1, "absent");
+
+    assert_fails(&mut rs2p(&here, &["fetch", &link]), 3, "only within its network");
+    let (kad, keyless) = (Node::start_as("kad", &[]), Node::start(&[]));
+    assert!(
+        !assert_fails(&mut kad.command(&["fetch", &link]), 2, "private network").contains(&link)
+    );
+    for args in [&["fetch", &link][..], &["share", "."], &["shared"], &["unshare", "."]] {
+        assert_fails(&mut keyless.command(args), 2, "rs2p network new");
+    }
+    assert_fails(&mut two.command(&["fetch", "magnet:?xt=urn:bstagih:00"]), 2, "rs2p kad");
+    let _second = keyless.start_beside(&["sync"]);
+    assert_fails(&mut keyless.command(&["share", "."]), 2, "--temporary");
+}
+
+#[test]
+fn every_node_fetches_the_link_of_a_temporary_share_and_gets_no_peer_by_that() {
+    let top = TempDir::new().unwrap();
+    photos(top.path());
+    let sharer = Running::start(&mut rs2p(&top, &["share", "--listen", "0", "photos"]));
+    let link = sharer.line();
+    for layer in ["chord", "kad"] {
+        let mut node = Node::start_as(layer, &[]);
+        assert_eq!(node.ask(&format!("fetch {link} copy"))["files"], 2, "{layer}");
+        assert_photos(&node.directory().join("copy"));
+        assert_eq!(node.ask("members")["members"].as_array().unwrap().len(), 1);
+    }
+}
+
+#[test]
+fn a_fetch_runs_in_the_background_until_it_is_cancelled() {
+    let (mut one, mut two) = pair("chord");
+    let link = one.ask("share photos")["link"].as_str().unwrap().to_owned();
+    one.ask("unshare photos");
+    // One write, so that the node has all lines before the search can end.
+    assert_eq!(two.ask(&format!("fetch {link}\nid\ncancel"))["reply"], "id");
+    assert_eq!(two.wait("cancel", |line| line["reply"] == "cancel")["cancelled"], 1);
+    let stopped = two.wait("the error", |line| line["error"].is_string());
+    assert!(stopped["error"].as_str().unwrap().contains("give the command again"), "{stopped}");
+}
+
+#[test]
+fn a_changed_file_ends_its_share_and_fails_the_fetch() {
+    let (mut one, mut two) = pair("mesh");
+    let link = one.ask("share photos")["link"].as_str().unwrap().to_owned();
+    fs::write(one.directory().join("photos/beach.jpg"), "pebbles").unwrap();
+    assert_eq!(two.ask(&format!("fetch {link}"))["kind"], "incomplete");
+    assert!(one.event("withdrawn")["reason"].as_str().unwrap().contains("beach.jpg"));
+    assert!(!two.directory().join("photos").exists());
+}
