@@ -1,6 +1,6 @@
 //! Peer-to-peer networking, one layer at a time.
 //!
-//! `Node` runs a dictionary, a DHT, topics and custom protocols with one identity, port and file.
+//! `Node` runs a dictionary, a DHT, file sharing, topics and custom protocols with one identity, port and file.
 //!
 //! Each layer is a crate of its own, re-exported here behind a feature of the same name:
 //!
@@ -11,8 +11,9 @@
 //! | `mesh` | [`mesh`] | peers, broadcast, whispers, replies |
 //! | `sync` | [`sync`] | a replicated dictionary with leases |
 //! | `chord` | [`chord`] | a Chord DHT with replicas |
+//! | `files` | [`files`] | private transfer of files and folders |
 //! | `kad` | [`kad`] | Kademlia without I/O: keys, buckets, a routing table, a lookup |
-//! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and shared files |
+//! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and public files |
 //! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the DHT |
 //! | `upnp` | `mesh::PortMapping`, `bytestag::PortMapping` | a router forwards the port of a node |
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
@@ -29,6 +30,8 @@ pub use rs2p_base as base;
 pub use rs2p_bytestag as bytestag;
 #[cfg(feature = "chord")]
 pub use rs2p_chord as chord;
+#[cfg(feature = "files")]
+pub use rs2p_files as files;
 #[cfg(feature = "kad")]
 pub use rs2p_kad as kad;
 #[cfg(feature = "mesh")]

@@ -1,4 +1,4 @@
-//! One node that hosts a dictionary, a DHT, topics and custom protocols.
+//! One node that hosts a dictionary, a DHT, file sharing, topics and custom protocols.
 
 use std::error::Error;
 use std::fmt;
@@ -6,6 +6,8 @@ use std::ops::Deref;
 
 #[cfg(feature = "chord")]
 use rs2p_chord::{Chord, ChordConfig, ChordSocket};
+#[cfg(all(feature = "files", feature = "net"))]
+use rs2p_files::{Files, FilesConfig, FilesSocket};
 use rs2p_mesh::{Handle, MeshBuilder, MeshSocket, Protocol, SaveError, StartError, Topics};
 #[cfg(feature = "sync")]
 use rs2p_sync::{Replica, SyncConfig, SyncSocket};
@@ -55,6 +57,15 @@ impl Node {
     #[cfg(feature = "chord")]
     pub fn chord(&self) -> Result<ChordSocket, NotRunning> {
         self.protocol().map(ChordSocket::new)
+    }
+
+    /// A handle that shares and fetches files.
+    ///
+    /// # Errors
+    /// The node runs no file sharing, or has stopped.
+    #[cfg(all(feature = "files", feature = "net"))]
+    pub fn files(&self) -> Result<FilesSocket, NotRunning> {
+        self.protocol().map(FilesSocket::new)
     }
 
     /// A handle to the topics.
@@ -148,6 +159,13 @@ impl NodeBuilder {
     #[must_use]
     pub fn chord(self, config: ChordConfig) -> Self {
         self.protocol(Chord::new(config))
+    }
+
+    /// Hosts private file sharing, which needs a [`key`](Self::key).
+    #[cfg(all(feature = "files", feature = "net"))]
+    #[must_use]
+    pub fn files(self, config: FilesConfig) -> Self {
+        self.protocol(Files::new(config))
     }
 
     /// Hosts [`Topics`].
