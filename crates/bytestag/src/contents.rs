@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::Time;
 
+use crate::codec::packet::Entry;
 use crate::codec::value::ValueId;
 use crate::error::ContentsError;
 
@@ -61,6 +62,12 @@ impl Record {
     #[must_use]
     pub fn expires(&self) -> Option<Time> {
         (!self.original).then(|| self.stamp + self.lives)
+    }
+
+    /// Returns the entry by which a node reports the value `id` with this record.
+    #[must_use]
+    pub fn entry(&self, id: ValueId) -> Entry {
+        Entry { id, size: i64::try_from(self.size).ok(), stamp: Some(self.stamp.as_secs() as f64) }
     }
 
     /// Encodes the record for storage: the size, the timestamp in milliseconds and the lifetime in

@@ -7,7 +7,7 @@ use rs2p_base::Endpoint;
 use rs2p_kad::Key;
 use thiserror::Error;
 
-use crate::codec::packet::Decline;
+use crate::codec::packet::{Contact, Decline};
 use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
 
@@ -30,6 +30,44 @@ pub enum ReachError {
     /// Too many operations are in progress. Retry after some have finished.
     #[error("{0} operations are under way, as many as are allowed: wait for some to end")]
     Busy(usize),
+}
+
+/// An error from an operation with one chosen node.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum AskError {
+    /// The node does not respond, or the request cannot be sent.
+    #[error(transparent)]
+    Reach(#[from] ReachError),
+    /// A node with another id responds at the address.
+    #[error("the node at {} has the id {}, not the expected one: ping the address for its current contact", .0.address, .0.id)]
+    OtherNode(Contact),
+    /// The response has neither a valid list of nodes, nor one of values.
+    #[error("the node at {0} sent an invalid response: ask another node")]
+    Invalid(SocketAddr),
+    /// The node does not have the value, or cannot read it.
+    #[error("the node does not have {0}: locate its holders")]
+    Absent(ValueId),
+    /// The offset lies beyond the end of the value.
+    #[error("offset {offset} is past the end of the value, which has {size} bytes")]
+    PastEnd {
+        /// The requested offset.
+        offset: u64,
+        /// The size of the value, as the node reports it.
+        size: u64,
+    },
+    /// The node sent bytes with another SHA-1 hash, or of another length than it had reported.
+    #[error("the node sent wrong bytes for {0}: ask another holder")]
+    WrongBytes(ValueId),
+    /// The node responded at first, but the transfer timed out, or the value did not arrive.
+    #[error("the transfer with the node at {0} did not complete: try again")]
+    Lost(SocketAddr),
+    /// The node rejected the value. Without a reason, that is [`Unpublished::Refused`].
+    #[error("the node refused the value: {}", refusal(*.0))]
+    Refused(Unpublished),
+    /// The value is too large. Nothing was sent.
+    #[error("a value of {0} bytes, where {MAX_VALUE} are the most: share it as a file")]
+    TooLong(usize),
 }
 
 /// An error fetching a value.
@@ -77,6 +115,9 @@ pub enum PutError {
     /// The value is too large. Nothing has changed; share it as a file instead.
     #[error("a value of {0} bytes, where {MAX_VALUE} are the most: share it as a file")]
     TooLong(usize),
+    /// The value to republish is not on this node, or cannot be read.
+    #[error("this node does not have {0}, or cannot read it: put the value instead")]
+    Absent(ValueId),
     /// The storage backend failed. Nothing has changed.
     #[error("the value cannot be kept here: {0}")]
     Contents(String),
@@ -159,6 +200,18 @@ pub enum ContentsError {
     /// The key has reached its limit of values, in total or for one publisher.
     #[error("no more values are kept under this key")]
     Full,
+}
+
+/// The reason for which one node has refused a value.
+const fn refusal(reason: Unpublished) -> &'static str {
+    match reason {
+        Unpublished::Full => "it has no room, so choose another node",
+        Unpublished::Busy => "it is busy, so try again later",
+        Unpublished::Disk => "it cannot write to its disk, so choose another node",
+        Unpublished::Clock => "the timestamp has expired, or lies in the future",
+        Unpublished::Invalid => "the key is neither its hash, nor that of a file that it describes",
+        _ => "it may be full, or reject the key or the timestamp",
+    }
 }
 
 fn names(names: &[Endpoint]) -> String {

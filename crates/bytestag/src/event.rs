@@ -1,13 +1,16 @@
 //! The events and results that a node emits.
 
+mod results;
+
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use rs2p_base::{Endpoint, RequestId};
 
+pub use self::results::{Holder, Located, Placement, Response, StoreOutcome};
 use crate::codec::packet::{Contact, Entry};
 use crate::codec::value::ValueId;
-use crate::error::{GetError, PutError, ReachError};
+use crate::error::{AskError, GetError, PutError, ReachError};
 
 /// An event that a node emits.
 #[derive(Clone, Debug)]
@@ -98,6 +101,71 @@ pub enum DhtEvent {
         id: ValueId,
         /// The error message.
         reason: String,
+    },
+    /// A timed ping, or a request to one node for its contacts or values, has finished.
+    #[non_exhaustive]
+    Answered {
+        /// The id of the request.
+        request: RequestId,
+        /// The response, or the error.
+        result: Result<Response, AskError>,
+    },
+    /// A download from one node has finished.
+    #[non_exhaustive]
+    Read {
+        /// The id of the request.
+        request: RequestId,
+        /// The bytes from the offset on, or the error.
+        result: Result<Bytes, AskError>,
+    },
+    /// An attempt to store a value on one chosen node has finished.
+    #[non_exhaustive]
+    Offered {
+        /// The id of the request.
+        request: RequestId,
+        /// `true` if the node has stored the value, `false` if it already had it, or the error.
+        result: Result<bool, AskError>,
+    },
+    /// A lookup for the holders of a value has finished.
+    #[non_exhaustive]
+    Located {
+        /// The id of the request.
+        request: RequestId,
+        /// The holders, or the error.
+        result: Result<Located, GetError>,
+    },
+    /// A call of [`Dht::republish`](crate::Dht::republish) has finished.
+    #[non_exhaustive]
+    Republished {
+        /// The id of the request.
+        request: RequestId,
+        /// The outcome at each node, or the error.
+        result: Result<Placement, PutError>,
+    },
+    /// This node begins to store a value on another node: see
+    /// [`Dht::report_stores`](crate::Dht::report_stores). One [`StoreEnded`](Self::StoreEnded)
+    /// follows, and does so at once if the lookup has already settled the outcome.
+    #[non_exhaustive]
+    StoreStarted {
+        /// The id of the user's request, or `None` if the node publishes, replicates or caches the
+        /// value automatically.
+        request: Option<RequestId>,
+        /// The id of the value.
+        id: ValueId,
+        /// The node that is to store it.
+        node: Contact,
+    },
+    /// A store on another node has finished.
+    #[non_exhaustive]
+    StoreEnded {
+        /// As in [`StoreStarted`](Self::StoreStarted).
+        request: Option<RequestId>,
+        /// The id of the value.
+        id: ValueId,
+        /// The node that was to store it.
+        node: Contact,
+        /// The outcome.
+        outcome: StoreOutcome,
     },
 }
 

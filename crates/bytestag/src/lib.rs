@@ -70,7 +70,7 @@ pub use codec::address::IpVersions;
 #[doc(hidden)]
 pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
 pub use codec::info::{CollectionInfo, FileInfo, InfoError, PartsIn};
-pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK};
+pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK, NodeList};
 pub use codec::value::ValueId;
 pub use codec::version::PROTOCOL_VERSION;
 pub use config::{DhtConfig, MAX_VALUE};
@@ -78,8 +78,8 @@ pub use contents::{Contents, Library, MemoryContents, Record};
 pub use dht::machine::Dht;
 #[doc(hidden)]
 pub use dht::machine::{Read, ReadDone};
-pub use error::{ContentsError, GetError, PutError, ReachError, Unpublished};
-pub use event::{Copies, DhtEvent, Found, Got};
+pub use error::{AskError, ContentsError, GetError, PutError, ReachError, Unpublished};
+pub use event::{Copies, DhtEvent, Found, Got, Holder, Located, Placement, Response, StoreOutcome};
 #[doc(hidden)]
 pub use files::{
     Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
@@ -106,7 +106,7 @@ pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };
-pub use status::{Counts, DhtStatus};
+pub use status::{Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]

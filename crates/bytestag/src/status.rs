@@ -2,7 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use rs2p_base::Time;
+use rs2p_base::{RequestId, Time};
+
+use crate::codec::value::ValueId;
 
 /// A snapshot of a node's state and counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +41,23 @@ pub struct DhtStatus {
     pub unpublished: usize,
     /// The datagram counters.
     pub counts: Counts,
+}
+
+/// A value that a node is receiving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Download {
+    /// The id of the value.
+    pub id: ValueId,
+    /// The address of the sender.
+    pub from: SocketAddr,
+    /// The operation that requested the value, or `None` if the sender stores it on this node.
+    pub request: Option<RequestId>,
+    /// The bytes of this transfer that have arrived.
+    pub received: u64,
+    /// The bytes of this transfer in all, if the sender has announced them. A transfer from an
+    /// offset has fewer than the value.
+    pub size: Option<u64>,
 }
 
 /// Counters of datagrams since the node started.

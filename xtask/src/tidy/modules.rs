@@ -42,7 +42,7 @@ const BYTESTAG_CODEC: Layers = &[
 
 const BYTESTAG_DHT: Layers = &[
     &["machine"],
-    &["gets", "join"],
+    &["direct", "gets", "join"],
     &["announcements", "lookups", "puts", "refresh", "server"],
     &["contacts", "keep_alive", "own_address", "pings", "same_id"],
     &["search"],

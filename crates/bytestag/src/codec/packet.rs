@@ -2,6 +2,7 @@
 
 mod answer;
 mod decline;
+mod models;
 mod nodes;
 
 use std::net::SocketAddr;
@@ -14,6 +15,7 @@ use serde_json::Value;
 
 pub(crate) use self::answer::Answer;
 pub(crate) use self::decline::Decline;
+pub use self::models::NodeList;
 use crate::codec::address::IpVersions;
 use crate::codec::datagram::{self, Object};
 use crate::codec::members::MAX_ITEMS;

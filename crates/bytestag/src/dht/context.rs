@@ -10,7 +10,8 @@ use rs2p_base::{RequestId, Time};
 use rs2p_kad::{Key, RoutingTable};
 
 use crate::codec::frame::Frame;
-use crate::codec::packet::{self, Ask, Contact, Extensions};
+use crate::codec::packet::{self, Ask, Contact, Extensions, TransferId};
+use crate::codec::value::ValueId;
 use crate::config::DhtConfig;
 use crate::dht::calls::{Call, Calls, Purpose};
 use crate::dht::outbox::Outbox;
@@ -18,8 +19,8 @@ use crate::dht::overlap::Overlap;
 use crate::dht::peers::Peers;
 use crate::dht::rates::Rates;
 use crate::dht::store::{Store, Waiter};
-use crate::transfer::Transfers;
 use crate::transfer::load::Load;
+use crate::transfer::{Transfers, downloads};
 
 /// The time, the options and the outputs of a node, and the services on which its parts build. It
 /// contains the state of no operation, and never calls a part.
@@ -121,6 +122,28 @@ impl Context {
         self.calls.open(request_id, call);
         self.peers.note_informed(to.0);
         self.send_request(to.0, datagram);
+    }
+
+    /// Requests a value from an offset on. Its transfer ends with an event for `request`.
+    pub(crate) fn request_value(
+        &mut self,
+        request: RequestId,
+        (from, is_extended): (SocketAddr, bool),
+        (id, offset): (ValueId, u64),
+    ) -> TransferId {
+        let transfer = Key::<20>::random(&mut self.rng).to_base64();
+        let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
+        // A peer of version 1 would answer any announced version with its own windowed transfer.
+        let is_plain = self.peers.other_version(&from).is_some() && !is_extended;
+        let extensions = self.extensions(&from).filter(|_| !is_plain);
+        let datagram = packet::request(&self.id, &ask, None, extensions);
+        let first = if is_extended { self.config.timeouts } else { self.config.chunk_timeouts };
+        let waits = [first[0], self.config.idle];
+        let (name, purpose) = ((transfer.clone(), from), downloads::Purpose::Get(request, id));
+        let repeated = is_extended.then(|| datagram.clone());
+        self.transfers.downloads.expect(self.now, name, purpose, waits, repeated);
+        self.send_request(from, datagram);
+        transfer
     }
 
     /// Sends a datagram whose response does not count towards the rate of the peer.

@@ -8,7 +8,7 @@ use rs2p_base::{RequestId, Time};
 use rs2p_kad::Key;
 
 use crate::codec::frame::Refusal;
-use crate::codec::packet::{self, Answer, Ask, Contact, TransferId};
+use crate::codec::packet::{Answer, Contact, TransferId};
 use crate::codec::value::ValueId;
 use crate::config::MAX_VALUE;
 use crate::dht::calls::Searcher;
@@ -19,7 +19,7 @@ use crate::dht::server;
 use crate::dht::store::Waiter;
 use crate::error::GetError;
 use crate::event::{DhtEvent, Got};
-use crate::transfer::downloads::{Ended, Purpose};
+use crate::transfer::downloads::Ended;
 use crate::transfer::load::Way;
 
 /// Nodes that are tried for one value at most.
@@ -377,22 +377,8 @@ impl Get {
 
     fn ask_for_bytes(&mut self, cx: &mut Context, mut fetching: Fetching) {
         let Some(id) = self.wanted else { return };
-        let transfer = Key::<20>::random(&mut cx.rng).to_base64();
-        let node = fetching.holder.node;
-        let offset = self.data.len() as u64;
-        let ask = Ask::GetValue { id, transfer: transfer.clone(), offset };
-        let (config, extended) = (&cx.config, fetching.holder.extended);
-        // A peer of version 1 would answer any announced version with its own windowed transfer.
-        let is_plain = cx.peers.other_version(&node.address).is_some() && !extended;
-        let extensions = cx.extensions(&node.address).filter(|_| !is_plain);
-        let datagram = packet::request(&cx.id, &ask, None, extensions);
-        let first = if extended { config.timeouts } else { config.chunk_timeouts };
-        let waits = [first[0], config.idle];
-        let name = (transfer.clone(), node.address);
-        let repeated = extended.then(|| datagram.clone());
-        cx.transfers.downloads.expect(cx.now, name, Purpose::Get(self.request), waits, repeated);
-        cx.send_request(node.address, datagram);
-        fetching.transfer = transfer;
+        let from = (fetching.holder.node.address, fetching.holder.extended);
+        fetching.transfer = cx.request_value(self.request, from, (id, self.data.len() as u64));
         fetching.offset = self.data.len();
         fetching.tries += 1;
         self.fetching.push(fetching);

@@ -1,6 +1,7 @@
 //! The node's state machine, which dispatches inputs and timeouts to its parts.
 
 mod driver;
+mod nodes;
 mod operations;
 mod replies;
 
@@ -21,6 +22,7 @@ use crate::contents::Contents;
 use crate::dht::announcements::Announcements;
 use crate::dht::contacts::Contacts;
 use crate::dht::context::Context;
+use crate::dht::direct::Direct;
 use crate::dht::gets::Gets;
 use crate::dht::join::Joiner;
 use crate::dht::keep_alive::KeepAlive;
@@ -55,6 +57,7 @@ pub struct Dht {
     same_id: SameId,
     // Its operations, and the requests of peers.
     pings: Pings,
+    direct: Direct,
     lookups: Lookups,
     gets: Gets,
     puts: Puts,
@@ -78,6 +81,7 @@ impl Dht {
             own_address: OwnAddress::default(),
             same_id: SameId::default(),
             pings: Pings::default(),
+            direct: Direct::default(),
             lookups: Lookups::default(),
             gets: Gets::default(),
             puts: Puts::default(),
@@ -228,7 +232,7 @@ impl Dht {
 
     /// Passes on the results of transfers, until nothing is left to do.
     fn pump(&mut self) {
-        let Self { cx, gets, puts, announcements, .. } = self;
+        let Self { cx, direct, gets, puts, announcements, .. } = self;
         cx.store.announcer.set_contacts(cx.table.len());
         loop {
             cx.flush_transfers();
@@ -236,7 +240,10 @@ impl Dht {
                 match event {
                     TransferEvent::Sent(job, outcome) => puts.on_sent(cx, job, outcome),
                     TransferEvent::Received(ended) => match ended.purpose {
-                        Purpose::Get(request) => gets.on_received(cx, puts, request, ended),
+                        Purpose::Get(request, _) if direct.is_reading(request) => {
+                            direct.on_received(cx, request, ended)
+                        }
+                        Purpose::Get(request, _) => gets.on_received(cx, puts, request, ended),
                         Purpose::Store(id, record) => {
                             let adopted = ended.adopter.map(|request| (request, ended.clone()));
                             server::on_received(cx, ended, id, record);
@@ -249,6 +256,7 @@ impl Dht {
                 }
             } else if let Some(waiting) = cx.load.take_waiting() {
                 for request in waiting {
+                    direct.advance(cx, request);
                     gets.advance(cx, request);
                     puts.advance(cx, request);
                 }
@@ -323,6 +331,11 @@ impl Machine for Dht {
         match event {
             DhtEvent::Pinged { request, .. }
             | DhtEvent::Found { request, .. }
+            | DhtEvent::Answered { request, .. }
+            | DhtEvent::Read { request, .. }
+            | DhtEvent::Offered { request, .. }
+            | DhtEvent::Located { request, .. }
+            | DhtEvent::Republished { request, .. }
             | DhtEvent::Got { request, .. } => Some(*request),
             DhtEvent::Joined { request, .. } | DhtEvent::Published { request, .. } => *request,
             _ => None,

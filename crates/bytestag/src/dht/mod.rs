@@ -7,6 +7,7 @@ mod announcements;
 mod calls;
 mod contacts;
 mod context;
+mod direct;
 mod gets;
 mod join;
 mod keep_alive;

@@ -1,12 +1,16 @@
 //! Publishes a value: finds the closest nodes that lack it, then transfers it to each.
 
-use std::collections::{BTreeMap, VecDeque};
+mod tally;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use rs2p_base::{RequestId, Time};
 use rs2p_kad::Key;
 use tracing::debug;
 
+use self::tally::Tally;
 use crate::codec::packet::{Answer, Ask, Contact, MAX_INLINE};
 use crate::codec::value::{ValueId, sha1_of};
 use crate::contents::Record;
@@ -14,8 +18,8 @@ use crate::dht::calls::{Purpose, Searcher};
 use crate::dht::context::Context;
 use crate::dht::search::{Response, Search, Wants};
 use crate::dht::store::Waiter;
-use crate::error::{PutError, Unpublished};
-use crate::event::{Copies, DhtEvent};
+use crate::error::{AskError, PutError, Unpublished};
+use crate::event::{Copies, DhtEvent, StoreOutcome};
 use crate::transfer::load::Way;
 use crate::transfer::uploads::{Job, Outcome};
 
@@ -23,6 +27,10 @@ use crate::transfer::uploads::{Job, Outcome};
 #[derive(Debug, Default)]
 pub(crate) struct Puts {
     running: BTreeMap<RequestId, Box<Put>>,
+    /// Puts of the user that wait for the disk.
+    reading: BTreeSet<RequestId>,
+    /// Whether new puts emit an event for each node.
+    reports: bool,
 }
 
 /// A value being published.
@@ -42,7 +50,7 @@ struct Put {
     /// The nodes to store it on next, nearest first; empty until the search is done.
     targets: VecDeque<Contact>,
     in_flight: BTreeMap<Key, Target>,
-    copies: Copies,
+    tally: Tally,
     /// A reason that a node gave for its refusal.
     declined: Option<Unpublished>,
     wanted: usize,
@@ -53,6 +61,10 @@ struct Put {
 enum Cause {
     /// The user wants it.
     User,
+    /// The user wants it on one node, at this address.
+    Direct(SocketAddr),
+    /// The user wants it for a value that is here: this node's own, or another's.
+    Republish { is_own: bool },
     /// It is this node's own, and it is time.
     Publisher,
     /// It is another's, and it is time.
@@ -84,7 +96,52 @@ impl Puts {
         let record = Record { size, stamp: cx.now, lives: cx.config.expire, original: true };
         let kept = cx.store.keep_own(id, record, &value);
         kept.map_err(|error| PutError::Contents(error.to_string()))?;
-        Ok((self.publish(cx, id, value, Cause::User), id))
+        let request = cx.next_request();
+        self.publish(cx, request, id, value, Cause::User);
+        Ok((request, id))
+    }
+
+    /// Begins to publish a value that is here, for the user.
+    pub(crate) fn start_held(&mut self, cx: &mut Context, request: RequestId, id: ValueId) {
+        self.reading.insert(request);
+        if let Some(data) = cx.store.read(cx.now, id, Waiter::Put(request), &mut cx.out) {
+            self.on_read(cx, request, id, data.ok());
+        }
+    }
+
+    /// Such a value was read, or cannot be. It may have been removed meanwhile.
+    pub(crate) fn on_read(
+        &mut self,
+        cx: &mut Context,
+        request: RequestId,
+        id: ValueId,
+        data: Option<Bytes>,
+    ) {
+        self.reading.remove(&request);
+        if let Some(data) = data.filter(|_| cx.store.values().get(&id).is_some()) {
+            let cause = Cause::Republish { is_own: cx.store.values().is_original(&id) };
+            self.publish(cx, request, id, data, cause);
+        } else {
+            cx.out.emit(DhtEvent::Republished { request, result: Err(PutError::Absent(id)) });
+        }
+    }
+
+    /// Stores a value of the user on one node, which has just answered whether it has the value.
+    pub(crate) fn store_at(
+        &mut self,
+        cx: &mut Context,
+        request: RequestId,
+        value: (ValueId, Time),
+        data: Bytes,
+        (node, answer): (Contact, &Answer),
+    ) {
+        let mut put = self.new_put(cx, request, value, data, Cause::Direct(node.address));
+        put.learn(cx, &node, answer);
+        self.run(cx, Put { targets: VecDeque::from([node]), wanted: 1, ..put });
+    }
+
+    pub(crate) const fn report_stores(&mut self, reports: bool) {
+        self.reports = reports;
     }
 
     /// Republishes and replicates the values that are due, if the node has a contact.
@@ -107,7 +164,8 @@ impl Puts {
     /// An own value that is due was read, or cannot be. It may have been withdrawn meanwhile.
     pub(crate) fn republish(&mut self, cx: &mut Context, id: ValueId, data: Option<Bytes>) {
         if let Some(data) = data.filter(|_| cx.store.values().is_original(&id)) {
-            self.publish(cx, id, data, Cause::Publisher);
+            let request = cx.next_request();
+            self.publish(cx, request, id, data, Cause::Publisher);
         } else {
             cx.store.end_republication();
             cx.store.reschedule(cx.now, id, Err(Unpublished::Unreadable), &mut cx.rng);
@@ -117,7 +175,8 @@ impl Puts {
     /// The same for a value of another node, which may have expired meanwhile.
     pub(crate) fn replicate(&mut self, cx: &mut Context, id: ValueId, data: Option<Bytes>) {
         if let Some(data) = data.filter(|_| cx.store.values().record(&id).is_some()) {
-            self.publish(cx, id, data, Cause::Replicator);
+            let request = cx.next_request();
+            self.publish(cx, request, id, data, Cause::Replicator);
         } else {
             cx.store.end_replication(cx.now, id, &mut cx.rng);
         }
@@ -136,7 +195,8 @@ impl Puts {
         data: Bytes,
         node: Contact,
     ) {
-        let put = Put::new(cx, (id, stamp), data, Cause::Cache);
+        let request = cx.next_request();
+        let put = self.new_put(cx, request, (id, stamp), data, Cause::Cache);
         self.run(cx, Put { targets: VecDeque::from([node]), wanted: 1, ..put });
     }
 
@@ -159,7 +219,7 @@ impl Puts {
     ) {
         let Some(put) = self.running.get_mut(&request) else { return };
         if let Response::Answer(answer) = response {
-            put.learn(node, answer);
+            put.learn(cx, node, answer);
         }
         if let Some(search) = &mut put.search {
             search.on_response(cx, node, response);
@@ -172,7 +232,7 @@ impl Puts {
         let Some((put, target)) = self.find(job) else { return };
         match answer {
             Some(answer) => put.on_store_answer(cx, target, answer),
-            None => put.settle(cx, target).silent += 1,
+            None => put.settle(cx, target, StoreOutcome::Silent),
         }
         self.advance(cx, job.0);
     }
@@ -182,9 +242,9 @@ impl Puts {
         let Some((put, target)) = self.find(job) else { return };
         match outcome {
             Outcome::Sent => return put.verify(cx, &target.node),
-            Outcome::Kept => put.settle(cx, target).stored += 1,
-            Outcome::Refused => put.settle(cx, target).refused += 1,
-            Outcome::Lost => put.settle(cx, target).silent += 1,
+            Outcome::Kept => put.settle(cx, target, StoreOutcome::Stored),
+            Outcome::Refused => put.settle(cx, target, StoreOutcome::Refused),
+            Outcome::Lost => put.settle(cx, target, StoreOutcome::Silent),
         }
         self.advance(cx, job.0);
     }
@@ -194,39 +254,71 @@ impl Puts {
         let Some((put, target)) = self.find(job) else { return };
         let entries = answer.and_then(|answer| answer.entries.as_deref()).unwrap_or_default();
         if entries.iter().any(|entry| entry.id == put.id) {
-            put.settle(cx, target).stored += 1;
+            put.settle(cx, target, StoreOutcome::Stored);
         } else if target.is_second || answer.is_none() {
-            put.settle(cx, target).silent += 1;
+            put.settle(cx, target, StoreOutcome::Silent);
         } else {
-            put.settle(cx, target);
+            put.release(cx, target);
             put.offer(cx, Target { is_second: true, ..target });
         }
         self.advance(cx, job.0);
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.running.len()
+        self.running.len() + self.reading.len()
     }
 
     /// Sets out to store a value on the nodes nearest to its key.
-    fn publish(&mut self, cx: &mut Context, id: ValueId, data: Bytes, cause: Cause) -> RequestId {
-        let record = cx.store.values().record(&id).filter(|_| cause == Cause::Replicator);
+    fn publish(
+        &mut self,
+        cx: &mut Context,
+        request: RequestId,
+        id: ValueId,
+        data: Bytes,
+        cause: Cause,
+    ) {
+        let record = cx.store.values().record(&id).filter(|_| !cause.renews());
         let stamp = record.map_or(cx.now, |record| record.stamp);
-        let mut put = Put::new(cx, (id, stamp), data, cause);
+        let mut put = self.new_put(cx, request, (id, stamp), data, cause);
         let owner = (Searcher::Put, put.request);
         put.search = Some(if put.is_short {
             Search::offering(cx, owner, id, put.question(true))
         } else {
             Search::new(cx, owner, id.key, Wants::Placement(id.index))
         });
-        self.run(cx, put)
+        self.run(cx, put);
     }
 
-    fn run(&mut self, cx: &mut Context, put: Put) -> RequestId {
+    fn new_put(
+        &self,
+        cx: &Context,
+        request: RequestId,
+        (id, stamp): (ValueId, Time),
+        data: Bytes,
+        cause: Cause,
+    ) -> Put {
+        let is_users = matches!(cause, Cause::User | Cause::Direct(_) | Cause::Republish { .. });
+        Put {
+            request,
+            id,
+            is_short: data.len() <= MAX_INLINE && cx.config.extended,
+            data,
+            stamp,
+            cause,
+            search: None,
+            holders: BTreeMap::new(),
+            targets: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            tally: Tally::new(is_users.then_some(request), id, self.reports),
+            declined: None,
+            wanted: cx.config.copies,
+        }
+    }
+
+    fn run(&mut self, cx: &mut Context, put: Put) {
         let request = put.request;
         self.running.insert(request, Box::new(put));
         self.advance(cx, request);
-        request
     }
 
     /// The put and the target that a request or a transfer belongs to.
@@ -237,25 +329,14 @@ impl Puts {
     }
 }
 
-impl Put {
-    fn new(cx: &mut Context, (id, stamp): (ValueId, Time), data: Bytes, cause: Cause) -> Self {
-        Self {
-            request: cx.next_request(),
-            id,
-            is_short: data.len() <= MAX_INLINE && cx.config.extended,
-            data,
-            stamp,
-            cause,
-            search: None,
-            holders: BTreeMap::new(),
-            targets: VecDeque::new(),
-            in_flight: BTreeMap::new(),
-            copies: Copies::default(),
-            declined: None,
-            wanted: cx.config.copies,
-        }
+impl Cause {
+    /// Whether holders with an older timestamp are to take that of this put.
+    const fn renews(self) -> bool {
+        !matches!(self, Self::Replicator | Self::Cache | Self::Republish { is_own: false })
     }
+}
 
+impl Put {
     /// Continues the search, then offers the value to further nodes. Returns `true` at the end.
     fn advance(&mut self, cx: &mut Context) -> bool {
         if let Some(search) = &mut self.search {
@@ -266,7 +347,7 @@ impl Put {
             let lacks = |node: &&Contact| !search.has_offered(&node.id);
             self.targets = search.nearest().filter(lacks).copied().collect();
             if search.answers() == 0 {
-                self.copies.silent += search.asked();
+                self.tally.add_unreached(search.asked());
             }
             self.search = None;
         }
@@ -274,6 +355,7 @@ impl Put {
         let parallel = if self.is_short { cx.config.copies } else { cx.config.parallel };
         while self.in_flight.len() < parallel && !self.has_enough() {
             let Some(node) = self.next_target(cx) else { break };
+            self.tally.start(&mut cx.out, node);
             self.offer(cx, Target { node, is_second: false, has_renewed: false });
         }
         if self.in_flight.is_empty() {
@@ -286,11 +368,11 @@ impl Put {
     }
 
     /// The next node that lacks the value and is not busy with us.
-    fn next_target(&mut self, cx: &Context) -> Option<Contact> {
+    fn next_target(&mut self, cx: &mut Context) -> Option<Contact> {
         while let Some(first) = self.targets.front()
             && self.holders.get(&first.id) == Some(&true)
         {
-            self.copies.had += 1;
+            self.tally.add(&mut cx.out, *first, StoreOutcome::Had);
             self.targets.pop_front();
             if self.has_enough() {
                 return None;
@@ -315,11 +397,16 @@ impl Put {
         cx.call(to, &self.question(false), timeouts, Purpose::Store(self.request));
     }
 
-    /// Ends the exchange with a node. Returns the counters, in which the caller records its outcome.
-    fn settle(&mut self, cx: &mut Context, target: Target) -> &mut Copies {
+    /// Ends the exchange with a node.
+    fn settle(&mut self, cx: &mut Context, target: Target, outcome: StoreOutcome) {
+        self.release(cx, target);
+        self.tally.end(&mut cx.out, target.node, outcome);
+    }
+
+    /// Frees the place that the exchange with a node takes.
+    fn release(&mut self, cx: &mut Context, target: Target) {
         self.in_flight.remove(&target.node.id);
         cx.load.give_back(target.node.address, Way::Sent);
-        &mut self.copies
     }
 
     fn on_store_answer(&mut self, cx: &mut Context, target: Target, answer: &Answer) {
@@ -327,10 +414,12 @@ impl Put {
         self.note_reason(answer);
         match &answer.transfer {
             // It has it, and may have noted that it was published again: legacy peers do not.
-            None if self.holders.contains_key(&node.id) => self.settle(cx, target).had += 1,
-            _ if answer.kept => self.settle(cx, target).stored += 1,
+            None if self.holders.contains_key(&node.id) => {
+                self.settle(cx, target, StoreOutcome::Had)
+            }
+            _ if answer.kept => self.settle(cx, target, StoreOutcome::Stored),
             None if answer.token.is_some() && self.is_short && !target.has_renewed => {
-                self.settle(cx, target);
+                self.release(cx, target);
                 self.offer(cx, Target { has_renewed: true, ..target });
             }
             Some(transfer) if !cx.transfers.is_used(node.address, transfer) => {
@@ -346,7 +435,7 @@ impl Put {
             }
             // It was slow to file what it was sent first, and refuses what it has by now.
             None if target.is_second => self.verify(cx, &node),
-            _ => self.settle(cx, target).refused += 1,
+            _ => self.settle(cx, target, StoreOutcome::Refused),
         }
     }
 
@@ -358,16 +447,24 @@ impl Put {
         cx.ask(node, &ask, Purpose::Verify(self.request));
     }
 
-    fn end(&self, cx: &mut Context) {
+    fn end(self, cx: &mut Context) {
+        let (request, id, copies) = (self.request, self.id, self.tally.copies());
+        let Copies { stored, had, refused, silent } = copies;
         match self.cause {
             Cause::Cache => return,
-            Cause::Replicator => return cx.store.end_replication(cx.now, self.id, &mut cx.rng),
+            Cause::Replicator => return cx.store.end_replication(cx.now, id, &mut cx.rng),
+            Cause::Direct(address) => {
+                let reason = self.declined.unwrap_or(Unpublished::Refused);
+                let error =
+                    if refused > 0 { AskError::Refused(reason) } else { AskError::Lost(address) };
+                let result = if stored + had > 0 { Ok(stored > 0) } else { Err(error) };
+                return cx.out.emit(DhtEvent::Offered { request, result });
+            }
             Cause::Publisher => cx.store.end_republication(),
-            Cause::User => {}
+            Cause::User | Cause::Republish { .. } => {}
         }
-        let Copies { stored, had, refused, silent } = self.copies;
         let (attempt, result) = if stored + had > 0 {
-            (Ok(self.stamp), Ok(self.copies))
+            (Ok(self.stamp), Ok(copies))
         } else {
             let reason = match refused {
                 _ if cx.table.is_empty() => Unpublished::Alone,
@@ -377,12 +474,19 @@ impl Put {
             debug!(id = %self.id, %reason, "no node has accepted a value");
             (Err(reason), Err(PutError::Nowhere { refused, silent }))
         };
-        if stored + had + refused > 0 {
-            cx.store.set_refused(self.id, refused > stored + had);
+        if self.cause.renews() {
+            if stored + had + refused > 0 {
+                cx.store.set_refused(id, refused > stored + had);
+            }
+            cx.store.reschedule(cx.now, id, attempt, &mut cx.rng);
         }
-        cx.store.reschedule(cx.now, self.id, attempt, &mut cx.rng);
-        let request = (self.cause == Cause::User).then_some(self.request);
-        cx.out.emit(DhtEvent::Published { request, id: self.id, result });
+        cx.out.emit(match self.cause {
+            Cause::Republish { .. } => {
+                DhtEvent::Republished { request, result: result.map(|_| self.tally.placement()) }
+            }
+            Cause::User => DhtEvent::Published { request: Some(request), id, result },
+            _ => DhtEvent::Published { request: None, id, result },
+        });
     }
 
     /// Whether a node stores the value, which comes along if it is short.
@@ -397,24 +501,21 @@ impl Put {
     }
 
     /// Takes in what a node says of the value during the search.
-    fn learn(&mut self, node: &Contact, answer: &Answer) {
+    fn learn(&mut self, cx: &mut Context, node: &Contact, answer: &Answer) {
         self.note_reason(answer);
         let offered = self.search.as_mut().filter(|search| search.has_offered(&node.id));
         if let Some(search) = offered {
             if !answer.kept && answer.token.is_some() {
                 return search.renew_offer(&node.id);
             }
-            let outcome =
-                if answer.kept { &mut self.copies.stored } else { &mut self.copies.refused };
-            *outcome += 1;
-            return;
+            let outcome = if answer.kept { StoreOutcome::Stored } else { StoreOutcome::Refused };
+            return self.tally.add(&mut cx.out, *node, outcome);
         }
         let entries = answer.entries.as_deref().unwrap_or_default();
         if let Some(entry) = entries.iter().find(|entry| entry.id == self.id) {
-            let is_own = matches!(self.cause, Cause::User | Cause::Publisher);
             // Without a time stamp it is the node's own.
             let is_older = entry.stamp.is_some_and(|stamp| stamp < self.stamp.as_secs() as f64);
-            self.holders.insert(node.id, !(is_own && is_older));
+            self.holders.insert(node.id, !(self.cause.renews() && is_older));
         }
     }
 
@@ -425,6 +526,7 @@ impl Put {
     }
 
     fn has_enough(&self) -> bool {
-        self.copies.stored + self.copies.had + self.in_flight.len() >= self.wanted
+        let Copies { stored, had, .. } = self.tally.copies();
+        stored + had + self.in_flight.len() >= self.wanted
     }
 }

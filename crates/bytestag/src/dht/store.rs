@@ -57,6 +57,7 @@ pub(crate) enum Waiter {
     /// The answer with this number, to this address, which can do without them.
     Answer(u64, SocketAddr),
     Get(RequestId),
+    Put(RequestId),
     Republication,
     Replication,
 }

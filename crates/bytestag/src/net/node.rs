@@ -1,5 +1,7 @@
 //! The async handle to a node.
 
+mod nodes;
+
 use std::fmt;
 use std::net::SocketAddr;
 #[cfg(feature = "net")]
@@ -24,7 +26,7 @@ use tokio::time::timeout;
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
-use crate::error::{GetError, PutError, ReachError, Unpublished};
+use crate::error::{AskError, GetError, PutError, ReachError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::net::background;
 #[cfg(feature = "net")]
@@ -438,6 +440,9 @@ pub enum DhtError {
     /// An address to join through is invalid.
     #[error(transparent)]
     Endpoint(#[from] EndpointError),
+    /// An operation with one chosen node has failed.
+    #[error(transparent)]
+    Ask(#[from] AskError),
     /// A value could not be fetched.
     #[error(transparent)]
     Get(#[from] GetError),

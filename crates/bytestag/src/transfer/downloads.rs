@@ -1,5 +1,7 @@
 //! Incoming transfers of values.
 
+mod progress;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -88,7 +90,7 @@ type Name = (TransferId, SocketAddr);
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
     /// An operation asked for it.
-    Get(RequestId),
+    Get(RequestId, ValueId),
     /// Another stores it here.
     Store(ValueId, Record),
 }
@@ -213,7 +215,7 @@ impl Downloads {
     ) {
         self.next += 1;
         let limit = match purpose {
-            Purpose::Get(_) => MAX_VALUE,
+            Purpose::Get(..) => MAX_VALUE,
             Purpose::Store(_, record) => {
                 self.granted.insert(self.next);
                 MAX_VALUE.min(record.size as usize)
@@ -233,7 +235,7 @@ impl Downloads {
         let request = request.map(|datagram| Request { datagram, timeout: first, sent: 1 });
         let (body, ends) = (Body::Empty, now + LONGEST);
         let checked = received;
-        if let Purpose::Get(_) = purpose {
+        if let Purpose::Get(..) = purpose {
             self.checks.set(self.next, Some(now + CHECK_SPEED));
         }
         let download = Download {
@@ -470,7 +472,7 @@ impl Downloads {
             };
             let new = received.saturating_sub(std::mem::replace(&mut download.checked, received));
             let request = match download.purpose {
-                Purpose::Get(request) => Some(request),
+                Purpose::Get(request, _) => Some(request),
                 Purpose::Store(..) => download.adopter,
             };
             if let Some(request) = request.filter(|_| new < GOOD_SPEED) {

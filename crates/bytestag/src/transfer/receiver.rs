@@ -36,6 +36,16 @@ impl Receiver {
         self.missing == 0
     }
 
+    pub(crate) const fn size(&self) -> usize {
+        self.data.len()
+    }
+
+    /// Bytes that have arrived, also after gaps.
+    pub(crate) fn received(&self) -> usize {
+        let pieces = self.data.chunks(PIECE).zip(&self.arrived);
+        pieces.filter(|(_, arrived)| **arrived).map(|(piece, _)| piece.len()).sum()
+    }
+
     /// What has arrived without a gap.
     pub(crate) fn into_data(mut self) -> Vec<u8> {
         let pieces = self.arrived.iter().take_while(|arrived| **arrived).count();
@@ -67,6 +77,7 @@ mod tests {
         assert_eq!(receiver.add(&piece(1, 2_000, 800)), 800);
         assert_eq!(receiver.add(&piece(1, 2_000, 800)), 0);
         assert!(!receiver.is_whole());
+        assert_eq!((receiver.received(), receiver.size()), (800, 2_000));
         assert_eq!(receiver.add(&piece(0, 2_000, 1_200)), 1_200);
         assert!(receiver.is_whole());
         assert_eq!(receiver.into_data(), [1; 2_000]);

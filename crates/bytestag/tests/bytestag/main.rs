@@ -2,6 +2,8 @@
 #![expect(clippy::panic, clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod among_ourselves;
+mod asking;
+mod asking_legacy;
 mod attacks;
 mod bench;
 mod beside_old_nodes;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::RequestId;
+use rs2p_base::{Machine as _, RequestId};
 use rs2p_bytestag::{
     Copies, Dht, DhtConfig, DhtEvent, Found, GetError, Got, Key, PutError, ValueId,
 };
@@ -16,11 +16,13 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) struct Net {
     pub(crate) sim: Sim<Dht>,
     told: BTreeMap<(NodeIndex, RequestId), DhtEvent>,
+    /// The events of single stores.
+    pub(crate) stores: Vec<DhtEvent>,
 }
 
 impl Net {
     pub(crate) fn new(seed: u64, network: Network) -> Self {
-        Self { sim: Sim::new(seed, network), told: BTreeMap::new() }
+        Self { sim: Sim::new(seed, network), told: BTreeMap::new(), stores: Vec::new() }
     }
 
     /// So many nodes, which have come one after the other by way of another.
@@ -63,14 +65,9 @@ impl Net {
     pub(crate) fn run_for(&mut self, time: Duration) {
         let until = self.sim.elapsed() + time;
         while let Some((node, event)) = self.sim.next_event(until) {
-            let request = match &event {
-                DhtEvent::Pinged { request, .. }
-                | DhtEvent::Found { request, .. }
-                | DhtEvent::Got { request, .. } => Some(*request),
-                DhtEvent::Joined { request, .. } | DhtEvent::Published { request, .. } => *request,
-                _ => None,
-            };
-            if let Some(request) = request {
+            if matches!(event, DhtEvent::StoreStarted { .. } | DhtEvent::StoreEnded { .. }) {
+                self.stores.push(event);
+            } else if let Some(request) = Dht::completes(&event) {
                 self.told.insert((node, request), event);
             }
         }

@@ -132,6 +132,13 @@ impl Answer {
         object
     }
 
+    /// The entries that a request for values has asked for. Legacy peers also list other indices.
+    pub(crate) fn entries_of(&self, key: Key, index: Option<Key>) -> impl Iterator<Item = Entry> {
+        let is_wanted =
+            move |entry: &Entry| entry.id.key == key && index.is_none_or(|it| it == entry.id.index);
+        self.entries.iter().flatten().copied().filter(is_wanted)
+    }
+
     /// Parses a reply. `nodes` and `entries` are `None` if they are missing or contain an invalid
     /// item: like legacy peers, the node discards the whole list.
     pub(crate) fn read(body: &Object) -> Self {

@@ -18,7 +18,7 @@ pub(super) fn read_nodes(value: &Value) -> Option<Vec<Contact>> {
 }
 
 /// A node, or nothing for a host name, if the entry is as it should be.
-fn read_node(value: &Value) -> Option<Option<Contact>> {
+pub(super) fn read_node(value: &Value) -> Option<Option<Contact>> {
     let object = value.as_object()?;
     let host = object.get("host")?.as_str()?;
     let port = u16::try_from(object.get("port")?.as_u64()?).ok().filter(|port| *port > 0)?;

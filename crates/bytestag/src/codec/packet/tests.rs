@@ -90,6 +90,9 @@ fn lists_of_nodes_are_written_as_the_reference_writes_them() {
         let written: Value = nodes.iter().map(write_node).collect();
         assert_eq!(written, case.value["expect"]["json"], "{}", case.id);
         assert_eq!(read_nodes(&written).unwrap(), nodes, "{}", case.id);
+        let list = NodeList::from(nodes);
+        assert_eq!(serde_json::to_value(&list).unwrap(), written, "{}", case.id);
+        assert_eq!(serde_json::from_value::<NodeList>(written).unwrap(), list, "{}", case.id);
     }
 }
 
@@ -97,6 +100,10 @@ fn lists_of_nodes_are_written_as_the_reference_writes_them() {
 fn lists_of_nodes_are_read_as_the_reference_reads_them() {
     for case in of_kind("node_list_load", 14) {
         let read = read_nodes(&case.value["json"]);
+        // An application gets an error for a host name, and never a shorter list.
+        let list = serde_json::from_value::<NodeList>(case.value["json"].clone());
+        let whole = read.clone().filter(|_| case.id != "nodes-load-hostname");
+        assert_eq!(list.ok().map(Vec::from), whole, "{}", case.id);
         let expect = &case.value["expect"];
         match case.id.as_str() {
             // A host name is left out: no answer could ever be told to come from it (D18).
@@ -116,13 +123,23 @@ fn lists_of_nodes_are_read_as_the_reference_reads_them() {
 fn nodes_are_sorted_as_the_reference_sorts_them() {
     for case in of_kind("node_list_sort", 3) {
         let target = hex_key(&case.value["target_hex"]);
-        let mut nodes: Vec<_> =
-            case.value["nodes"].as_array().unwrap().iter().map(contact).collect();
-        nodes.sort_by_key(|node| target.distance(&node.id));
+        let nodes = case.value["nodes"].as_array().unwrap().iter().map(contact);
+        let mut nodes = NodeList::from(nodes.collect::<Vec<_>>());
+        nodes.sort_by_distance(&target);
         let expected = case.value["expect"].as_array().unwrap().iter().map(hex_key);
         let ids: Vec<_> = nodes.iter().map(|node| node.id).collect();
         assert_eq!(ids, expected.collect::<Vec<_>>(), "{}", case.id);
     }
+}
+
+#[test]
+fn a_node_list_of_an_application_has_any_length_and_names_its_invalid_node() {
+    let node = |port| Contact::new(Key::new([1; 20]), SocketAddr::from(([0xfd; 16], port)));
+    let mut list = NodeList::from((1..=100).map(node).collect::<Vec<_>>());
+    let read = |list: &NodeList| serde_json::from_str(&serde_json::to_string(list).unwrap());
+    assert_eq!(read(&list).ok().as_ref(), Some(&list));
+    list.push(node(0));
+    assert!(read(&list).unwrap_err().to_string().starts_with("invalid node at index 100"));
 }
 
 fn info(info: &Value) -> Entry {
@@ -137,6 +154,7 @@ fn lists_of_values_are_written_as_the_reference_writes_them() {
         let written: Value = infos.iter().map(Entry::write).collect();
         assert!(is_same(&written, &case.value["expect"]["json"]), "{}: {written}", case.id);
         assert_eq!(read_entries(&written).unwrap(), infos, "{}", case.id);
+        assert_eq!(serde_json::to_value(&infos).unwrap(), written, "{}", case.id);
     }
 }
 
@@ -144,6 +162,8 @@ fn lists_of_values_are_written_as_the_reference_writes_them() {
 fn lists_of_values_are_read_as_the_reference_reads_them() {
     for case in of_kind("kvp_info_list_load", 11) {
         let read = read_entries(&case.value["json"]);
+        let list = serde_json::from_value::<Vec<Entry>>(case.value["json"].clone());
+        assert_eq!(list.ok(), read, "{}", case.id);
         let expect = &case.value["expect"];
         if expect["ok"] == false || case.id == "kvp-load-sizetrue" {
             // `true` is no size.

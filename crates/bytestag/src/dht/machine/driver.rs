@@ -77,6 +77,7 @@ impl Dht {
             }
             Waiter::Answer(number, _) => server.on_read(cx, number, value.ok()),
             Waiter::Get(request) => gets.on_read(cx, request, id, value.ok()),
+            Waiter::Put(request) => puts.on_read(cx, request, id, value.ok()),
             Waiter::Republication => puts.republish(cx, id, value.ok()),
             Waiter::Replication => puts.replicate(cx, id, value.ok()),
         }

@@ -256,7 +256,7 @@ impl Dht {
         request
     }
 
-    fn check_reach(&self, addresses: &[SocketAddr]) -> Result<(), ReachError> {
+    pub(super) fn check_reach(&self, addresses: &[SocketAddr]) -> Result<(), ReachError> {
         let ip_versions = self.cx.config.ip_versions;
         match self.is_busy() {
             Some(limit) => Err(ReachError::Busy(limit)),
@@ -269,14 +269,15 @@ impl Dht {
     }
 
     /// Returns the limit on operations, if it is reached.
-    fn is_busy(&self) -> Option<usize> {
+    pub(super) fn is_busy(&self) -> Option<usize> {
         let limit = self.cx.config.operations;
         (self.operation_count() >= limit).then_some(limit)
     }
 
     fn operation_count(&self) -> usize {
-        let Self { pings, joiner, refresh, lookups, gets, puts, .. } = self;
+        let Self { pings, direct, joiner, refresh, lookups, gets, puts, .. } = self;
         pings.len()
+            + direct.len()
             + joiner.len()
             + refresh.len()
             + lookups.len()

@@ -34,6 +34,9 @@ impl Dht {
         self.learn(node);
         if call.node.is_some_and(|expected| expected != id) {
             // Another node lives at this address now.
+            if let Purpose::Direct(request) = call.purpose {
+                self.direct.on_other_node(&mut self.cx, request, node);
+            }
             return self.on_silent(&call);
         }
         let (cx, mut answer) = (&mut self.cx, Answer::read(&reply.body));
@@ -91,6 +94,9 @@ impl Dht {
         let (cx, (node, answer)) = (&mut self.cx, response.unzip());
         match (call.purpose, call.node) {
             (Purpose::Ping(request), _) => self.pings.on_ended(cx, request, call.to, node),
+            (Purpose::TimedPing(request) | Purpose::Direct(request), _) => {
+                self.direct.on_ended(cx, &mut self.puts, (request, call), response);
+            }
             (Purpose::Join(request), _) => {
                 self.joiner.on_pinged(cx, &mut self.refresh, request, call.to, node);
             }

@@ -256,12 +256,10 @@ impl Values {
 
     /// Whether it is here: its length and when it was published, if that is known.
     pub(crate) fn get(&self, id: &ValueId) -> Option<Entry> {
-        let (size, stamp) = match self.kept.get(id) {
-            Some(record) => (record.size, Some(record.stamp)),
-            None => (*self.shared.get(id)?, None),
-        };
-        let stamp = stamp.map(|stamp| stamp.as_secs() as f64);
-        Some(Entry { id: *id, size: i64::try_from(size).ok(), stamp })
+        if let Some(record) = self.kept.get(id) {
+            return Some(record.entry(*id));
+        }
+        Some(Entry { id: *id, size: i64::try_from(*self.shared.get(id)?).ok(), stamp: None })
     }
 
     pub(crate) fn record(&self, id: &ValueId) -> Option<&Record> {

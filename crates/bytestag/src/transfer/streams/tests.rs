@@ -70,8 +70,10 @@ fn transfer(sizes: &[usize], link: Link) -> Option<(u64, usize)> {
     for (number, value) in values.iter().enumerate() {
         let transfer = Key::new([number as u8; 20]);
         let name = (transfer.to_base64(), sender);
-        let (waits, purpose) =
-            ([Duration::from_secs(10); 2], Purpose::Get(RequestId(number as u64)));
+        let (waits, purpose) = (
+            [Duration::from_secs(10); 2],
+            Purpose::Get(RequestId(number as u64), ValueId::of(b"")),
+        );
         downloads.expect(at(start), name, purpose, waits, None);
         streams.send(at(start), (receiver, transfer), Content::Bytes(value.clone()), None);
     }
@@ -93,7 +95,7 @@ fn transfer(sizes: &[usize], link: Link) -> Option<(u64, usize)> {
         downloads.handle_timeout(at(now));
         streams.handle_timeout(at(now), Duration::from_secs(10));
         while let Some(ended) = downloads.poll_ended() {
-            let Purpose::Get(RequestId(number)) = ended.purpose else { panic!("no request") };
+            let Purpose::Get(RequestId(number), _) = ended.purpose else { panic!("no request") };
             assert!(ended.data == values[number as usize], "value {number}");
             downloads.close(&ended, true);
             whole += 1;
