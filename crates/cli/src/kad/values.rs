@@ -31,8 +31,13 @@ impl KadNode {
             }
             Err(error) => return Err(error.classified()),
         };
-        let text = match copies.stored + copies.had {
-            0 => "  is kept here, and published as soon as a node takes it".to_owned(),
+        let count = copies.stored + copies.had;
+        let reason = self.node.why_unpublished(id)?.filter(|_| count == 0);
+        let text = match count {
+            0 => {
+                let why = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+                format!("  is kept here, and published as soon as a node takes it{why}")
+            }
             count => format!("  is at {}", nodes(count)),
         };
         let output = Output::reply("put")
@@ -40,6 +45,10 @@ impl KadNode {
             .field("index", id.index.to_string())
             .field("stored", copies.stored)
             .field("had", copies.had);
+        let output = match reason {
+            Some(reason) => output.field("reason", reason.to_string()),
+            None => output,
+        };
         Ok(output.line([(Style::Bold, id.key.to_string()), (Style::Plain, text)]))
     }
 
