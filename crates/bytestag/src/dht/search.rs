@@ -265,6 +265,10 @@ impl Search {
 
     /// The answer of a node is late: the lookup goes on without it if others answer.
     fn on_overdue(&mut self, node: Contact) {
+        // A sharer gets the whole timeout if no other node has the value.
+        if self.entries.is_empty() && self.sharers.is_waiting_for(&node) {
+            return;
+        }
         if self.answers > 0 {
             self.on_silence(&node);
         } else {

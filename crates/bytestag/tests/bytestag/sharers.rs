@@ -187,7 +187,8 @@ fn a_lookup_asks_no_more_than_eight_of_the_sharers_that_liars_name() {
     let id = ValueId::of(b"a file");
     let request = bench.call(|dht, now| dht.get(now, id.key, Some(id.index), []));
     let mut strangers = Vec::new();
-    for _ in 0..100 {
+    for step in 0..100 {
+        assert!(step > 30 || bench.ended(request).is_none(), "a sharer may be slow");
         for sent in bench.sent() {
             let number = number_of(sent.to);
             if number >= 100 {

@@ -41,6 +41,10 @@ impl Named {
         self.waiting.remove(node)
     }
 
+    pub(super) fn is_waiting_for(&self, node: &Contact) -> bool {
+        self.waiting.contains(node)
+    }
+
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
