@@ -135,7 +135,13 @@ pub enum FetchError {
 
 fn describe(attempts: &[(Endpoint, ConnectError)]) -> String {
     let describe = |(address, error): &(Endpoint, ConnectError)| match error {
-        ConnectError::Dial(error) => format!("{address} ({})", error.text),
+        ConnectError::Dial(error) => match error.kind {
+            io::ErrorKind::ConnectionRefused
+            | io::ErrorKind::HostUnreachable
+            | io::ErrorKind::NetworkUnreachable
+            | io::ErrorKind::TimedOut => format!("{address} ({})", error.kind),
+            _ => format!("{address} ({})", error.text),
+        },
         // A node with another key closes the link without an answer.
         ConnectError::Closed(CloseReason::PeerClosed) => {
             format!("{address} (another program or share listens there)")

@@ -17,7 +17,7 @@ pub(super) struct Bar(Option<ProgressBar>);
 impl Bar {
     /// One of several bars.
     pub(super) fn among(bars: &MultiProgress) -> Self {
-        Self(Some(bars.add(ProgressBar::new(0))))
+        Self(Some(bars.add(ProgressBar::no_length())))
     }
 
     /// Shows an event `progress`, what is about to be shared, and its link; others change nothing.
@@ -44,7 +44,7 @@ impl Bar {
     }
 
     pub(super) fn at(&mut self, doing: &str, template: &str, path: &Path, at: (u64, u64)) {
-        let bar = self.0.get_or_insert_with(|| ProgressBar::new(0));
+        let bar = self.0.get_or_insert_with(ProgressBar::no_length);
         let is_first = bar.prefix() != doing;
         if is_first {
             bar.set_style(style(template));
