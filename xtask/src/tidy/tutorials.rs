@@ -7,9 +7,10 @@ use super::Finding;
 
 /// The crates that each tutorial tells its readers to add, besides `tokio`. Tests of a protocol
 /// also need the simulator.
-const CRATES: [(&str, &[&str]); 9] = [
+const CRATES: [(&str, &[&str]); 10] = [
     ("chord", &["rs2p_chord"]),
     ("custom-protocol", &["rs2p_mesh", "rs2p_simnet"]),
+    ("files", &["rs2p"]),
     ("kad", &["rs2p_bytestag"]),
     ("mesh", &["rs2p_mesh"]),
     ("node", &["rs2p"]),
