@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read as _, copy};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
+use std::time::Duration;
 
 use nix::sys::signal::Signal::{SIGINT, SIGTERM};
 use serde_json::json;
@@ -147,6 +148,15 @@ fn an_interrupted_fetch_fails_and_the_same_command_resumes_it() {
 
     let fetch = Running::start(&mut rs2p(&top, &args));
     fetch.object(|it| it["doing"] == "fetching" && it["bytes_done"].as_u64() > Some(1_000_000));
+    // No event reports that a part is on the disk.
+    let has_part = |entry: fs::DirEntry| {
+        let staged = fs::read(entry.path().join("content")).unwrap_or_default();
+        staged.chunks(PART).zip(film.chunks(PART)).any(|(staged, part)| staged == part)
+    };
+    assert!((0..600).any(|_| {
+        thread::sleep(Duration::from_millis(100));
+        fs::read_dir(&top).unwrap().flatten().any(has_part)
+    }));
     let (status, lines, remarks) = fetch.stop(SIGINT);
     assert!(status == Some(130) && remarks.contains("the same command resumes"), "{remarks}");
     assert!(lines.last().unwrap().contains("\"error\"") && !top.path().join("copy").exists());
@@ -171,3 +181,6 @@ fn stalling_proxy(to: SocketAddr) -> SocketAddr {
     });
     address
 }
+
+/// The size of the parts of a small share.
+const PART: usize = 256 << 10;
