@@ -242,7 +242,16 @@ impl RawFrame {
     /// Whether nothing marks it as compressed, and its digest is good as it stands.
     fn is_plain_at_sight(&self) -> bool {
         let data = &self.bytes[LENGTH..];
-        Compression::sniff(data).is_none() && is_good(data, self.needs_digest)
+        self.signature().is_none() && is_good(data, self.needs_digest)
+    }
+
+    /// The method that the first bytes suggest. Snappy has no signature, but it turns an omitted digest into a
+    /// single zero after the length. Recognising that saves hashing the frame to learn that it is not plain.
+    #[inline]
+    fn signature(&self) -> Option<Compression> {
+        let data = &self.bytes[LENGTH..];
+        let is_snappy = || !self.needs_digest && data[0] != 0 && snappy_literal(data) == Some(&[0]);
+        Compression::sniff(data).or_else(|| is_snappy().then_some(Compression::Snappy))
     }
 
     /// Like [`verify`](Self::verify), for a frame that [`into_plain`](Self::into_plain) has
@@ -252,7 +261,7 @@ impl RawFrame {
     /// As [`verify`](Self::verify).
     pub fn decompress(self, methods: &[Compression], limits: &Limits) -> Result<Frame, FrameError> {
         let data = &self.bytes[LENGTH..];
-        let signature = Compression::sniff(data);
+        let signature = self.signature();
         let decompress = |method| match methods.contains(&method) {
             true => decompress(data, method, limits, self.needs_digest),
             false => Ok(None),
@@ -318,6 +327,24 @@ fn is_good(data: &[u8], needs_digest: bool) -> bool {
 mod tests {
     use super::*;
     use crate::{IdEncoding, MainFlag, Message, MessageWriter, Value};
+
+    #[test]
+    #[cfg(feature = "snappy")]
+    fn a_snappy_frame_without_a_digest_is_recognised_by_its_first_bytes() {
+        let limits = Limits::default();
+        let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "1", 1, 1);
+        writer.binary(&[7; 100_000]);
+        let message = writer.finish_without_digest(&limits).unwrap();
+        let plain = message.frame().plain();
+        let snappy = (message.frame().compressed(Compression::Snappy), Some(Compression::Snappy));
+        for (bytes, signature) in [(plain.clone(), None), snappy] {
+            let mut raw = RawFrame::split_from(&mut bytes.into(), &limits).unwrap().unwrap();
+            assert_eq!(raw.signature(), None);
+            raw.authenticate();
+            assert_eq!(raw.signature(), signature);
+            assert_eq!(raw.verify(Compression::AVAILABLE, &limits).unwrap().plain(), plain);
+        }
+    }
 
     fn message() -> Message {
         let payload = [Value::from(0), Value::from("x".repeat(300))];

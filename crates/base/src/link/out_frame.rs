@@ -50,7 +50,13 @@ impl OutFrame {
             Inner::Plain(_) => plain,
             Inner::Packed(packed) => packed.bytes.get_or_init(|| {
                 let bytes = packed.message.frame().compressed(packed.method);
-                if packed.always || bytes.len() < plain.len() { bytes } else { plain.clone() }
+                // The zeros of an omitted digest always compress, which alone is not worth the peer's time.
+                let gain = if packed.message.frame().has_digest() { 0 } else { plain.len() / 64 };
+                if packed.always || bytes.len() + gain < plain.len() {
+                    bytes
+                } else {
+                    plain.clone()
+                }
             }),
         }
     }
@@ -206,6 +212,18 @@ mod tests {
             assert_eq!(fanout.frame_for_js2p(None).bytes(), &plain);
         }
         assert!((2..50).contains(&compressed), "{compressed}");
+    }
+
+    #[test]
+    fn an_omitted_digest_is_no_reason_to_compress() {
+        let noise: Vec<u8> = (0..200u8).flat_map(|n| Sha384::digest([n])).collect();
+        let mut writer =
+            rs2p_wire::MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "1", 0, 1);
+        writer.binary(&noise);
+        let message = writer.finish_without_digest(&Limits::default()).unwrap();
+        let plain = message.frame().plain().clone();
+        assert!(message.frame().compressed(Compression::Snappy).len() < plain.len());
+        assert_eq!(Fanout::new(message).frame(Some(Compression::Snappy)).bytes(), &plain);
     }
 
     #[test]
