@@ -157,7 +157,7 @@ impl<M: Machine> Sim<M> {
 
     /// Sets the clock of a node's host, which keeps running from there. `sim.now()` corrects it.
     ///
-    /// As with the tokio driver, a running machine follows a forward step immediately. After a
+    /// A running machine follows a forward step immediately, as after a suspend. After a
     /// backward step, its time continues unchanged until the node restarts.
     pub fn set_clock(&mut self, node: NodeIndex, time: Time) {
         let skew = i128::from(time.as_millis()) - i128::from(self.now().as_millis());
