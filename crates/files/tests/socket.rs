@@ -1,4 +1,5 @@
 //! The async handle, on loopback and on a disk.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::fs;
 use std::time::Duration;

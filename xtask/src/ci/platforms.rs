@@ -17,6 +17,7 @@ pub(super) fn check(workspace: &Workspace, target: &str, packages: &str) -> Verd
     for library in [&format!("ring_core_{}_", ring.replace('.', "_")), "lzma"] {
         step = step.arg("--config").arg(format!("target.{target}.{library}.rustc-link-lib = []"));
     }
-    step.run(&workspace.root)?;
+    // That of blake3 describes no library. It compiles no C if it sees the variable of its feature `pure`.
+    step.env("CARGO_FEATURE_PURE", "1").run(&workspace.root)?;
     Ok(Outcome::Passed)
 }
