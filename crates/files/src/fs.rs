@@ -1,7 +1,7 @@
-//! Files and folders, for this crate and `rs2p-bytestag`. This is not a stable interface.
+//! Files and folders, for this crate and `rs2p-bytestag`. It is not meant for other programs.
 //!
 //! Each crate marks incomplete fetches with a suffix of its own, which the functions here take as
-//! the argument `incomplete`.
+//! the argument `incomplete`. A walk skips both kinds.
 
 mod dir;
 mod file;
@@ -24,7 +24,6 @@ pub use real_path::real_path;
 pub use space::Space;
 pub use status::{Kind, Status, UnixTime, unix_time};
 pub use unique::{Folding, Taken, safe_paths};
-pub use walk::{Found, Order, Skip, Visitor, Walk};
-
-/// The suffix of the incomplete fetches of `rs2p-bytestag`.
-pub const BYTESTAG_INCOMPLETE: &str = ".bytestag-incomplete";
+#[cfg(feature = "protocol")]
+pub(crate) use walk::INCOMPLETE;
+pub use walk::{BYTESTAG_INCOMPLETE, Found, Order, Skip, Visitor, Walk};

@@ -30,6 +30,7 @@ pub trait Destination: Debug + Send {
 
 /// The state in which a [`Destination`] was found.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Opened {
     /// Nothing is written yet.
     Empty(Box<dyn Sink>),

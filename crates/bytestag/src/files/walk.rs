@@ -5,10 +5,9 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf, absolute};
 use std::{fs, io};
 
-use rs2p_files::fs::{Found, Kind, Order, Skip, Status, Visitor, Walk};
+use rs2p_files::fs::{Found, Kind, Skip, Status, Visitor, Walk};
 use thiserror::Error;
 
-use super::file_name::INCOMPLETE;
 use super::parts::PART_SIZE;
 use super::shared_file::Timestamps;
 use crate::codec::info::FileInfo;
@@ -190,14 +189,9 @@ pub(super) fn candidates(
     let mut selection =
         Selection { config, notes, on_directory: &mut on_directory, candidates, paths };
     for root in roots {
-        let walk = Walk {
-            order: Order::DepthFirst,
-            follows_links: true,
-            hidden: root.hidden,
-            incomplete: &[INCOMPLETE],
-            max_names: config.max_files,
-            max_depth: config.max_depth,
-        };
+        let mut walk = Walk::default();
+        (walk.follows_links, walk.hidden) = (true, root.hidden);
+        (walk.max_names, walk.max_depth) = (config.max_files, config.max_depth);
         let path = absolute(&root.path).unwrap_or_else(|_| root.path.clone());
         match Status::at(&path).and_then(|status| Ok((status, fs::canonicalize(&path)?))) {
             Ok((status, real)) if status.kind == Kind::Directory => {
@@ -266,6 +260,7 @@ impl Visitor for Selection<'_> {
             Skip::TooDeep => SkipReason::TooDeep { limit: self.config.max_depth },
             Skip::TooMany => SkipReason::TooMany { limit: self.config.max_files },
             Skip::Unreadable(error) => error.into(),
+            _ => SkipReason::NotAFile,
         };
         self.notes.add(path, reason);
         Ok(())

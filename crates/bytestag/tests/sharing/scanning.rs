@@ -34,6 +34,16 @@ fn an_empty_file_is_shared_and_an_empty_directory_is_a_note() {
 }
 
 #[test]
+fn an_incomplete_private_fetch_is_not_published() {
+    let directory = Directory::new();
+    directory.write("share/tax.0123.rs2p-incomplete/content", b"private");
+    let scan = directory.scan(&["share"], &Known::new());
+    assert!(scan.files.is_empty());
+    let note = ("share/tax.0123.rs2p-incomplete".to_owned(), SkipReason::Incomplete);
+    assert_eq!(directory.notes(&scan), [note]);
+}
+
+#[test]
 fn a_part_survives_the_removal_of_one_of_its_files() {
     let directory = Directory::new();
     directory.write("share/1", b"same");

@@ -5,10 +5,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 
-use crate::fs::{Dir, Folding, Status, folds_case, is_valid_on_windows, safe_name};
-
-/// The suffix of the directory in which a fetch is staged.
-pub(super) const INCOMPLETE: &str = ".rs2p-incomplete";
+use crate::fs::{Dir, Folding, INCOMPLETE, Status, folds_case, is_valid_on_windows, safe_name};
 
 /// The abilities of a file system. They are tried out, because one system can mount many kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

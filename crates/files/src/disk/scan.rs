@@ -8,13 +8,11 @@ use std::sync::Arc;
 
 use super::layout::Layout;
 use super::link_target::inner_target;
-use super::rules::INCOMPLETE;
 use super::skipped::{SkipReason, Skipped};
 use super::source::{DiskSource, Stamp, cannot_read};
 use crate::error::ShareError;
 use crate::fs::{
-    BYTESTAG_INCOMPLETE, Found, Kind, Order, Skip, Status, Visitor, Walk, next_data,
-    open_unfollowed, real_path,
+    Found, Kind, Order, Skip, Status, Visitor, Walk, next_data, open_unfollowed, real_path,
 };
 use crate::manifest::{Builder, Header, Manifest, ManifestError};
 use crate::storage::{Progress, Source};
@@ -217,11 +215,10 @@ fn find_holes(file: &File, size: u64, limit: usize) -> Vec<Range<u64>> {
     holes
 }
 
-const WALK: Walk<'_> = Walk {
+const WALK: Walk = Walk {
     order: Order::BreadthFirst,
     follows_links: false,
     hidden: true,
-    incomplete: &[INCOMPLETE, BYTESTAG_INCOMPLETE],
     max_names: Manifest::MAX_ENTRIES,
     max_depth: Manifest::MAX_DEPTH - 1,
 };

@@ -8,9 +8,15 @@ use std::{fs, io};
 use super::dir::Dir;
 use super::status::{Kind, Status};
 
+/// The suffix of the incomplete fetches of this crate.
+pub(crate) const INCOMPLETE: &str = ".rs2p-incomplete";
+/// The suffix of the incomplete fetches of `rs2p-bytestag`.
+pub const BYTESTAG_INCOMPLETE: &str = ".bytestag-incomplete";
+
 /// The rules of a walk. It reports the entries of one directory at a time, sorted by name.
-#[derive(Clone, Copy, Debug)]
-pub struct Walk<'a> {
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Walk {
     /// The order of the directories.
     pub order: Order,
     /// Whether links within the root count as what they lead to. Otherwise all are reported as
@@ -18,8 +24,6 @@ pub struct Walk<'a> {
     pub follows_links: bool,
     /// Whether hidden entries are reported.
     pub hidden: bool,
-    /// The suffixes of incomplete fetches.
-    pub incomplete: &'a [&'a str],
     /// The maximum number of entries that are read from one directory.
     pub max_names: usize,
     /// The maximum depth below the root of a directory that is read.
@@ -27,9 +31,11 @@ pub struct Walk<'a> {
 }
 
 /// The order in which a walk reads directories.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Order {
     /// All that is below a directory comes before its next sibling.
+    #[default]
     DepthFirst,
     /// One level after the other.
     BreadthFirst,
@@ -52,6 +58,7 @@ pub trait Visitor {
 
 /// An entry of a directory.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Found<'a> {
     /// Its directory.
     pub dir: &'a Dir,
@@ -67,6 +74,7 @@ pub struct Found<'a> {
 
 /// Why a walk skips a path.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Skip {
     /// It is hidden, or a link to something hidden.
     Hidden,
@@ -97,7 +105,7 @@ struct Directory {
     is_linked: bool,
 }
 
-impl Walk<'_> {
+impl Walk {
     /// Walks the directory `root`, whose path without links is `real`.
     pub fn run<V: Visitor>(
         &self,
@@ -176,7 +184,8 @@ impl Walk<'_> {
         let mut names = Vec::new();
         for name in dir.names()? {
             let name = name?;
-            if self.incomplete.iter().any(|it| name.as_encoded_bytes().ends_with(it.as_bytes())) {
+            let ends_with = |suffix: &str| name.as_encoded_bytes().ends_with(suffix.as_bytes());
+            if ends_with(INCOMPLETE) || ends_with(BYTESTAG_INCOMPLETE) {
                 skipped.push((directory.path.join(name), Skip::Incomplete));
             } else if names.len() == self.max_names {
                 skipped.push((directory.path.clone(), Skip::TooMany));

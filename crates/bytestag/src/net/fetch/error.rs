@@ -114,6 +114,9 @@ impl From<PlaceError> for FetchError {
             PlaceError::Occupied { path } => Self::Occupied { path },
             PlaceError::InProgress { path } => Self::InProgress { path },
             PlaceError::Io { path, source } => Self::Io { path, source },
+            other => {
+                Self::Io { path: PathBuf::new(), source: io::Error::other(format!("{other:?}")) }
+            }
         }
     }
 }
