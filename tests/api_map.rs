@@ -49,6 +49,7 @@ macro_rules! right_column {
         const CODE: &[&str] =
             &[$(stringify!($type),)* $(stringify!($pattern),)* $(stringify!($expression),)*];
 
+        #[expect(clippy::disallowed_methods, reason = "the code never runs")]
         #[expect(unused_mut, reason = "only some variables are changed")]
         const _: fn(&str, ($($of,)*)) = |chosen, ($(mut $variable,)*)| {
             $(let _: Option<&$type> = None;)*
