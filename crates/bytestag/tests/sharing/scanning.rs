@@ -37,8 +37,9 @@ fn an_empty_file_is_shared_and_an_empty_directory_is_a_note() {
 fn an_incomplete_private_fetch_is_not_published() {
     let directory = Directory::new();
     directory.write("share/tax.0123.rs2p-incomplete/content", b"private");
+    directory.write("share/a", b"public");
     let scan = directory.scan(&["share"], &Known::new());
-    assert!(scan.files.is_empty());
+    assert_eq!(directory.files(&scan), ["share/a"]);
     let note = ("share/tax.0123.rs2p-incomplete".to_owned(), SkipReason::Incomplete);
     assert_eq!(directory.notes(&scan), [note]);
 }
