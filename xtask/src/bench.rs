@@ -1,5 +1,6 @@
 //! `cargo xtask bench`: the benchmarks, on one core.
 
+mod files;
 #[cfg(unix)]
 mod http;
 #[cfg(unix)]
@@ -23,13 +24,16 @@ use crate::workspace::Workspace;
     cargo xtask bench --peers\n  \
     cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
     cargo xtask bench --peers data -- 1 10       # three members with 1 GB, then with 10 GB\n  \
+    cargo xtask bench --peers files              # needs Linux, and croc in PATH or as CROC_BIN\n  \
+    cargo xtask bench --peers files -- huge      # only this case; also large, small, many, latency\n  \
+    cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd or data.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, data or files.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat and etcd, in place of the others.
+    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat, etcd and croc, in place of the others.
     ///
-    /// RS2P_BIN names the program to compare with etcd, in place of a release build.
+    /// RS2P_BIN names the program to compare with etcd and croc, in place of a release build.
     #[arg(long)]
     peers: bool,
     /// Measure the HTTP interface of the program, in place of the others.
@@ -80,8 +84,9 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
         None => (true, true),
         Some("broadcasts" | "convergence") => (true, false),
         Some("etcd" | "data") => (false, true),
+        Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all = "broadcasts, convergence, etcd, data";
+            let all = "broadcasts, convergence, etcd, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };
@@ -96,6 +101,9 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     }
     if processes {
         step("etcd").env("RS2P_BIN", program(root)?.to_string_lossy()).run(root)?;
+    }
+    if words.is_empty() {
+        files::Cases::parse(&[])?.run(&program(root)?, root)?;
     }
     Ok(())
 }

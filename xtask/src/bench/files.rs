@@ -1,0 +1,246 @@
+//! Private file transfer beside croc: processor time, bytes on the wire, memory, and the latency of
+//! other traffic.
+
+mod croc;
+mod latency;
+mod namespace;
+mod process;
+mod rs2p;
+mod scratch;
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{env, fs};
+
+use self::namespace::Namespace;
+use self::process::Usage;
+use self::scratch::{Sample, Scratch};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+/// The programs under test, and the place of their files.
+struct Setup {
+    rs2p: PathBuf,
+    croc: PathBuf,
+    scratch: Scratch,
+}
+
+/// What one transfer has cost.
+#[derive(Clone, Copy)]
+struct Cost {
+    /// Of the sender and of the receiver.
+    sides: [Usage; 2],
+    /// Bytes that have passed the loopback interface, with the headers of TCP and IP.
+    wire: u64,
+    /// Bytes of the manifest and the files, as rs2p reports them; 0 for croc.
+    payload: u64,
+}
+
+impl Cost {
+    fn cpu(&self) -> f64 {
+        self.sides.iter().map(|side| side.cpu.as_secs_f64()).sum()
+    }
+}
+
+/// Something to measure, with a number that sets its size.
+#[derive(Clone, Copy)]
+struct Case {
+    name: &'static str,
+    size: u64,
+    /// Prints the figures, and returns the targets that they miss.
+    run: fn(&Setup, u64) -> Result<Vec<String>>,
+}
+
+/// The cases that a command line names as `NAME` or `NAME=SIZE`.
+pub(super) struct Cases(Vec<Case>);
+
+impl Cases {
+    pub(super) fn parse(words: &[&str]) -> Result<Self> {
+        if words.is_empty() {
+            return Ok(Self(CASES.into_iter().filter(|case| case.name != "huge").collect()));
+        }
+        let case = |word: &&str| {
+            let (name, size) = word.split_once('=').map_or((*word, None), |(n, s)| (n, Some(s)));
+            let all = CASES.map(|case| case.name).join(", ");
+            let case = CASES.into_iter().find(|case| case.name == name);
+            let case = case.ok_or(format!("no case `{name}`; there are: {all}"))?;
+            let size = size.map_or(Some(case.size), |size| size.parse().ok());
+            let size = size.filter(|size| (1..=MAX_SIZE).contains(size));
+            let size = size.ok_or(format!("`{word}` needs a number from 1 to {MAX_SIZE}"))?;
+            Ok(Case { size, ..case })
+        };
+        words.iter().map(case).collect::<Result<_>>().map(Self)
+    }
+
+    /// Runs all cases, even if one misses its target.
+    pub(super) fn run(&self, program: &Path, root: &Path) -> Result<()> {
+        let croc = env::var_os("CROC_BIN").map_or("croc".into(), PathBuf::from);
+        let scratch = Scratch::new(&root.join("target/bench-files"))?;
+        let setup = Setup { rs2p: absolute(program)?, croc: absolute(&croc)?, scratch };
+        let mut missed = Vec::new();
+        for case in &self.0 {
+            missed.extend((case.run)(&setup, case.size)?);
+        }
+        if missed.is_empty() { Ok(()) } else { Err(missed.join("\n  and ").into()) }
+    }
+}
+
+/// The programs run in other directories. A bare name is left to `PATH`.
+fn absolute(program: &Path) -> Result<PathBuf> {
+    if program.components().count() == 1 {
+        return Ok(program.into());
+    }
+    Ok(fs::canonicalize(program).map_err(|error| format!("{}: {error}", program.display()))?)
+}
+
+fn one_file(setup: &Setup, megabytes: u64) -> Result<Vec<String>> {
+    let sample = setup.scratch.file(megabytes * MB)?;
+    beside_croc(setup, &format!("One file of {megabytes} MB"), &sample)
+}
+
+fn small_files(setup: &Setup, count: u64) -> Result<Vec<String>> {
+    beside_croc(setup, &format!("{count} files of 4 kB"), &setup.scratch.folder(count, 4_000)?)
+}
+
+fn beside_croc(setup: &Setup, title: &str, sample: &Sample) -> Result<Vec<String>> {
+    let version = croc::version(setup)?;
+    println!("\n{title}, beside {version}; of {ROUNDS} rounds, that with the median CPU time.\n");
+    // Alternating rounds give both the same share of what else the machine does.
+    let mut rounds = [Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        rounds[0].push(transfer(setup, sample, rs2p::transfer)?);
+        rounds[1].push(transfer(setup, sample, croc::transfer)?);
+    }
+    let [ours, theirs] = rounds.map(|mut costs| {
+        costs.sort_by(|one, other| one.cpu().total_cmp(&other.cpu()));
+        costs[ROUNDS / 2]
+    });
+    print_costs(&[("rs2p", ours), ("croc", theirs)], sample);
+    let (cpu, wire) = (ours.cpu() / theirs.cpu(), ours.wire as f64 / sample.size as f64);
+    println!("\nCPU time / croc: {cpu:.2}");
+    let missed = [
+        (cpu > CPU).then(|| format!("{title}: {cpu:.2} times the CPU time of croc, over {CPU}")),
+        (wire > WIRE).then(|| format!("{title}: {wire:.3} times the size is sent, over {WIRE}")),
+    ];
+    Ok(missed.into_iter().flatten().collect())
+}
+
+fn huge_file(setup: &Setup, megabytes: u64) -> Result<Vec<String>> {
+    let sample = setup.scratch.file(megabytes * MB)?;
+    println!("\nOne file of {megabytes} MB, one round.\n");
+    let cost = transfer(setup, &sample, rs2p::transfer)?;
+    print_costs(&[("rs2p", cost)], &sample);
+    let peak = mebibytes(cost.sides[0].peak.max(cost.sides[1].peak));
+    let missed = format!("a file of {megabytes} MB needs {peak:.1} MiB, not under {MEMORY}");
+    Ok((peak >= MEMORY).then_some(missed).into_iter().collect())
+}
+
+/// Memory grows no faster than the manifest if each further file costs as much as an earlier one.
+fn many_files(setup: &Setup, count: u64) -> Result<Vec<String>> {
+    println!("\nFiles of {TINY} bytes, one round. Growth is that of the peak since one file.\n");
+    println!(
+        "| files | manifest | CPU time | peak, sender | peak, receiver \
+         | growth / manifest, sender | growth / manifest, receiver |\n| ---: {}|",
+        "| ---: ".repeat(6)
+    );
+    let least = transfer(setup, &setup.scratch.folder(1, TINY)?, rs2p::transfer)?;
+    for count in [count.div_ceil(4), count.div_ceil(2), count] {
+        let sample = setup.scratch.folder(count, TINY)?;
+        let cost = transfer(setup, &sample, rs2p::transfer)?;
+        let manifest = cost.payload.checked_sub(sample.size).filter(|bytes| *bytes > 0);
+        let manifest = manifest.ok_or("the fetch reports no bytes of a manifest")?;
+        let [sender, receiver] = cost.sides.map(|side| mebibytes(side.peak));
+        let [one, other] = [0, 1].map(|side| {
+            cost.sides[side].peak.saturating_sub(least.sides[side].peak) as f64 / manifest as f64
+        });
+        println!(
+            "| {count} | {:.2} MiB | {:.2} s | {sender:.1} MiB | {receiver:.1} MiB \
+             | {one:.1} | {other:.1} |",
+            mebibytes(manifest),
+            cost.cpu(),
+        );
+    }
+    Ok(Vec::new())
+}
+
+/// Sends a sample over the loopback interface of a new namespace, and compares the copy with it.
+fn transfer(
+    setup: &Setup,
+    sample: &Sample,
+    program: fn(&Setup, &Namespace, &Path, &Path) -> Result<([Usage; 2], u64)>,
+) -> Result<Cost> {
+    let (namespace, to) = (Namespace::new()?, setup.scratch.directory()?);
+    let (sides, payload) = program(setup, &namespace, &sample.path, to.path())?;
+    let wire = namespace.received("lo")?;
+    sample.compare_with_copy_in(to.path())?;
+    Ok(Cost { sides, wire, payload })
+}
+
+fn print_costs(costs: &[(&str, Cost)], sample: &Sample) {
+    println!(
+        "| program | CPU time | sender | receiver | peak, sender | peak, receiver | wire / size |\
+         \n| --- {}|",
+        "| ---: ".repeat(6)
+    );
+    for (name, cost) in costs {
+        let [sending, receiving] = cost.sides.map(|side| side.cpu.as_secs_f64());
+        let [sender, receiver] = cost.sides.map(|side| mebibytes(side.peak));
+        println!(
+            "| {name} | {:.2} s | {sending:.2} s | {receiving:.2} s \
+             | {sender:.1} MiB | {receiver:.1} MiB | {:.3} |",
+            cost.cpu(),
+            cost.wire as f64 / sample.size as f64,
+        );
+    }
+}
+
+fn mebibytes(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
+}
+
+const CASES: [Case; 5] = [
+    Case { name: "large", size: 500, run: one_file },
+    Case { name: "small", size: 5_000, run: small_files },
+    Case { name: "many", size: 100_000, run: many_files },
+    Case { name: "latency", size: 50, run: latency::run },
+    Case { name: "huge", size: 10_000, run: huge_file },
+];
+const MAX_SIZE: u64 = 1_000_000;
+const MB: u64 = 1_000_000;
+/// Bytes in each of many files.
+const TINY: u64 = 10;
+const ROUNDS: usize = 3;
+/// The longest wait for a program.
+const TIMEOUT: Duration = Duration::from_secs(1_800);
+
+/// The most processor time of a transfer, in that of croc.
+const CPU: f64 = 0.5;
+/// The most bytes on the wire, in the size of the files.
+const WIRE: f64 = 1.1;
+/// The memory of a node stays below so many MiB, whatever the size of a file.
+const MEMORY: f64 = 64.0;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(words: &[&str]) -> std::result::Result<Vec<(&'static str, u64)>, String> {
+        let cases = Cases::parse(words).map_err(|error| error.to_string())?;
+        Ok(cases.0.iter().map(|case| (case.name, case.size)).collect())
+    }
+
+    #[test]
+    fn the_huge_file_is_only_sent_on_request() {
+        assert!(parsed(&[]).unwrap().iter().all(|(name, _)| *name != "huge"));
+        assert_eq!(parsed(&["huge", "small=7"]).unwrap(), [("huge", 10_000), ("small", 7)]);
+    }
+
+    #[test]
+    fn a_wrong_case_or_size_is_named() {
+        assert!(parsed(&["big"]).unwrap_err().starts_with("no case `big`; there are: large, "));
+        for word in ["large=0", "large=", "large=5MB"] {
+            assert!(parsed(&[word]).unwrap_err().contains("needs a number"), "{word}");
+        }
+    }
+}
