@@ -54,15 +54,24 @@ fn bootstrap_is_a_command_as_well_and_tells_how_many_there_are() {
 #[test]
 fn who_has_gone_without_a_word_is_passed_over_and_struck_out() {
     let mut seed = Node::start_as("seed", &[]);
-    let gone = Node::start(&["--bootstrap", &seed.address]);
+    let address = seed.address.clone();
+    // A command waits for the first registration. No other test has this subnet, whoever gets the free port.
+    let start = || {
+        let mut node = Node::start(&["--subnet", "struck-out", "--bootstrap", &address]);
+        let peers = node.ask("peers")["peers"].clone();
+        (node, peers)
+    };
+    // A node without peers removes nothing, because it may be the one that is cut off.
+    let ((alive, _), (gone, _)) = (start(), start());
     let id = gone.id.clone();
+    assert!(seed.ask("items")["items"][0][1][&id].is_array());
     gone.kill();
-    let mut node = Node::start(&["--bootstrap", &seed.address]);
-    assert_eq!(node.ask("peers")["peers"], json!([]));
+    let (node, peers) = start();
+    assert_eq!((&peers[0]["id"], &peers[1]), (&json!(alive.id), &Value::Null));
     // In the background, the node registers, and then removes the other entry. Chord reports no
     // changes, so this polls.
     let mut entries = Value::Null;
-    let is_done = (0..3_000).any(|_| {
+    let is_done = (0..6_000).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(10));
         entries = seed.ask("items")["items"][0][1].clone();
         entries[&node.id].is_array() && entries[&id].is_null()
