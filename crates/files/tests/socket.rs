@@ -71,3 +71,16 @@ async fn a_node_without_a_key_shares_nothing() {
     let node = FilesSocket::new(MeshSocket::builder().host(Files::default()).await.unwrap());
     assert!(matches!(node.share("Cargo.toml", |_| {}).await, Err(ShareError::NoKey)));
 }
+
+#[tokio::test]
+async fn a_link_cannot_choose_a_hidden_name() {
+    let ([sharer, receiver], top) = (pair().await, tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    fs::write(top.path().join(".profile"), "echo hello").unwrap();
+    let link = sharer.share(top.path().join(".profile"), |_| {}).await.unwrap().link;
+    let fetched = receiver.fetch(&link, &home, |_| {}).await.unwrap();
+    assert_eq!(fetched.path, home.path().join("_.profile"));
+    let chosen = home.path().join(".profile");
+    assert!(!chosen.exists());
+    assert_eq!(receiver.fetch(&link, &chosen, |_| {}).await.unwrap().path, chosen);
+}

@@ -18,7 +18,7 @@ use crate::storage::{Destination, Opened, Stored};
 /// Returns a destination on the disk.
 ///
 /// If `to` is a directory or ends in a separator, the result is created inside it, with the name
-/// from the manifest, and with a number if that name is taken. Otherwise `to` is the path of the
+/// from the manifest, with `_` before a leading dot, and with a number if that name is taken. Otherwise `to` is the path of the
 /// result. A path that has exactly the content already counts as fetched.
 ///
 /// The fetch writes to a directory beside the result whose name ends in `.rs2p-incomplete`, and a
@@ -77,10 +77,15 @@ impl Destination for DiskDestination {
 fn places(to: &Path, manifest: &Manifest, rules: Rules) -> Vec<PathBuf> {
     let name = manifest.name();
     // The user is shown this name, and may type it.
-    match rules.holds(name.as_bytes()) && name.chars().all(is_harmless) {
-        true => candidates(to, name.as_ref()),
-        false => candidates(to, substitute(name.as_bytes()).as_ref()),
+    let mut name = match rules.holds(name.as_bytes()) && name.chars().all(is_harmless) {
+        true => name.to_owned(),
+        false => substitute(name.as_bytes()),
+    };
+    // In a home directory, a name such as `.profile` or `.ssh` would give the sender control of the account.
+    if name.starts_with('.') {
+        name.insert(0, '_');
     }
+    candidates(to, name.as_ref())
 }
 
 /// What is at a path: nothing, or the complete copy. Anything else occupies it. A fetch to it would
