@@ -31,6 +31,8 @@ use crate::storage::{Destination, Progress};
 pub(crate) struct Fetches {
     downloads: BTreeMap<RequestId, Download>,
     holders: BTreeMap<NodeId, Holder>,
+    /// The fetches whose step is running, also those that have ended meanwhile.
+    stepping: BTreeMap<RequestId, Topic>,
     /// The number of the next request to any holder.
     number: u64,
 }
@@ -112,6 +114,7 @@ impl Fetches {
         request: RequestId,
         outcome: Result<Outcome, FetchError>,
     ) -> Option<Complete> {
+        self.stepping.remove(&request);
         let outcome = outcome.map_err(|error| self.fail(cx, request, error)).ok()?;
         let complete = self.downloads.get_mut(&request)?.on_step(outcome)?;
         let download = self.downloads.remove(&request)?;
@@ -166,8 +169,13 @@ impl Fetches {
         own: &mut Vec<Message>,
         mut begin: impl FnMut(RequestId, Step),
     ) {
+        // The last step of a cancelled fetch still locks its destination.
+        let abandoned = self.stepping.iter().filter(|(it, _)| !self.downloads.contains_key(it));
+        let locked: Vec<Topic> = abandoned.map(|(_, topic)| *topic).collect();
         for (request, download) in &mut self.downloads {
-            if let Some(step) = download.next_step() {
+            let topic = download.access().topic;
+            if let Some(step) = download.next_step(!locked.contains(&topic)) {
+                self.stepping.insert(*request, topic);
                 begin(*request, step);
             }
         }

@@ -4,6 +4,7 @@
 //! part is verified as it arrives.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -25,15 +26,28 @@ impl Head {
     pub(crate) const MAX_BYTES: usize =
         Self::HASHES + 32 * Manifest::MAX_BYTES.div_ceil(Self::PART);
 
-    /// The salt depends on `key`, so that nobody else can compute the link from the content.
-    pub(crate) fn of(manifest: &Manifest, key: &[u8; 32]) -> Self {
+    /// A head whose salt is zeros. It hashes the whole manifest.
+    pub(crate) fn of(manifest: &Manifest) -> Self {
         let length = manifest.as_bytes().len() as u32;
-        let mut rest = length.to_be_bytes().to_vec();
+        let mut bytes = [&[0; Self::SALT][..], &length.to_be_bytes()].concat();
         for part in manifest.as_bytes().chunks(Self::PART) {
-            rest.extend(blake3::hash(part).as_bytes());
+            bytes.extend(blake3::hash(part).as_bytes());
         }
-        let salt = blake3::keyed_hash(key, &rest);
-        Self { bytes: [salt.as_bytes(), &rest[..]].concat().into(), length }
+        Self { bytes: bytes.into(), length }
+    }
+
+    /// The salt depends on `key`, so that nobody else can compute the link from the content. Each path gets a link
+    /// of its own.
+    pub(crate) fn salted(&self, key: &[u8; 32], path: &Path) -> Self {
+        let mut hasher = blake3::Hasher::new_keyed(key);
+        hasher.update(self.content()).update(path.as_os_str().as_encoded_bytes());
+        let bytes = [hasher.finalize().as_bytes(), self.content()].concat();
+        Self { bytes: bytes.into(), length: self.length }
+    }
+
+    /// All but the salt, which identifies the manifest.
+    pub(crate) fn content(&self) -> &[u8] {
+        &self.bytes[Self::SALT..]
     }
 
     /// `None` if it is invalid, or its manifest exceeds the limit.

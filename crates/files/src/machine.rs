@@ -53,7 +53,7 @@ impl Files {
     /// Serves the stream of a manifest to all nodes that have the returned link. Nothing is sent.
     ///
     /// It ends an earlier share of the same `path`. A node with the same identity gives the same link for the same
-    /// manifest.
+    /// manifest and path. Content that the node has fetched keeps its link.
     ///
     /// # Errors
     /// [`ShareError::NoKey`].
@@ -63,7 +63,18 @@ impl Files {
         source: Arc<dyn Source>,
         path: PathBuf,
     ) -> Result<Link, ShareError> {
-        let head = Head::of(&manifest, self.salting.as_ref().ok_or(ShareError::NoKey)?);
+        self.share_hashed(&Head::of(&manifest), manifest, source, path)
+    }
+
+    /// As [`share`](Self::share), for a caller that has hashed the manifest outside the node's lock.
+    pub(crate) fn share_hashed(
+        &mut self,
+        head: &Head,
+        manifest: Arc<Manifest>,
+        source: Arc<dyn Source>,
+        path: PathBuf,
+    ) -> Result<Link, ShareError> {
+        let head = head.salted(self.salting.as_ref().ok_or(ShareError::NoKey)?, &path);
         Ok(self.shelf.share(Item::new(head, manifest, source, path)))
     }
 

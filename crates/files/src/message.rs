@@ -81,7 +81,12 @@ impl Message {
         // The sub-flag and the name of the protocol come first.
         let mut packets = message.elements(limits).ok()?.skip(2);
         let packets: &mut dyn Iterator<Item = Element<'_>> = &mut packets;
-        let shared = |bytes| message.frame().plain().slice_ref(bytes);
+        // A slice keeps its whole frame in memory, and the sender can pad that.
+        let frame = message.frame().plain();
+        let shared = |bytes: &[u8]| match frame.len() - bytes.len() <= MAX_OVERHEAD {
+            true => frame.slice_ref(bytes),
+            false => Bytes::copy_from_slice(bytes),
+        };
         Some(match number(packets)? {
             SEEK => Self::Seek { access: access(packets)?, odds: number(packets)? },
             HAVE => Self::Have {
@@ -203,6 +208,9 @@ fn array<const N: usize>(packets: &mut dyn Iterator<Item = Element<'_>>) -> Opti
 fn access(packets: &mut dyn Iterator<Item = Element<'_>>) -> Option<Access> {
     Some(Access { topic: array(packets)?, token: array(packets)? })
 }
+
+/// Bytes of a frame besides its data, up to which the data is not copied.
+const MAX_OVERHEAD: usize = 256;
 
 const SEEK: u64 = 0;
 const HAVE: u64 = 1;

@@ -18,6 +18,7 @@ use crate::error::{FetchError, ShareError};
 use crate::event::{Fetched, FilesEvent, Held, Upload};
 use crate::fs::real_path;
 use crate::job::Job;
+use crate::layout::Head;
 use crate::link::Link;
 use crate::machine::Files;
 use crate::storage::Progress;
@@ -98,17 +99,19 @@ impl FilesSocket {
         let flag = is_dropped.clone();
         let _guard = OnDrop(move || flag.store(true, Relaxed));
         let scan = move || {
-            disk::scan(&path, &mut |at| {
+            let scanned = disk::scan(&path, &mut |at| {
                 if is_dropped.load(Relaxed) {
                     return ControlFlow::Break(());
                 }
                 progress(at);
                 ControlFlow::Continue(())
-            })
+            });
+            scanned.map(|scanned| (Head::of(&scanned.manifest), scanned))
         };
-        let Scanned { path, manifest, source, skipped } = self.blocking(scan).await??;
+        let (head, Scanned { path, manifest, source, skipped }) = self.blocking(scan).await??;
         let (size, files) = (manifest.size(), manifest.files());
-        let link = self.handle.with(|it, _| it.share(manifest, source, path.clone()))??;
+        let link =
+            self.handle.with(|it, _| it.share_hashed(&head, manifest, source, path.clone()))??;
         Ok(Shared { link, path, size, files, skipped })
     }
 

@@ -138,8 +138,16 @@ impl Download {
         if awaits_holders { self.search.wait(config) } else { Ok(()) }
     }
 
-    pub(super) fn next_step(&mut self) -> Option<Step> {
-        let Some(transfer) = &mut self.transfer else { return self.step.take() };
+    /// The step that is due. It does not open the destination unless `may_open`.
+    pub(super) fn next_step(&mut self, may_open: bool) -> Option<Step> {
+        if self.step.is_none() {
+            self.step = self.step_of_transfer();
+        }
+        self.step.take_if(|step| may_open || !matches!(step, Step::Open(..)))
+    }
+
+    fn step_of_transfer(&mut self) -> Option<Step> {
+        let transfer = self.transfer.as_mut()?;
         let Some(sink) = transfer.take_complete() else { return transfer.next_write() };
         let transfer = self.transfer.take()?;
         match transfer.layout() {
@@ -164,6 +172,9 @@ impl Download {
                 self.transfer = Some(Transfer::new(layout, sink, plan));
             }
             Outcome::Written(written) => {
+                if written.bytes > 0 {
+                    self.search.on_verified();
+                }
                 for holder in self.transfer.as_mut()?.on_written(written) {
                     tracing::debug!(%holder, "a holder has sent a part with a wrong hash");
                     self.exclude(holder);

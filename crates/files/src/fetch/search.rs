@@ -20,6 +20,8 @@ pub(super) struct Search {
     round: u64,
     /// Ticks that the fetch has waited for holders since its last data.
     idle: u64,
+    /// How often a holder was lost since the last verified part.
+    losses: u32,
 }
 
 impl Search {
@@ -32,6 +34,8 @@ impl Search {
     const RESTART: u64 = ticks(Duration::from_secs(30));
     /// How long other holders have to answer after the only one was excluded.
     const GRACE: u64 = ticks(Duration::from_secs(3));
+    /// After more losses, only a verified part counts as data. A holder could otherwise begin parts for ever.
+    const MAX_LOSSES: u32 = 16;
     /// Of `excluded`, and of `lost`.
     const MAX_REMEMBERED: usize = 64;
 
@@ -54,7 +58,7 @@ impl Search {
 
     pub(super) fn lose(&mut self, holder: NodeId) {
         if self.holders.remove(&holder) {
-            self.round = 0;
+            (self.round, self.losses) = (0, self.losses.saturating_add(1));
             if self.lost.len() < Self::MAX_REMEMBERED {
                 self.lost.insert(holder);
             }
@@ -68,7 +72,13 @@ impl Search {
     }
 
     pub(super) const fn on_data(&mut self) {
-        self.idle = 0;
+        if self.losses <= Self::MAX_LOSSES {
+            self.idle = 0;
+        }
+    }
+
+    pub(super) const fn on_verified(&mut self) {
+        (self.idle, self.losses) = (0, 0);
     }
 
     /// The odds of the search that is due.

@@ -21,8 +21,8 @@ pub(super) struct Transfer {
     /// The part of each holder that is not fully requested.
     begun: BTreeMap<NodeId, u32>,
     arrived: Vec<Part>,
-    /// The number of parts in the running step.
-    writing: usize,
+    /// The parts in the running step.
+    writing: Vec<u32>,
     /// Bytes that are in the sink.
     stored: u64,
 }
@@ -49,7 +49,7 @@ impl Transfer {
             assembling: BTreeMap::new(),
             begun: BTreeMap::new(),
             arrived: Vec::new(),
-            writing: 0,
+            writing: Vec::new(),
         }
     }
 
@@ -62,7 +62,9 @@ impl Transfer {
     }
 
     pub(super) fn progress(&self) -> Progress {
-        let received: usize = self.assembling.values().map(|it| it.received).sum();
+        let complete = self.arrived.iter().map(|part| &part.index).chain(&self.writing);
+        let complete = complete.map(|part| self.layout.length(*part));
+        let received: usize = self.assembling.values().map(|it| it.received).chain(complete).sum();
         Progress { done: self.stored + received as u64, total: self.layout.len() }
     }
 
@@ -94,7 +96,7 @@ impl Transfer {
     }
 
     fn begin_part(&mut self, holder: NodeId, first: u64) -> Option<u32> {
-        let parts = self.assembling.len() + self.arrived.len() + self.writing;
+        let parts = self.assembling.len() + self.arrived.len() + self.writing.len();
         if parts * self.layout.part_size() >= Self::MAX_BYTES {
             return None;
         }
@@ -132,14 +134,14 @@ impl Transfer {
 
     pub(super) fn next_write(&mut self) -> Option<Step> {
         let sink = self.sink.take_if(|_| !self.arrived.is_empty())?;
-        self.writing = self.arrived.len();
+        self.writing = self.arrived.iter().map(|part| part.index).collect();
         Some(Step::Write(self.layout.clone(), sink, std::mem::take(&mut self.arrived)))
     }
 
     /// Returns the holders that have sent wrong parts.
     pub(super) fn on_written(&mut self, written: Written) -> Vec<NodeId> {
         let Written { sink, bytes, unfinished, wrong } = written;
-        (self.sink, self.writing) = (Some(sink), 0);
+        (self.sink, self.writing) = (Some(sink), Vec::new());
         self.stored += bytes;
         self.arrived.splice(..0, unfinished);
         wrong.iter().for_each(|part| self.plan.put_back(part.index));

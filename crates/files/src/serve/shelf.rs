@@ -48,10 +48,13 @@ impl Shelf {
     const MAX_FETCHED: usize = 256;
     const MAX_FETCHED_BYTES: usize = Manifest::MAX_BYTES;
 
-    /// Replaces an earlier share of the path. Content that the node holds already keeps its link.
+    /// Replaces an earlier share of the path. Content that the node has fetched keeps its link.
     pub(crate) fn share(&mut self, mut item: Item) -> Link {
-        let is_equal = |it: &&Item| it.manifest.as_bytes() == item.manifest.as_bytes();
-        if let Some(equal) = self.items.values().find(is_equal) {
+        let is_equal = |(topic, it): &(&Topic, &Item)| {
+            it.head.content() == item.head.content()
+                && (it.path == item.path || self.fetched.contains(topic))
+        };
+        if let Some((_, equal)) = self.items.iter().find(is_equal) {
             (item.secret, item.head) = (equal.secret, equal.head.clone());
         }
         let (link, topic) = (Link::new(item.secret), item.secret.topic());

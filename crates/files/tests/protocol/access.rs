@@ -1,4 +1,4 @@
-//! What a member of the network gets without a link.
+//! Scripted peers: what a member gets without a link, and what it can cause with one.
 
 use std::sync::Arc;
 
@@ -50,14 +50,18 @@ impl Holder {
 
     /// The packets of the answers, from their kind on.
     fn answers(&mut self, peer: LinkId) -> Vec<Vec<Value>> {
-        let run_job = |node: &mut MeshNode<Files>, now| {
-            let done = node.take_jobs().pop()?.run();
-            node.with(now, |files, cx| files.on_done(cx, done));
-            Some(())
-        };
-        while self.bench.call(run_job).is_some() {}
+        run_jobs(&mut self.bench);
         self.bench.payloads(peer, PROTOCOL).into_iter().map(|it| it[1..].to_vec()).collect()
     }
+}
+
+fn run_jobs(bench: &mut PeerBench<MeshNode<Files>>) {
+    let run_job = |node: &mut MeshNode<Files>, now| {
+        let done = node.take_jobs().pop()?.run();
+        node.with(now, |files, cx| files.on_done(cx, done));
+        Some(())
+    };
+    while bench.call(run_job).is_some() {}
 }
 
 fn secret_of(link: &Link) -> [u8; 32] {
@@ -137,4 +141,55 @@ fn nothing_is_shared_or_fetched_without_a_key() {
     let link = Holder::new().bench.machine().shared().remove(0).link;
     let fetch = node.with(START, |files, cx| files.fetch(cx, &link, Box::<Memory>::default()));
     assert!(matches!(fetch, Err(FetchError::NoKey)));
+}
+
+#[test]
+fn equal_files_at_two_paths_are_two_shares() {
+    let mut net = Net::new();
+    let [node] = net.add();
+    let manifest = Arc::new(Manifest::of_bytes("file", b"", PART as u32).unwrap());
+    let [one, other] = ["a/file", "b/file"].map(|path| {
+        let source = Arc::new(Memory::default());
+        net.call(node, |files, _| files.share(manifest.clone(), source, path.into())).unwrap()
+    });
+    assert_ne!(one, other);
+    assert!(net.call(node, |files, _| files.unshare("a/file".as_ref())));
+    let shared = net.call(node, |files, _| files.shared());
+    assert!(matches!(&shared[..], [held] if held.link == other));
+}
+
+#[test]
+fn a_holder_that_only_begins_parts_does_not_keep_a_fetch_running() {
+    let mut holder = Holder::new();
+    let (friend, access) = (holder.bench.join_as(id(1), PeerKind::Rs2p), holder.access(id(1)));
+    holder.send(friend, 0, &access, &[0]);
+    let have = holder.answers(friend).remove(0);
+    let link = holder.bench.machine().shared().remove(0).link;
+    let manifest = Manifest::of_bytes("file", &content(LENGTH), PART as u32).unwrap();
+
+    let mut bench = Holder::new().bench;
+    let peer = bench.join(PeerKind::Rs2p);
+    let request = bench.call(|node, now| {
+        node.unshare("file".as_ref());
+        node.with(now, |files, cx| files.fetch(cx, &link, Box::<Memory>::default())).unwrap()
+    });
+    let mut seconds = 0;
+    while bench.machine().progress(request).is_some() {
+        for payload in bench.payloads(peer, PROTOCOL) {
+            let field = |index: usize| payload[index].as_u64().unwrap();
+            let data = |bytes| vec![4.into(), field(4).into(), Value::Binary(bytes)];
+            let answer = match field(1) {
+                0 => have.clone(),
+                _ if field(5) == 0 => data(manifest.as_bytes().to_vec()),
+                _ if field(6).is_multiple_of(PART as u64) => data(vec![0; field(7) as usize]),
+                _ => refused(field(4)),
+            };
+            bench.whisper(peer, &[vec![PROTOCOL.into(), "files".into()], answer].concat());
+        }
+        run_jobs(&mut bench);
+        bench.seconds(1);
+        seconds += 1;
+        assert!(seconds < 200, "the fetch has not ended");
+    }
+    assert!(seconds > 70, "the first pieces have not counted as data");
 }

@@ -119,3 +119,38 @@ fn a_slow_disk_pauses_a_fetch_at_either_end() {
     net.finish(receiver).unwrap();
     assert!(copy.to_vec() == bytes);
 }
+
+#[test]
+fn progress_includes_the_parts_that_wait_for_the_disk() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let link = net.share(holder, &content(1 << 20));
+    let request = net.begin(receiver, &link, &Memory::default());
+    net.run(SECOND / 4);
+    net.slow_disks = vec![receiver];
+    net.run(5 * SECOND);
+    let progress = net.call(receiver, |files, _| files.progress(request)).unwrap();
+    assert_eq!((progress.done, progress.total), (1 << 20, 1 << 20));
+}
+
+#[test]
+fn a_fetch_opens_its_destination_only_after_a_cancelled_one_has_released_it() {
+    let mut net = Net::new();
+    let [holder, receiver] = net.add();
+    let link = net.share(holder, &content(1 << 20));
+    let first = net.begin(receiver, &link, &Memory::default());
+    net.run(SECOND / 4);
+    net.slow_disks = vec![receiver];
+    net.run(SECOND / 4);
+    let write = net.call(receiver, |files, _| files.take_jobs()).pop().unwrap();
+    net.slow_disks.clear();
+    net.call(receiver, |files, cx| files.cancel(cx, first));
+    assert!(net.finish(receiver).is_err());
+
+    let copy = Memory::default();
+    net.begin(receiver, &link, &copy);
+    net.run(100 * SECOND);
+    assert!(copy.to_vec().is_empty());
+    net.call(receiver, |files, cx| files.on_done(cx, write.run()));
+    net.finish(receiver).unwrap();
+}
