@@ -435,7 +435,9 @@ fn kad_forgery_holds() {
 
 #[test]
 fn files_crash_holds() {
-    assert_holds("files/crash", 8, 1..4);
+    assert_holds("files/crash", 8, 1..3);
+    // Not all nodes are peers, so the mesh replaces links while files are on their way.
+    assert_holds("files/crash", 20, 2..3);
 }
 
 #[test]
