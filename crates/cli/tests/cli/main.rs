@@ -11,6 +11,7 @@ mod control;
 mod demo;
 mod entries;
 mod files;
+mod files_faults;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod health;
