@@ -11,7 +11,8 @@ use rs2p_machine::Time;
 /// It runs with the monotonic clock, so setting the system's clock back stops no deadline. When the
 /// system's clock is ahead, this one jumps. A jump cannot be taken back, so a step of the system's
 /// clock has to last for two seconds first. The time of a suspend counts at once, because leases
-/// have expired meanwhile. Where the system does not report suspends, every step counts as one.
+/// have expired meanwhile, whatever the system's clock shows. Where the system does not report
+/// suspends, every step counts as one. A virtual machine may report a pause only as a step.
 #[derive(Debug)]
 pub(crate) struct Clock {
     started: Instant,
@@ -25,9 +26,11 @@ pub(crate) struct Clock {
 impl Clock {
     #[expect(clippy::disallowed_methods, reason = "drivers make the time")]
     pub(crate) fn new() -> Self {
+        // In this order, an interruption in between does not count as a suspend.
+        let started = Instant::now();
         let steps = Steps { booted: uptime_millis(), pending: None };
         Self {
-            started: Instant::now(),
+            started,
             offset: AtomicU64::new(wall_millis()),
             look: AtomicU64::new(0),
             steps: Mutex::new(steps),
@@ -46,18 +49,19 @@ impl Clock {
     fn compare(&self, elapsed: u64) {
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
         self.look.store(elapsed + LOOK_EVERY, Ordering::Relaxed);
-        // In this order, a thread that is interrupted in between does not see a step.
+        // In this order, a thread that is interrupted in between sees neither a step nor a suspend.
         let wall = wall_millis();
+        let uptime = uptime_millis();
         let elapsed = self.started.elapsed().as_millis() as u64;
         let ahead = wall.saturating_sub(self.offset.load(Ordering::Relaxed) + elapsed);
-        self.offset.fetch_add(steps.jump(elapsed, ahead, uptime_millis), Ordering::Relaxed);
+        self.offset.fetch_add(steps.jump(elapsed, ahead, uptime), Ordering::Relaxed);
     }
 }
 
 /// Decides which steps of the system's clock to follow. All times are in milliseconds.
 #[derive(Debug)]
 struct Steps {
-    /// The system's uptime less the monotonic clock, which grows with each suspend.
+    /// The system's uptime less the monotonic clock at the last jump. It grows with each suspend.
     booted: Option<u64>,
     /// When the system's clock was first found ahead, and by how much.
     pending: Option<(u64, u64)>,
@@ -65,29 +69,33 @@ struct Steps {
 
 impl Steps {
     /// Returns how far to jump at `elapsed`, if the system's clock is `ahead` by so much.
-    fn jump(&mut self, elapsed: u64, ahead: u64, uptime: impl FnOnce() -> Option<u64>) -> u64 {
-        let pending = self.pending.take();
-        if ahead <= STEP {
-            return 0;
-        }
-        if let Some((since, _)) = pending.filter(|(_, step)| step.abs_diff(ahead) <= STEP) {
-            if elapsed.saturating_sub(since) >= LASTING {
-                return ahead;
-            }
-            self.pending = pending;
-            return 0;
-        }
-        let booted = uptime().map(|uptime| uptime.saturating_sub(elapsed));
-        let (Some(before), Some(booted)) = (std::mem::replace(&mut self.booted, booted), booted)
-        else {
-            return ahead;
+    fn jump(&mut self, elapsed: u64, ahead: u64, uptime: Option<u64>) -> u64 {
+        let booted = uptime.map(|uptime| uptime.saturating_sub(elapsed));
+        let jump = match self.booted.zip(booted) {
+            Some((before, booted)) => self.follow(elapsed, ahead, booted.saturating_sub(before)),
+            None if ahead > STEP => ahead,
+            None => 0,
         };
-        let slept = booted.saturating_sub(before);
-        if ahead <= slept + STEP {
+        if jump > 0 || self.booted.is_none() {
+            // A reading can be too low, but never too high.
+            self.booted = booted.and(booted.max(self.booted));
+        }
+        jump
+    }
+
+    /// The same for a system that has `slept` so long since the last jump.
+    fn follow(&mut self, elapsed: u64, ahead: u64, slept: u64) -> u64 {
+        let slept = if slept > STEP { slept } else { 0 };
+        let (step, pending) = (ahead.saturating_sub(slept), self.pending.take());
+        if step <= STEP {
+            return if slept > 0 { slept + step } else { 0 };
+        }
+        let pending = pending.filter(|(_, first)| first.abs_diff(step) <= STEP);
+        let (since, first) = pending.unwrap_or((elapsed, step));
+        if elapsed.saturating_sub(since) >= LASTING {
             return ahead;
         }
-        let slept = if slept > STEP { slept } else { 0 };
-        self.pending = Some((elapsed, ahead - slept));
+        self.pending = Some((since, first));
         slept
     }
 }
@@ -113,7 +121,7 @@ const STEP: u64 = 1_000;
 /// How long a step has to last, in milliseconds.
 const LASTING: u64 = 2_000;
 
-/// In milliseconds. Looking at two clocks takes twice as long as looking at one.
+/// In milliseconds. Reading the uptime takes far longer than reading the monotonic clock.
 const LOOK_EVERY: u64 = 100;
 
 #[cfg(test)]
@@ -128,7 +136,7 @@ mod tests {
     /// that the system has slept so far.
     fn jumps<const N: usize>(looks: [(u64, u64, u64); N]) -> [u64; N] {
         let mut steps = Steps { booted: Some(500), pending: None };
-        looks.map(|(at, ahead, slept)| steps.jump(at, ahead, || Some(500 + at + slept)))
+        looks.map(|(at, ahead, slept)| steps.jump(at, ahead, Some(500 + at + slept)))
     }
 
     #[test]
@@ -150,8 +158,24 @@ mod tests {
     }
 
     #[test]
+    fn a_suspend_counts_although_the_clock_was_set_back_by_more() {
+        assert_eq!(jumps([(0, 0, 0), (100, 0, HOUR), (200, 0, HOUR)]), [0, HOUR, 0]);
+        assert_eq!(jumps([(0, HOUR, 3 * HOUR)]), [3 * HOUR], "or by less");
+    }
+
+    #[test]
+    fn short_suspends_add_up() {
+        assert_eq!(jumps([(0, 0, 600), (100, 0, 1_200), (200, 0, 1_200)]), [0, 1_200, 0]);
+    }
+
+    #[test]
+    fn an_outdated_reading_of_the_uptime_is_no_suspend() {
+        assert_eq!(jumps([(0, 0, HOUR), (9_000, 0, HOUR - 5_000), (9_100, 0, HOUR)]), [HOUR, 0, 0]);
+    }
+
+    #[test]
     fn without_an_uptime_every_step_counts_as_a_suspend() {
-        assert_eq!(Steps { booted: None, pending: None }.jump(0, HOUR, || None), HOUR);
+        assert_eq!(Steps { booted: None, pending: None }.jump(0, HOUR, None), HOUR);
     }
 
     #[test]
