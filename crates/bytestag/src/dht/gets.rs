@@ -102,6 +102,8 @@ struct Holder {
     node: Contact,
     /// It knows the extensions.
     extended: bool,
+    /// The get has waited in vain for a push of this node, and has to request the value.
+    has_pushed: bool,
 }
 
 #[derive(Debug)]
@@ -152,7 +154,7 @@ impl Gets {
         for node in from.into_iter().filter(|node| node.id != own).take(MAX_HINTS) {
             // An rs2p node says so if it lacks the value. Others are asked first whether they have it.
             if wanted.is_some() && cx.peers.is_extended(&node.address) {
-                holders.push_back(Holder { node, extended: true });
+                holders.push_back(Holder { node, extended: true, has_pushed: false });
             } else {
                 search.ask_also(cx, &node);
             }
@@ -263,10 +265,14 @@ impl Gets {
                 let value = Bytes::from(std::mem::take(&mut get.data));
                 self.succeed(cx, puts, request, (id, value), node);
             }
-            Settled::Again => get.ask_for_bytes(cx, fetching),
-            // The holder has not been asked for the value yet.
-            Settled::Leave if is_adopted => get.ask_for_bytes(cx, fetching),
+            Settled::Again => get.ask_for_bytes(cx, id, fetching),
             Settled::Leave => {
+                if is_adopted {
+                    // It has not been asked for the value yet.
+                    get.holders.push_front(Holder { has_pushed: true, ..fetching.holder });
+                } else {
+                    get.leave();
+                }
                 cx.load.give_back(node.address, Way::Fetched);
                 self.advance(cx, request);
             }
@@ -327,8 +333,10 @@ impl Get {
     /// Fetches from further holders, or looks for some. Fails if nothing is left to try.
     fn advance(&mut self, cx: &mut Context) -> Result<(), GetError> {
         while self.fetching.len() < self.parallel {
-            if let Some(holder) = self.next_holder(cx) {
-                self.fetch(cx, holder);
+            if let Some(id) = self.wanted
+                && let Some(holder) = self.next_holder(cx)
+            {
+                self.fetch(cx, id, holder);
                 continue;
             }
             if self.holders.is_empty() {
@@ -359,24 +367,23 @@ impl Get {
         self.holders.remove(at)
     }
 
-    fn fetch(&mut self, cx: &mut Context, holder: Holder) {
-        if let (None, Some(id)) = (self.declines, self.wanted) {
+    fn fetch(&mut self, cx: &mut Context, id: ValueId, holder: Holder) {
+        if self.declines.is_none() {
             self.declines = Some(id);
             cx.overlap.begin_fetch(id);
         }
         cx.load.take(holder.node.address, Way::Fetched);
-        let value = self.wanted.filter(|_| holder.extended).map(|id| (holder.node.address, id));
+        let value = (holder.extended && !holder.has_pushed).then_some((holder.node.address, id));
         let adopted = value.and_then(|it| cx.transfers.downloads.adopt(cx.now, it, self.request));
         let (transfer, offset) = (String::new(), 0);
         let fetching = Fetching { holder, transfer, offset, tries: 0, was_wrong: false };
         match adopted {
             Some(transfer) => self.fetching.push(Fetching { transfer, ..fetching }),
-            None => self.ask_for_bytes(cx, fetching),
+            None => self.ask_for_bytes(cx, id, fetching),
         }
     }
 
-    fn ask_for_bytes(&mut self, cx: &mut Context, mut fetching: Fetching) {
-        let Some(id) = self.wanted else { return };
+    fn ask_for_bytes(&mut self, cx: &mut Context, id: ValueId, mut fetching: Fetching) {
         let from = (fetching.holder.node.address, fetching.holder.extended);
         fetching.transfer = cx.request_value(self.request, from, (id, self.data.len() as u64));
         fetching.offset = self.data.len();
@@ -429,7 +436,11 @@ impl Get {
             let told = entry.stamp.map(|stamp| Time::from_secs(stamp as u64));
             self.stamp = self.stamp.into_iter().chain(told).min();
             if self.known.len() < MAX_HOLDERS && self.known.insert(node.id) {
-                self.holders.push_back(Holder { node, extended: answer.extended });
+                self.holders.push_back(Holder {
+                    node,
+                    extended: answer.extended,
+                    has_pushed: false,
+                });
             }
         } else {
             let key = self.search.key();
@@ -444,7 +455,7 @@ impl Get {
     fn settle(&mut self, id: ValueId, fetching: &mut Fetching, ended: &mut Ended) -> Settled {
         if let Some(reason) = ended.refusal {
             self.changed += usize::from(reason == Refusal::Changed);
-            return self.leave();
+            return Settled::Leave;
         }
         let node = fetching.holder.node.id;
         let is_alone = fetching.offset == 0 || self.contributors.iter().all(|id| *id == node);
@@ -468,7 +479,7 @@ impl Get {
                 self.data = data;
             }
             let is_last = fetching.tries >= TRIES || fetching.holder.extended;
-            return if is_last { self.leave() } else { Settled::Again };
+            return if is_last { Settled::Leave } else { Settled::Again };
         }
         if !is_alone {
             // Nobody can tell which bytes are wrong, so all are fetched again, from this node alone.
@@ -477,7 +488,7 @@ impl Get {
         }
         if is_alone && (ended.is_stream || fetching.was_wrong) || fetching.tries >= MAX_TRIES {
             self.wrong += 1;
-            return self.leave();
+            return Settled::Leave;
         }
         fetching.was_wrong |= is_alone;
         Settled::Again
@@ -485,7 +496,7 @@ impl Get {
 
     /// Lets a node be. When that was the last one of a value, and any of the key would do, the next
     /// one is looked for.
-    fn leave(&mut self) -> Settled {
+    fn leave(&mut self) {
         let is_last = self.holders.is_empty() && self.fetching.is_empty();
         if let (true, true, Some(id)) = (self.is_any, is_last, self.wanted)
             && self.search.likely(|other| *other == id || self.given_up.contains(other)).is_some()
@@ -496,6 +507,5 @@ impl Get {
             self.data.clear();
             self.contributors.clear();
         }
-        Settled::Leave
     }
 }

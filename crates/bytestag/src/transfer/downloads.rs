@@ -195,7 +195,7 @@ impl Downloads {
             return true;
         }
         if !self.incoming.has_room(from) {
-            self.take(now, id);
+            self.discard(now, id);
             return false;
         }
         self.granted.remove(&id);
@@ -255,7 +255,7 @@ impl Downloads {
         if self.granted.len() > MAX_GRANTED
             && let Some(oldest) = self.granted.first().copied()
         {
-            self.take(now, oldest);
+            self.discard(now, oldest);
         }
     }
 
@@ -423,7 +423,7 @@ impl Downloads {
     /// Ends a windowed transfer as a success, because its value has arrived in another way.
     pub(crate) fn complete(&mut self, now: Time, name: &Name) {
         let Some(id) = self.by_name.get(name).copied() else { return };
-        self.take(now, id);
+        self.discard(now, id);
         if let (Some((_, is_right)), Ok(transfer)) = (self.finished.get_mut(name), name.0.parse()) {
             *is_right = true;
             self.tell_end(name.1, transfer, true);
@@ -441,7 +441,7 @@ impl Downloads {
         }
     }
 
-    /// Gives a transfer up: nothing more of it is taken.
+    /// Gives a transfer up, for the operation that waits for it: nothing more of it is taken.
     pub(crate) fn cancel(&mut self, now: Time, name: &Name) {
         if let Some(id) = self.by_name.get(name).copied()
             && let Some(Download { body: Body::Stream(_), .. }) = self.take(now, id)
@@ -526,6 +526,18 @@ impl Downloads {
             }
         };
         let (purpose, adopter) = (download.purpose, download.adopter);
+        let ended = Ended { purpose, adopter, from, transfer, data, is_whole, is_stream, refusal };
+        self.ended.push_back(ended);
+    }
+
+    /// Drops a value that another node stores here. An operation that waits for it is told.
+    fn discard(&mut self, now: Time, id: u64) {
+        let Some(Download { name, purpose, adopter: adopter @ Some(_), .. }) = self.take(now, id)
+        else {
+            return;
+        };
+        let ((transfer, from), data, refusal) = (name, Vec::new(), None);
+        let (is_whole, is_stream) = (false, false);
         let ended = Ended { purpose, adopter, from, transfer, data, is_whole, is_stream, refusal };
         self.ended.push_back(ended);
     }

@@ -212,6 +212,7 @@ impl Play {
                 return self.listen();
             }
             25..=27 => return self.operate(kind & 0x1f, number, a, b),
+            28 => return self.fetch_pushed(number % 3, a, b),
             _ => {
                 // Any members with anything in them.
                 let calls = [ping(number), findval(number, &id), chunk(&name, &value(a), "q")];
@@ -243,6 +244,29 @@ impl Play {
         });
         self.begun.extend(request);
         self.listen();
+    }
+
+    /// A peer offers a value, and reports it to one or two gets, of which the first waits for the
+    /// push. Single steps hardly ever line up like this.
+    fn fetch_pushed(&mut self, number: u16, a: u8, b: u8) {
+        let (id, size) = (ValueId::of(&value(a)), value(a).len());
+        let members = json!({ "rs2p": 2, "seq_id": format!("{}", self.steps) });
+        self.say(number, &joined(store(number, &id, size as i64, BEGIN), members));
+        let entries = [id, ValueId { index: peer(5), ..id }].map(|id| entry(&id, size));
+        let latest = |heard: &[Sent], rpc: &str| {
+            let is_it = |sent: &&Sent| sent.is(rpc) && sent.to == address(number);
+            heard.iter().rfind(is_it).cloned()
+        };
+        for _ in 0..=(b >> 1 & 1) {
+            self.operate(26, number, a, b);
+            let Some(question) = latest(&self.heard, "findval") else { return };
+            self.say(number, &reply(&question, number, json!({ "rs2p": 2, "vals": entries })));
+        }
+        if let Some(asked) = latest(&self.heard, "getval").filter(|_| b & 4 != 0) {
+            let transfer = asked.json["xferid"].as_str().unwrap_or_default();
+            self.say(number, &chunk(transfer, &value(a), "0"));
+            self.say(number, &end(transfer));
+        }
     }
 
     fn say(&mut self, number: u16, said: &Json) {
@@ -297,6 +321,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn gets_that_wait_for_a_push_end() {
+        (0..8).for_each(|variant| bytestag(&[28, 0, 3, variant]));
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]

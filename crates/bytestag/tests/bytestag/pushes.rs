@@ -1,8 +1,11 @@
 //! A node that fetches values which their publisher is about to store on it.
 
-use rs2p_bytestag::{DhtConfig, DhtEvent, ValueId};
+use rs2p_base::RequestId;
+use rs2p_bytestag::{DhtConfig, DhtEvent, Key, ValueId};
 use rs2p_simnet::NodeIndex;
+use serde_json::json;
 
+use crate::bench::{BEGIN, Bench, address, chunk, end, entry, joined, peer, store};
 use crate::network::{Net, SECOND};
 use crate::sharers::Files;
 
@@ -54,4 +57,85 @@ fn a_fetched_value_that_is_never_offered_expires_early() {
     net.sim.call(SHARER, |dht, now| dht.share(now, files.clone(), [].into()));
     net.run_for(130 * SECOND);
     assert_eq!(net.copies(&last), 0);
+}
+
+const VALUE: [u8; 900] = [7; 900];
+
+/// A peer offers a value. Returns the name of the transfer.
+fn offer(bench: &mut Bench, number: u16, id: &ValueId) -> String {
+    bench.say(address(number), &joined(store(number, id, 900, BEGIN), json!({ "rs2p": 2 })));
+    let permission = bench.sent().into_iter().find(|sent| sent.json["xferid"].is_string());
+    permission.unwrap().json["xferid"].as_str().unwrap().to_owned()
+}
+
+/// Begins a get, to which peer 0 answers that it has these values.
+fn get(bench: &mut Bench, index: Option<Key>, ids: &[ValueId]) -> RequestId {
+    let request = bench.call(|dht, now| dht.get(now, ids[0].key, index, []));
+    let question = bench.sent().into_iter().find(|sent| sent.to == address(0)).unwrap();
+    let entries: Vec<_> = ids.iter().map(|id| entry(id, 900)).collect();
+    bench.answer(&question, 0, json!({ "rs2p": 2, "vals": entries }));
+    request
+}
+
+/// A node with a get that waits for the transfer by which peer 0 stores [`VALUE`].
+fn adopting(config: DhtConfig) -> (Bench, String, RequestId) {
+    let (mut bench, id) = (Bench::knowing(config, 1), ValueId::of(&VALUE));
+    let transfer = offer(&mut bench, 0, &id);
+    let request = get(&mut bench, Some(id.index), &[id]);
+    assert!(!bench.sent().iter().any(|sent| sent.is("getval")));
+    (bench, transfer, request)
+}
+
+/// Peer 0 sends [`VALUE`], which the node must have requested.
+fn serve(bench: &mut Bench) {
+    let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).expect("a request");
+    let transfer = getval.json["xferid"].as_str().unwrap();
+    bench.say(address(0), &chunk(transfer, &VALUE, "0"));
+    bench.say(address(0), &end(transfer));
+}
+
+fn has_got(bench: &Bench, request: RequestId) -> bool {
+    matches!(bench.ended(request), Some(DhtEvent::Got { result: Ok(_), .. }))
+}
+
+#[test]
+fn a_get_that_waits_for_a_push_ends_when_another_get_has_the_value() {
+    let ((mut bench, _, first), id) = (adopting(DhtConfig::default()), ValueId::of(&VALUE));
+    let second = get(&mut bench, Some(id.index), &[id]);
+    serve(&mut bench);
+    assert!(has_got(&bench, second) && has_got(&bench, first));
+    assert!(!bench.sent().iter().any(|sent| sent.is("getval")), "it crosses the network once");
+}
+
+#[test]
+fn a_get_requests_the_value_if_its_push_finds_no_place() {
+    let config = DhtConfig { incoming: [1, 1], ..DhtConfig::default() };
+    let (mut bench, transfer, request) = adopting(config);
+    let other = offer(&mut bench, 1, &ValueId::of(b"other"));
+    bench.say(address(1), &chunk(&other, b"o", "0"));
+    bench.say(address(0), &chunk(&transfer, &VALUE, "0"));
+    serve(&mut bench);
+    assert!(has_got(&bench, request));
+}
+
+#[test]
+fn a_get_requests_the_value_if_later_offers_displace_its_push() {
+    let (mut bench, _, request) = adopting(DhtConfig::default());
+    for number in 1..=4_096 {
+        let offer = store(number, &ValueId::of(b"other"), 900, BEGIN);
+        bench.say_unproven(address(number), &offer);
+    }
+    serve(&mut bench);
+    assert!(has_got(&bench, request));
+}
+
+#[test]
+fn a_get_for_any_of_several_values_requests_one_whose_push_falls_silent() {
+    let (mut bench, id) = (Bench::knowing(DhtConfig::default(), 1), ValueId::of(&VALUE));
+    offer(&mut bench, 0, &id);
+    let request = get(&mut bench, None, &[id, ValueId { index: peer(5), ..id }]);
+    assert!(!bench.sent().iter().any(|sent| sent.is("getval")));
+    bench.pass(DhtConfig::default().idle);
+    serve(&mut bench);
+    assert!(has_got(&bench, request));
 }
