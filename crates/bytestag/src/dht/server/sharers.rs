@@ -12,7 +12,9 @@ use rs2p_kad::Key;
 use crate::codec::packet::{Contact, MAX_SHARERS};
 use crate::dht::store::Publisher;
 
-/// The announcements of other nodes. At each limit, the oldest record makes room.
+/// The announcements of other nodes. At each limit, the record that was renewed longest ago makes
+/// room. Under one key, the [senior](Sharers::seniors) records stay, so that later announcements
+/// cannot hide a sharer.
 #[derive(Debug, Default)]
 pub(crate) struct Sharers {
     /// By number, which is also the order of their expiry.
@@ -29,6 +31,8 @@ struct Announcement {
     key: Key,
     node: Contact,
     expires: Time,
+    /// The number that the record had before its first renewal.
+    since: u64,
 }
 
 impl Sharers {
@@ -36,7 +40,9 @@ impl Sharers {
     pub(crate) fn insert(&mut self, now: Time, key: Key, node: Contact) {
         self.expire(now);
         let network = Publisher::from(node.address);
-        if let Some(number) = self.displaced_under(&key, &node) {
+        let renewed = self.of_key(&key).find(|(_, old)| old.node.address == node.address);
+        if let Some(number) = renewed.map(|it| it.0).or_else(|| self.displaced_under(&key, network))
+        {
             self.remove(number);
         }
         if let Some(number) = self.displaced_by(network) {
@@ -44,7 +50,8 @@ impl Sharers {
         }
         self.next += 1;
         let number = self.next;
-        self.records.insert(number, Announcement { key, node, expires: now + LIFETIME });
+        let since = renewed.map_or(number, |(_, old)| old.since);
+        self.records.insert(number, Announcement { key, node, expires: now + LIFETIME, since });
         self.by_key.insert((key, number));
         self.change(network, |numbers| numbers.insert(number));
     }
@@ -52,20 +59,33 @@ impl Sharers {
     /// The sharers of a key, the latest first.
     pub(crate) fn of(&mut self, now: Time, key: &Key) -> impl Iterator<Item = Contact> {
         self.expire(now);
-        self.of_key(key).rev().map(|(_, node)| node)
+        self.of_key(key).rev().map(|(_, record)| record.node)
     }
 
-    /// The record of `key` that has to make room for that of `node`.
-    fn displaced_under(&self, key: &Key, node: &Contact) -> Option<u64> {
-        let network = Publisher::from(node.address);
-        let all: Vec<_> = self.of_key(key).collect();
-        let mut own = all.iter().filter(|(_, old)| Publisher::from(old.address) == network);
-        let displaced = match all.iter().find(|(_, old)| old.address == node.address) {
-            Some(same) => Some(same),
-            None if own.clone().count() >= PER_KEY_AND_NETWORK => own.next(),
-            None => all.first().filter(|_| all.len() >= MAX_SHARERS),
-        };
-        displaced.map(|(number, _)| *number)
+    /// The record of `key` that has to make room for a new one of `network`.
+    fn displaced_under(&self, key: &Key, network: Publisher) -> Option<u64> {
+        let (all, seniors): (Vec<_>, _) = (self.of_key(key).collect(), self.seniors(key));
+        let is_own = |record: &Announcement| Publisher::from(record.node.address) == network;
+        let is_crowded = all.iter().filter(|(_, old)| is_own(old)).count() >= PER_KEY_AND_NETWORK;
+        let mut juniors = all.iter().filter(|(number, _)| !seniors.contains(number));
+        // If only seniors fill the places of a network, it gets one more: a sharer that has
+        // restarted on another port must not be hidden by its own earlier records.
+        let own = juniors.clone().find(|(_, old)| is_crowded && is_own(old));
+        let any = juniors.next().filter(|_| all.len() >= MAX_SHARERS);
+        own.or(any).map(|(number, _)| *number)
+    }
+
+    /// The longest-standing records of a key, within the limit for each network.
+    fn seniors(&self, key: &Key) -> Vec<u64> {
+        let mut all: Vec<_> = self.of_key(key).collect();
+        all.sort_unstable_by_key(|(_, record)| record.since);
+        let mut counts: BTreeMap<Publisher, usize> = BTreeMap::new();
+        all.retain(|(_, record)| {
+            let count = counts.entry(record.node.address.into()).or_default();
+            *count += 1;
+            *count <= PER_KEY_AND_NETWORK
+        });
+        all.iter().take(SENIORS).map(|(number, _)| *number).collect()
     }
 
     /// The record of any key that has to make room for one more of `network`.
@@ -75,9 +95,9 @@ impl Sharers {
         own.or_else(|| self.by_network.get(&largest?.1))?.first().copied()
     }
 
-    fn of_key(&self, key: &Key) -> impl DoubleEndedIterator<Item = (u64, Contact)> + use<'_> {
+    fn of_key(&self, key: &Key) -> impl DoubleEndedIterator<Item = (u64, Announcement)> + use<'_> {
         let numbers = self.by_key.range((*key, 0)..=(*key, u64::MAX));
-        numbers.filter_map(|(_, number)| Some((*number, self.records.get(number)?.node)))
+        numbers.filter_map(|(_, number)| Some((*number, *self.records.get(number)?)))
     }
 
     fn expire(&mut self, now: Time) {
@@ -109,7 +129,10 @@ impl Sharers {
 /// How long a record lasts: it survives three lost announcements.
 const LIFETIME: Duration = Duration::from_secs(7_200);
 
-/// Records of one key from one network.
+/// Records of one key that no other record of that key displaces.
+const SENIORS: usize = 4;
+
+/// Records of one key from one network, besides its latest one if all of these are seniors.
 const PER_KEY_AND_NETWORK: usize = 2;
 
 /// Records from one network: all that one node announces.
@@ -153,13 +176,28 @@ mod tests {
     }
 
     #[test]
-    fn one_network_takes_two_of_the_eight_places_of_a_key() {
+    fn one_network_takes_three_of_the_eight_places_of_a_key() {
         let mut sharers = Sharers::default();
         sharers.insert(NOW, key(1), node(1, 1));
         (0..100).for_each(|host| sharers.insert(NOW, key(1), node(2, host)));
-        assert_eq!(of(&mut sharers, NOW, 1), [node(2, 99), node(2, 98), node(1, 1)]);
+        assert_eq!(of(&mut sharers, NOW, 1), [node(2, 99), node(2, 1), node(2, 0), node(1, 1)]);
         (3..100).for_each(|network| sharers.insert(NOW, key(1), node(network, 1)));
         assert_eq!(of(&mut sharers, NOW, 1).len(), MAX_SHARERS);
+    }
+
+    #[test]
+    fn later_announcements_never_displace_the_four_longest_standing_sharers() {
+        let mut sharers = Sharers::default();
+        let senior = [node(1, 1), node(1, 2), node(2, 1), node(3, 1)];
+        senior.iter().for_each(|node| sharers.insert(NOW, key(1), *node));
+        for network in 1..100 {
+            (10..14).for_each(|host| sharers.insert(NOW, key(1), node(network, host)));
+            let listed = of(&mut sharers, NOW, 1);
+            assert!(senior.iter().all(|node| listed.contains(node)), "{network}: {listed:?}");
+            assert_eq!(listed[0], node(network, 13));
+            // A renewal keeps the seniority.
+            sharers.insert(NOW, key(1), senior[usize::from(network) % 4]);
+        }
     }
 
     #[test]
