@@ -18,6 +18,13 @@ pub struct ValueId {
 }
 
 impl ValueId {
+    /// Whether a legacy peer can share a file under the key without having this value of `size`
+    /// bytes: a description, or more than one of its parts of 256 KiB. A `findval` would hang it
+    /// (D2d in `docs/protocol/bytestag.md`).
+    pub(crate) fn may_name_file(&self, size: usize) -> bool {
+        self.key != self.index || size > 256 * 1_024
+    }
+
     /// Returns the id of the value whose key and index are both `key`.
     #[must_use]
     pub const fn plain(key: Key) -> Self {

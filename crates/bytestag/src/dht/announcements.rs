@@ -35,7 +35,7 @@ impl Announcements {
         while let Some(id) = cx.store.announcer.pop_due(cx.now, &mut cx.rng) {
             let request = cx.next_request();
             let owner = (Searcher::Announcement, request);
-            let search = Search::new(cx, owner, id.key, Wants::Placement(id.index));
+            let search = Search::new(cx, owner, id.key, Wants::FilePlacement(id.index));
             self.running.insert(request, Announcement { search, listing: BTreeSet::new() });
             self.advance(cx, request);
         }

@@ -1,6 +1,6 @@
 //! Operations of the user that involve one chosen node, and no lookup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -21,10 +21,13 @@ use crate::transfer::load::Way;
 
 /// Each operation begins with one request. A read and a store first ask whether the node has the
 /// value, because a legacy peer ignores a read of an absent value, and refuses to store a present one.
+/// Where that request could hang a legacy peer, one for nodes shows first whether the node is one.
 #[derive(Debug, Default)]
 pub(crate) struct Direct {
     /// Operations that wait for the response to that request.
     asking: BTreeMap<RequestId, Task>,
+    /// Those of them that have asked for nodes instead of the value.
+    sparing: BTreeSet<RequestId>,
     reading: BTreeMap<RequestId, Read>,
 }
 
@@ -63,7 +66,13 @@ impl Direct {
         to: (SocketAddr, Option<Key>),
         task: Task,
     ) {
-        let ask = task.ask();
+        let ask = match task.file_key().filter(|_| !cx.peers.is_extended(&to.0)) {
+            Some(key) => {
+                self.sparing.insert(request);
+                Ask::FindNode { key }
+            }
+            None => task.ask(),
+        };
         let purpose =
             if ask == Ask::Ping { Purpose::TimedPing(request) } else { Purpose::Direct(request) };
         cx.call(to, &ask, cx.config.timeouts, purpose);
@@ -79,15 +88,27 @@ impl Direct {
         response: Option<(Contact, &Answer)>,
     ) {
         let Some(task) = self.asking.remove(&request) else { return };
+        let is_spared = self.sparing.remove(&request);
         let Some((node, answer)) = response else {
             return cx.out.emit(task.failure(request, ReachError::Silent(vec![call.to]).into()));
         };
         if task.ask() != Ask::Ping && answer.nodes.is_none() && answer.entries.is_none() {
             return cx.out.emit(task.failure(request, AskError::Invalid(call.to)));
         }
+        if is_spared && answer.extended {
+            cx.ask(&node, &task.ask(), Purpose::Direct(request));
+            self.asking.insert(request, task);
+            return;
+        }
         let values = match task {
             Task::Ping | Task::FindNodes(_) => Vec::new(),
             Task::FindValue(key, index) => answer.entries_of(key, index).collect(),
+            Task::Read(id, offset) if is_spared => {
+                let (from, is_extended) = (call.to, false);
+                let read = Read { from, is_extended, id, offset, length: None, tries: 0 };
+                self.reading.insert(request, read);
+                return self.advance(cx, request);
+            }
             Task::Read(id, offset) => return self.read(cx, request, (id, offset), call.to, answer),
             Task::Store(id, stamp, data) => {
                 return puts.store_at(cx, request, (id, stamp), data, (node, answer));
@@ -101,6 +122,7 @@ impl Direct {
 
     /// A node with another id has responded at the address.
     pub(crate) fn on_other_node(&mut self, cx: &mut Context, request: RequestId, node: Contact) {
+        self.sparing.remove(&request);
         if let Some(task) = self.asking.remove(&request) {
             cx.out.emit(task.failure(request, AskError::OtherNode(node)));
         }
@@ -179,6 +201,15 @@ impl Task {
             Self::Read(..) => DhtEvent::Read { request, result: Err(error) },
             Self::Store(..) => DhtEvent::Offered { request, result: Err(error) },
             _ => DhtEvent::Answered { request, result: Err(error) },
+        }
+    }
+
+    /// The key of a read or a store, if it may be that of a file. The size of a read is unknown.
+    fn file_key(&self) -> Option<Key> {
+        match self {
+            Self::Read(id, _) => id.may_name_file(0).then_some(id.key),
+            Self::Store(id, _, data) => id.may_name_file(data.len()).then_some(id.key),
+            Self::Ping | Self::FindNodes(_) | Self::FindValue(..) => None,
         }
     }
 

@@ -243,6 +243,9 @@ impl Dht {
                         Purpose::Get(request, _) if direct.is_reading(request) => {
                             direct.on_received(cx, request, ended)
                         }
+                        Purpose::Get(request, _) if puts.is_running(request) => {
+                            puts.on_probed(cx, request, &ended);
+                        }
                         Purpose::Get(request, _) => gets.on_received(cx, puts, request, ended),
                         Purpose::Store(id, record) => {
                             let adopted = ended.adopter.map(|request| (request, ended.clone()));

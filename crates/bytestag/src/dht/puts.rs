@@ -11,7 +11,7 @@ use rs2p_kad::Key;
 use tracing::debug;
 
 use self::tally::Tally;
-use crate::codec::packet::{Answer, Ask, Contact, MAX_INLINE};
+use crate::codec::packet::{Answer, Ask, Contact, MAX_INLINE, TransferId};
 use crate::codec::value::{ValueId, sha1_of};
 use crate::contents::Record;
 use crate::dht::calls::{Purpose, Searcher};
@@ -20,6 +20,7 @@ use crate::dht::search::{Response, Search, Wants};
 use crate::dht::store::Waiter;
 use crate::error::{AskError, PutError, Unpublished};
 use crate::event::{Copies, DhtEvent, StoreOutcome};
+use crate::transfer::downloads::Ended;
 use crate::transfer::load::Way;
 use crate::transfer::uploads::{Job, Outcome};
 
@@ -50,6 +51,8 @@ struct Put {
     /// The nodes to store it on next, nearest first; empty until the search is done.
     targets: VecDeque<Contact>,
     in_flight: BTreeMap<Key, Target>,
+    /// The nodes that were asked for the end of the value, by transfer: see [`Put::verify`].
+    probes: BTreeMap<TransferId, Key>,
     tally: Tally,
     /// A reason that a node gave for its refusal.
     declined: Option<Unpublished>,
@@ -76,6 +79,8 @@ enum Cause {
 #[derive(Clone, Copy, Debug)]
 struct Target {
     node: Contact,
+    /// The value was transferred to it.
+    was_sent: bool,
     /// It lost the value on the way once.
     is_second: bool,
     /// It has sent a new token instead of storing the value.
@@ -241,7 +246,10 @@ impl Puts {
     pub(crate) fn on_sent(&mut self, cx: &mut Context, job: Job, outcome: Outcome) {
         let Some((put, target)) = self.find(job) else { return };
         match outcome {
-            Outcome::Sent => return put.verify(cx, &target.node),
+            Outcome::Sent => {
+                put.in_flight.insert(job.1, Target { was_sent: true, ..target });
+                return put.verify(cx, &target.node);
+            }
             Outcome::Kept => put.settle(cx, target, StoreOutcome::Stored),
             Outcome::Refused => put.settle(cx, target, StoreOutcome::Refused),
             Outcome::Lost => put.settle(cx, target, StoreOutcome::Silent),
@@ -252,16 +260,29 @@ impl Puts {
     /// A legacy peer has listed its values after it was sent this one, or has not answered.
     pub(crate) fn on_verified(&mut self, cx: &mut Context, job: Job, answer: Option<&Answer>) {
         let Some((put, target)) = self.find(job) else { return };
-        let entries = answer.and_then(|answer| answer.entries.as_deref()).unwrap_or_default();
-        if entries.iter().any(|entry| entry.id == put.id) {
-            put.settle(cx, target, StoreOutcome::Stored);
-        } else if target.is_second || answer.is_none() {
-            put.settle(cx, target, StoreOutcome::Silent);
-        } else {
-            put.release(cx, target);
-            put.offer(cx, Target { is_second: true, ..target });
+        match answer {
+            Some(answer) => {
+                let has_it = answer.entries.iter().flatten().any(|entry| entry.id == put.id);
+                put.on_verified(cx, target, has_it);
+            }
+            None => put.settle(cx, target, StoreOutcome::Silent),
         }
         self.advance(cx, job.0);
+    }
+
+    pub(crate) fn is_running(&self, request: RequestId) -> bool {
+        self.running.contains_key(&request)
+    }
+
+    /// A legacy peer has sent the end of the value, or nothing.
+    pub(crate) fn on_probed(&mut self, cx: &mut Context, request: RequestId, ended: &Ended) {
+        let probed =
+            self.running.get_mut(&request).and_then(|it| it.probes.remove(&ended.transfer));
+        let Some((put, target)) = probed.and_then(|node| self.find((request, node))) else {
+            return;
+        };
+        put.on_verified(cx, target, ended.is_whole && ended.refusal.is_none());
+        self.advance(cx, request);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -281,10 +302,15 @@ impl Puts {
         let stamp = record.map_or(cx.now, |record| record.stamp);
         let mut put = self.new_put(cx, request, (id, stamp), data, cause);
         let owner = (Searcher::Put, put.request);
-        put.search = Some(if put.is_short {
-            Search::offering(cx, owner, id, put.question(true))
+        let wants = if id.may_name_file(put.data.len()) {
+            Wants::FilePlacement(id.index)
         } else {
-            Search::new(cx, owner, id.key, Wants::Placement(id.index))
+            Wants::Placement(id.index)
+        };
+        put.search = Some(if put.is_short {
+            Search::offering(cx, owner, (id.key, wants), put.question(true))
+        } else {
+            Search::new(cx, owner, id.key, wants)
         });
         self.run(cx, put);
     }
@@ -309,6 +335,7 @@ impl Puts {
             holders: BTreeMap::new(),
             targets: VecDeque::new(),
             in_flight: BTreeMap::new(),
+            probes: BTreeMap::new(),
             tally: Tally::new(is_users.then_some(request), id, self.reports),
             declined: None,
             wanted: cx.config.copies,
@@ -356,7 +383,7 @@ impl Put {
         while self.in_flight.len() < parallel && !self.has_enough() {
             let Some(node) = self.next_target(cx) else { break };
             self.tally.start(&mut cx.out, node);
-            self.offer(cx, Target { node, is_second: false, has_renewed: false });
+            self.offer(cx, Target { node, was_sent: false, is_second: false, has_renewed: false });
         }
         if self.in_flight.is_empty() {
             if self.has_enough() || self.targets.is_empty() {
@@ -435,16 +462,44 @@ impl Put {
             }
             // It was slow to file what it was sent first, and refuses what it has by now.
             None if target.is_second => self.verify(cx, &node),
+            // It was not asked before, and also refuses a value that it has.
+            None if self.spares(cx, &node) => self.verify(cx, &node),
             _ => self.settle(cx, target, StoreOutcome::Refused),
         }
     }
 
     /// Checks whether a legacy peer stored the value, because it sends no confirmation (rule 6 in
     /// `docs/protocol/bytestag.md`).
-    fn verify(&self, cx: &mut Context, node: &Contact) {
+    fn verify(&mut self, cx: &mut Context, node: &Contact) {
+        if self.spares(cx, node) {
+            // It answers a request for no bytes with the end marker if it has the value.
+            let nothing = (self.id, self.data.len() as u64);
+            let transfer = cx.request_value(self.request, (node.address, false), nothing);
+            self.probes.insert(transfer, node.id);
+            return;
+        }
         let (key, index) = (self.id.key, Some(self.id.index));
         let ask = Ask::FindValue { key, index, wants_nodes: false };
         cx.ask(node, &ask, Purpose::Verify(self.request));
+    }
+
+    /// Whether a `findval` for the value could hang the node.
+    fn spares(&self, cx: &Context, node: &Contact) -> bool {
+        self.id.may_name_file(self.data.len()) && !cx.peers.is_extended(&node.address)
+    }
+
+    fn on_verified(&mut self, cx: &mut Context, target: Target, has_it: bool) {
+        let outcome = match (target.was_sent, has_it) {
+            (true, true) => StoreOutcome::Stored,
+            (false, true) => StoreOutcome::Had,
+            (false, false) => StoreOutcome::Refused,
+            (true, false) if target.is_second => StoreOutcome::Silent,
+            (true, false) => {
+                self.release(cx, target);
+                return self.offer(cx, Target { is_second: true, ..target });
+            }
+        };
+        self.settle(cx, target, outcome);
     }
 
     fn end(self, cx: &mut Context) {

@@ -37,6 +37,8 @@ pub(crate) struct Search {
     waiting: BTreeSet<Contact>,
     /// Those of them whose answer is late.
     overdue: Vec<Contact>,
+    /// The nodes that were asked for nodes instead of values, as they may be legacy peers.
+    spared: BTreeSet<Contact>,
     entries: Vec<(Entry, usize)>,
     /// The nodes that have listed entries.
     listing: BTreeSet<Contact>,
@@ -62,8 +64,18 @@ pub(crate) enum Wants {
     Values(Option<Key>),
     /// Nodes near to the key, and which of them have the value of this index.
     Placement(Key),
+    /// The same for a key that may be that of a file. Only rs2p nodes are asked for the value.
+    FilePlacement(Key),
     /// The sharers of the key, and which of them have this value of another key.
     Linked(ValueId),
+}
+
+impl Wants {
+    /// Whether legacy peers are only asked for nodes. One that shares a file with the key hangs at
+    /// a `findval` for an index that it lacks (D2d in `docs/protocol/bytestag.md`).
+    const fn spares_legacy_peers(self) -> bool {
+        matches!(self, Self::FilePlacement(_) | Self::Linked(_))
+    }
 }
 
 /// What has become of a request of a search.
@@ -96,6 +108,7 @@ impl Search {
             answers: 0,
             waiting: BTreeSet::new(),
             overdue: Vec::new(),
+            spared: BTreeSet::new(),
             entries: Vec::new(),
             listing: BTreeSet::new(),
             sharers: Named::default(),
@@ -108,14 +121,14 @@ impl Search {
     pub(crate) fn offering(
         cx: &Context,
         owner: (Searcher, RequestId),
-        id: ValueId,
+        (key, wants): (Key, Wants),
         offer: Ask,
     ) -> Self {
         // As far from the key as one's own neighbourhood reaches. Nodes are spread evenly, so that
         // is about as many as a value is stored on.
         let neighbours = cx.table.closest(&cx.id).nth(cx.config.copies - 1);
         let within = neighbours.map(|farthest| cx.id.distance(&farthest.id));
-        let mut search = Self::new(cx, owner, id.key, Wants::Placement(id.index));
+        let mut search = Self::new(cx, owner, key, wants);
         search.offer = Some(Offer { ask: offer, within, made: BTreeSet::new() });
         search
     }
@@ -141,7 +154,9 @@ impl Search {
         match self.wants {
             Wants::Nodes => Ask::FindNode { key },
             Wants::Values(index) => Ask::FindValue { key, index, wants_nodes: false },
-            Wants::Placement(index) | Wants::Linked(ValueId { index, .. }) => {
+            Wants::Placement(index)
+            | Wants::FilePlacement(index)
+            | Wants::Linked(ValueId { index, .. }) => {
                 Ask::FindValue { key, index: Some(index), wants_nodes: true }
             }
         }
@@ -163,7 +178,7 @@ impl Search {
         let (key, index) = match self.wants {
             Wants::Values(index) => (self.key(), index),
             Wants::Linked(id) => (id.key, Some(id.index)),
-            Wants::Nodes | Wants::Placement(_) => return,
+            Wants::Nodes | Wants::Placement(_) | Wants::FilePlacement(_) => return,
         };
         while self.has_found_closest()
             && let Some(node) = self.sharers.pop()
@@ -187,6 +202,10 @@ impl Search {
                 offer.made.insert(node.id);
                 offer.ask.clone()
             }
+            _ if self.wants.spares_legacy_peers() && !cx.peers.is_extended(&node.address) => {
+                self.spared.insert(*node);
+                Ask::FindNode { key: self.key() }
+            }
             _ => self.ask(),
         }
     }
@@ -195,7 +214,8 @@ impl Search {
     pub(crate) fn ask_also(&mut self, cx: &mut Context, node: &Contact) {
         self.asked += 1;
         self.waiting.insert(*node);
-        cx.ask(node, &self.ask(), self.purpose);
+        let ask = self.ask_of(cx, node);
+        cx.ask(node, &ask, self.purpose);
     }
 
     /// Takes in a response, or its absence. Call [`step`](Self::step) afterwards.
@@ -209,7 +229,7 @@ impl Search {
     }
 
     /// A node answered. If it listed values instead of nodes, it is asked for nodes as well, unless
-    /// the values do.
+    /// the values do. One that was spared the request for values gets it if it is an rs2p node.
     pub(crate) fn on_answer(
         &mut self,
         cx: &mut Context,
@@ -237,6 +257,10 @@ impl Search {
         if self.waiting.iter().any(|asked| asked.id == node.id) {
             // The lookup asks it at another address by now.
             return;
+        }
+        if self.spared.remove(node) && answer.extended {
+            self.waiting.insert(*node);
+            return cx.ask(node, &self.ask(), self.purpose);
         }
         match &answer.nodes {
             Some(nodes) => {

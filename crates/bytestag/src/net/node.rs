@@ -160,7 +160,7 @@ impl DhtNode {
     }
 
     /// Looks up the values under `key`, optionally only the one with `index`: see
-    /// [`Found::values`]. Cancel safe.
+    /// [`Found::values`]. It can hang a legacy peer, as [`get`](Self::get) can. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
@@ -177,9 +177,9 @@ impl DhtNode {
 
     /// Fetches the value with `index` under `key`, or any value under `key` if `index` is `None`.
     ///
-    /// The bytes are verified against the value's index. Pass the index if you have it: a request
-    /// without one can hang a legacy peer that shares a file with this key. Dropping the future
-    /// does not cancel the lookup.
+    /// The bytes are verified against the value's index. A legacy peer that shares a file with this
+    /// key hangs if the request has no index, or one that the peer lacks. Dropping the future does
+    /// not cancel the lookup.
     ///
     /// # Errors
     /// Fails if the node has no contacts, no node has the value, or none sends a correct copy.

@@ -10,6 +10,7 @@ mod beside_old_nodes;
 mod client_probes;
 mod clocks;
 mod deadlines;
+mod file_keys;
 mod fuzzed;
 mod joining;
 mod lookups;

@@ -33,8 +33,8 @@ impl Dht {
     /// `index`. A node without values under `key` reports its closest contacts instead. The result
     /// is a [`DhtEvent::Answered`].
     ///
-    /// Pass the index if you have it: a request without one can hang a legacy peer that shares a
-    /// file with this key.
+    /// A legacy peer that shares a file with this key hangs if the request has no index, or one
+    /// that the peer lacks.
     pub fn find_value_at(
         &mut self,
         now: Time,
@@ -50,6 +50,10 @@ impl Dht {
     ///
     /// With offset 0, the bytes are verified against the index. Otherwise only their number is
     /// certain to be checked: join them with the beginning, and call [`ValueId::fits`].
+    ///
+    /// If key and index differ, a legacy peer is not asked whether it has the value, which could
+    /// [hang](Self::find_value_at) it: an absent value is [`AskError::Lost`]. If they are equal, it
+    /// hangs if it shares a file of more than 256 KiB with this key.
     pub fn read_at(&mut self, now: Time, node: Contact, id: ValueId, offset: u64) -> RequestId {
         self.ask(now, (node.address, Some(node.id)), Task::Read(id, offset))
     }

@@ -113,6 +113,8 @@ impl Dht {
 
     /// Looks up the values under `key`, optionally only the one with `index`. The lookup does not
     /// stop at the first holder. The result is a [`DhtEvent::Found`].
+    ///
+    /// It can hang a legacy peer, as [`find_value_at`](Self::find_value_at) can.
     pub fn find_value(&mut self, now: Time, key: Key, index: Option<Key>) -> RequestId {
         self.look_up(now, key, Wants::Values(index))
     }
@@ -121,6 +123,8 @@ impl Dht {
     ///
     /// `from` lists nodes to try first, such as those that had another part of the same file. The
     /// result is a [`DhtEvent::Got`].
+    ///
+    /// It can hang a legacy peer, as [`find_value_at`](Self::find_value_at) can.
     pub fn get(
         &mut self,
         now: Time,

@@ -49,6 +49,7 @@ impl DhtNode {
     ///
     /// With offset 0, the bytes are verified against the index. Otherwise only their number is
     /// certain to be checked: join them with the beginning, and call [`ValueId::fits`].
+    /// [`Dht::read_at`](crate::Dht::read_at) describes reads from legacy peers under a file's key.
     ///
     /// ```
     /// use rs2p_bytestag::{DhtNode, ValueId};
