@@ -19,6 +19,9 @@ use self::scratch::{Sample, Scratch};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
+/// Sends one path to another. Returns the usage of both sides, and the bytes of payload.
+type Program = fn(&Setup, &Namespace, &Path, &Path) -> Result<([Usage; 2], u64)>;
+
 /// The programs under test, and the place of their files.
 struct Setup {
     rs2p: PathBuf,
@@ -165,11 +168,7 @@ fn many_files(setup: &Setup, count: u64) -> Result<Vec<String>> {
 }
 
 /// Sends a sample over the loopback interface of a new namespace, and compares the copy with it.
-fn transfer(
-    setup: &Setup,
-    sample: &Sample,
-    program: fn(&Setup, &Namespace, &Path, &Path) -> Result<([Usage; 2], u64)>,
-) -> Result<Cost> {
+fn transfer(setup: &Setup, sample: &Sample, program: Program) -> Result<Cost> {
     let (namespace, to) = (Namespace::new()?, setup.scratch.directory()?);
     let (sides, payload) = program(setup, &namespace, &sample.path, to.path())?;
     let wire = namespace.received("lo")?;

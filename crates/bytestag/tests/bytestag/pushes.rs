@@ -88,7 +88,7 @@ fn adopting(config: DhtConfig) -> (Bench, String, RequestId) {
 
 /// Peer 0 sends [`VALUE`], which the node must have requested.
 fn serve(bench: &mut Bench) {
-    let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).expect("a request");
+    let getval = bench.sent().into_iter().find(|sent| sent.is("getval")).unwrap();
     let transfer = getval.json["xferid"].as_str().unwrap();
     bench.say(address(0), &chunk(transfer, &VALUE, "0"));
     bench.say(address(0), &end(transfer));
