@@ -68,6 +68,15 @@ impl Network {
         network
     }
 
+    /// Lets the first router open ports on request.
+    fn forward_ports(&self) -> (Program, TempDir) {
+        let config = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/miniupnpd.conf");
+        let directory = tempfile::tempdir().unwrap();
+        let pid = directory.path().join("pid");
+        let options = ["-d", "-f", config, "-P", pid.to_str().unwrap()];
+        (self.start(1, Path::new("miniupnpd"), &options), directory)
+    }
+
     /// Starts a program on a machine: 0 is between the routers, 3 and 4 are behind them.
     fn start(&self, machine: usize, program: &Path, words: &[&str]) -> Program {
         let home = tempfile::tempdir().unwrap();
@@ -170,11 +179,7 @@ fn two_machines_behind_routers_share_a_dictionary_through_a_relay() {
 #[ignore = "cargo xtask nat runs it"]
 fn a_router_forwards_a_port_to_a_node() {
     let network = Network::new();
-    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/miniupnpd.conf");
-    let directory = tempfile::tempdir().unwrap();
-    let pid = directory.path().join("pid");
-    let options = ["-d", "-f", config, "-P", pid.to_str().unwrap()];
-    let _router = network.start(1, Path::new("miniupnpd"), &options);
+    let _router = network.forward_ports();
     let (_directory, key) = new_key();
     let options =
         ["sync", "--json", "--key", &key, "--listen", "0.0.0.0:4445", "--port-forwarding"];
@@ -192,6 +197,38 @@ fn a_router_forwards_a_port_to_a_node() {
     let options = ["sync", "--json", "--key", &key, "--connect", &address];
     let two = network.start(4, &program("rs2p"), &options);
     share(one, two);
+}
+
+/// Sends a file from the machine behind one router to that behind the other.
+fn send_file(network: &Network, to_share: &[&str], to_fetch: &[&str]) {
+    let directory = tempfile::tempdir().unwrap();
+    let [file, copy] = ["file", "copy"].map(|name| directory.path().join(name));
+    let content: Vec<u8> = (0..500_000_u32).flat_map(u32::to_le_bytes).collect();
+    std::fs::write(&file, &content).unwrap();
+    let words = [&["share", file.to_str().unwrap()], to_share].concat();
+    let sharer = network.start(3, &program("rs2p"), &words);
+    let link = sharer.line("rs2p:");
+    let words = [&["fetch", "--json", &link, copy.to_str().unwrap()], to_fetch].concat();
+    network.start(4, &program("rs2p"), &words).line("\"reply\"");
+    assert!(std::fs::read(copy).unwrap() == content);
+}
+
+#[test]
+#[ignore = "cargo xtask nat runs it"]
+fn a_temporary_share_passes_two_routers_through_a_relay() {
+    let network = Network::new();
+    let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
+    relay.line("relays at");
+    let relay = ["--relay", "http://203.0.1.1:3340"];
+    send_file(&network, &[["--transport", "iroh"], relay].concat(), &relay);
+}
+
+#[test]
+#[ignore = "cargo xtask nat runs it"]
+fn a_router_forwards_a_port_to_a_temporary_share() {
+    let network = Network::new();
+    let _router = network.forward_ports();
+    send_file(&network, &["--port-forwarding"], &[]);
 }
 
 #[test]
