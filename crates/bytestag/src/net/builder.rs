@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+#[cfg(feature = "net")]
 use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
 use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
