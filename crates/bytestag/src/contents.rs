@@ -42,6 +42,12 @@ pub trait Contents: Send {
 
     /// Removes a value.
     fn remove(&mut self, id: &ValueId);
+
+    /// Whether earlier writes have yet to catch up. The node then asks rs2p peers to offer their values later,
+    /// instead of receiving a value that it may have to refuse.
+    fn is_behind(&self) -> bool {
+        false
+    }
 }
 
 /// The metadata of a stored value.

@@ -245,9 +245,9 @@ impl Writer {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }
 
-    /// The size of the changes that are not durable yet: see [`Changes::bytes`].
-    #[cfg(feature = "follow")]
-    pub(crate) fn queued_bytes(&self) -> usize {
+    /// The bytes of the changes that are not yet durable: see [`WriterConfig::queue_bytes`].
+    #[must_use]
+    pub fn queued_bytes(&self) -> usize {
         self.shared.state().bytes()
     }
 

@@ -64,7 +64,7 @@ const BYTESTAG_NET: Layers = &[
     &["builder", "deprecated"],
     &["fetch", "sharing"],
     &["node"],
-    &["background", "disk", "reader", "shares", "sources"],
+    &["background", "disk", "pace", "reader", "shares", "sources"],
 ];
 
 const BYTESTAG_FETCH: Layers =

@@ -227,6 +227,8 @@ impl DhtNodeBuilder {
                 address,
                 #[cfg(feature = "net")]
                 writer,
+                #[cfg(feature = "net")]
+                pace: Arc::default(),
                 shares: Arc::new(Mutex::new(shares)),
                 sources: Arc::default(),
                 #[cfg(feature = "upnp")]

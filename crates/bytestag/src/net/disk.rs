@@ -123,7 +123,15 @@ impl Contents for DiskContents {
         // What cannot be removed now expires again when the node comes back.
         let _ = self.writer.write(changes);
     }
+
+    /// A store that fails is not behind: peers learn that it refuses their values.
+    fn is_behind(&self) -> bool {
+        self.writer.queued_bytes() > BEHIND && self.writer.problems().borrow().is_none()
+    }
 }
+
+/// It leaves room in the writer's queue for accepted transfers, and for what fetches keep.
+const BEHIND: usize = 12 << 20;
 
 struct StoreReader(Writer);
 

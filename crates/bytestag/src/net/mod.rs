@@ -8,6 +8,8 @@ mod deprecated;
 pub(crate) mod disk;
 pub(crate) mod fetch;
 pub(crate) mod node;
+#[cfg(feature = "net")]
+mod pace;
 mod reader;
 pub(crate) mod shares;
 pub(crate) mod sharing;

@@ -31,6 +31,8 @@ use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::net::background;
 #[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
+#[cfg(feature = "net")]
+use crate::net::pace::Pace;
 use crate::net::shares::Shares;
 use crate::net::sources::Sources;
 use crate::status::DhtStatus;
@@ -61,6 +63,8 @@ pub struct DhtNode {
     pub(crate) address: SocketAddr,
     #[cfg(feature = "net")]
     pub(crate) writer: Option<Writer>,
+    #[cfg(feature = "net")]
+    pub(super) pace: Arc<Pace>,
     pub(crate) shares: Arc<Mutex<Shares>>,
     /// Each fetch uses a handle with its own.
     pub(crate) sources: Arc<Sources>,

@@ -1,11 +1,12 @@
 //! A node that fetches values which their publisher is about to store on it.
 
-use rs2p_base::RequestId;
-use rs2p_bytestag::{DhtConfig, DhtEvent, Key, ValueId};
+use bytes::Bytes;
+use rs2p_base::{RequestId, Time};
+use rs2p_bytestag::{Contents, ContentsError, Dht, DhtConfig, DhtEvent, Key, Record, ValueId};
 use rs2p_simnet::NodeIndex;
 use serde_json::json;
 
-use crate::bench::{BEGIN, Bench, address, chunk, end, entry, joined, peer, store};
+use crate::bench::{BEGIN, Bench, address, chunk, end, entry, joined, own, peer, store};
 use crate::network::{Net, SECOND};
 use crate::sharers::Files;
 
@@ -138,4 +139,43 @@ fn a_get_for_any_of_several_values_requests_one_whose_push_falls_silent() {
     bench.pass(DhtConfig::default().idle);
     serve(&mut bench);
     assert!(has_got(&bench, request));
+}
+
+/// A store whose writes lag.
+struct Behind;
+
+impl Contents for Behind {
+    fn records(&self) -> Result<Vec<(ValueId, Record)>, ContentsError> {
+        Ok(Vec::new())
+    }
+
+    fn read(&self, _: &ValueId) -> Result<Option<Bytes>, ContentsError> {
+        Ok(None)
+    }
+
+    fn write(&mut self, _: &ValueId, _: &Record, _: Option<&Bytes>) -> Result<(), ContentsError> {
+        Ok(())
+    }
+
+    fn remove(&mut self, _: &ValueId) {}
+
+    fn is_behind(&self) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_node_whose_store_is_behind_puts_off_only_peers_that_offer_again() {
+    let mut bench = Bench::with(BEGIN, || {
+        let dht = Dht::new(own(), DhtConfig::default(), 1);
+        dht.with_contents(Time::from_secs(BEGIN), Box::new(Behind)).unwrap()
+    });
+    let id = ValueId::of(&VALUE);
+    bench.say(address(0), &joined(store(0, &id, 900, BEGIN), json!({ "rs2p": 2 })));
+    let answers = bench.sent();
+    assert!(answers.iter().any(|sent| sent.json.to_string().contains("\"busy\"")));
+    assert!(!answers.iter().any(|sent| sent.json["xferid"].is_string()));
+    bench.say(address(1), &store(1, &id, 900, BEGIN));
+    bench.pass_legacy_delay();
+    assert!(bench.sent().iter().any(|sent| sent.json["xferid"].is_string()));
 }

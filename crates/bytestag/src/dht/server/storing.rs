@@ -65,7 +65,8 @@ pub(super) fn on_store(
     if plain.extended {
         cx.overlap.on_offer(cx.now, from);
     }
-    if plain.extended && cx.overlap.is_fetching(&id) || !cx.transfers.downloads.has_room(from) {
+    let is_early = cx.overlap.is_fetching(&id) || cx.store.values().is_behind();
+    if plain.extended && is_early || !cx.transfers.downloads.has_room(from) {
         return Answer { declined: Some(Decline::Busy), ..plain };
     }
     let transfer = Key::<20>::random(&mut cx.rng).to_base64();

@@ -184,6 +184,11 @@ impl Values {
             && noted <= (config.capacity - bytes).saturating_add(allowance)
     }
 
+    /// See [`Contents::is_behind`].
+    pub(crate) fn is_behind(&self) -> bool {
+        self.contents.is_behind()
+    }
+
     /// Keeps a value.
     pub(crate) fn keep(
         &mut self,

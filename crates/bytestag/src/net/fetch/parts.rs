@@ -29,6 +29,10 @@ const LOOKUPS_AT_ONCE: usize = 4;
 /// How long to wait when nothing can be fetched any more, before each further attempt.
 const PAUSES: [u64; 4] = [1, 3, 8, 15];
 
+/// The longest wait for the store, so that a stalled one only slows a fetch down.
+#[cfg(feature = "net")]
+const STORE_WAIT: Duration = Duration::from_secs(2);
+
 /// Parts that are still to be fetched.
 struct Queue {
     missing: VecDeque<usize>,
@@ -82,6 +86,12 @@ impl DhtNode {
                         on_bytes(value.len() as u64);
                         partial.write(place, value.clone()).await?;
                         left -= 1;
+                    }
+                    #[cfg(feature = "net")]
+                    if let Some(writer) = &self.writer {
+                        let _ =
+                            tokio::time::timeout(STORE_WAIT, self.pace.after(value.len(), writer))
+                                .await;
                     }
                     queue.failures = 0;
                     if is_patient {
