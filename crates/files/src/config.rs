@@ -6,7 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FilesConfig {
-    /// Whether the node serves what it has fetched, to others who have the link. Default `true`.
+    /// Whether the node serves its fetched copies to other holders of their links. Default `true`.
     pub serves_fetched: bool,
     /// How long a fetch waits for its first holder. Default 20 s.
     pub search_timeout: Duration,

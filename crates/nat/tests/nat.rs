@@ -160,7 +160,7 @@ fn share(mut one: Program, mut two: Program) {
 }
 
 #[test]
-#[ignore = "cargo xtask nat runs it"]
+#[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
 fn two_machines_behind_routers_share_a_dictionary_through_a_relay() {
     let network = Network::new();
     let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
@@ -176,7 +176,7 @@ fn two_machines_behind_routers_share_a_dictionary_through_a_relay() {
 }
 
 #[test]
-#[ignore = "cargo xtask nat runs it"]
+#[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
 fn a_router_forwards_a_port_to_a_node() {
     let network = Network::new();
     let _router = network.forward_ports();
@@ -214,7 +214,7 @@ fn send_file(network: &Network, to_share: &[&str], to_fetch: &[&str]) {
 }
 
 #[test]
-#[ignore = "cargo xtask nat runs it"]
+#[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
 fn a_temporary_share_passes_two_routers_through_a_relay() {
     let network = Network::new();
     let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
@@ -224,7 +224,7 @@ fn a_temporary_share_passes_two_routers_through_a_relay() {
 }
 
 #[test]
-#[ignore = "cargo xtask nat runs it"]
+#[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
 fn a_router_forwards_a_port_to_a_temporary_share() {
     let network = Network::new();
     let _router = network.forward_ports();
@@ -232,7 +232,7 @@ fn a_router_forwards_a_port_to_a_temporary_share() {
 }
 
 #[test]
-#[ignore = "cargo xtask nat runs it"]
+#[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
 fn nodes_in_one_local_network_find_each_other() {
     let network = Network::new();
     let (_directory, key) = new_key();

@@ -425,7 +425,7 @@ impl Get {
         }
     }
 
-    /// Takes in what a node's answer says of who has the value.
+    /// Records the holders that a node's answer reports.
     fn learn(&mut self, node: Contact, answer: &Answer) {
         if self.wanted.is_none() {
             self.wanted = self.search.likely(|id| self.given_up.contains(id));

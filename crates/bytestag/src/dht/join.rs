@@ -42,7 +42,7 @@ struct Join {
     /// Nothing when the node joins by itself.
     request: Option<RequestId>,
     addresses: Vec<SocketAddr>,
-    /// Who is still to answer.
+    /// The addresses that have not answered yet.
     waiting: BTreeSet<SocketAddr>,
     search: Option<Search>,
 }

@@ -45,8 +45,8 @@ struct Put {
     /// Whether the value goes along with the request to store it.
     is_short: bool,
     search: Option<Search>,
-    /// Who was found to have it already, and whether as it was published now: otherwise it is to
-    /// be told that it was published again.
+    /// The nodes that already have the value, and whether their timestamp is current. The others
+    /// receive the new one.
     holders: BTreeMap<Key, bool>,
     /// The nodes to store it on next, nearest first; empty until the search is done.
     targets: VecDeque<Contact>,
@@ -378,7 +378,7 @@ impl Put {
             }
             self.search = None;
         }
-        // A short value goes in one datagram, so nobody is kept busy by it.
+        // A short value fits into one datagram, so it needs no transfer slot.
         let parallel = if self.is_short { cx.config.copies } else { cx.config.parallel };
         while self.in_flight.len() < parallel && !self.has_enough() {
             let Some(node) = self.next_target(cx) else { break };

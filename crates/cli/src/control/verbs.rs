@@ -286,8 +286,8 @@ Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
     /// Share a file or a folder, and print the link to it.
     #[command(after_help = "\
 If no node runs, this starts a temporary one with a fresh key, and serves until Ctrl-C. Its link
-contains the key and the addresses, so `rs2p fetch LINK` needs nothing else. Whoever has the link can
-fetch: keep it secret.
+contains the key and the addresses, so `rs2p fetch LINK` needs nothing else. The link grants access,
+so keep it secret.
 
 A running node shares within its network, and the command returns at once. `sync`, `chord` and `mesh`
 nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody.

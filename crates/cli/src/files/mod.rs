@@ -25,7 +25,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     CommandSpec::new(
         "share",
         "share PATH",
-        "share a file or directory with members who have its link, and print that",
+        "share a file or directory privately, and print its link",
         (1, Some(2)),
         Completes::Paths,
     )

@@ -55,7 +55,7 @@ fn bootstrap_is_a_command_as_well_and_tells_how_many_there_are() {
 fn who_has_gone_without_a_word_is_passed_over_and_struck_out() {
     let mut seed = Node::start_as("seed", &[]);
     let address = seed.address.clone();
-    // A command waits for the first registration. No other test has this subnet, whoever gets the free port.
+    // A command waits for the first registration. The subnet is unique, because another test can reuse the port.
     let start = || {
         let mut node = Node::start(&["--subnet", "struck-out", "--bootstrap", &address]);
         let peers = node.ask("peers")["peers"].clone();

@@ -56,6 +56,7 @@ fn a_fetch_that_was_killed_receives_only_what_is_missing() {
     valve.allow(Some(SIZE * 3 / 4));
     receiver.say(&fetch);
     valve.await_limit();
+    // No event reports that a part is on the disk.
     let latest = SystemTime::UNIX_EPOCH.elapsed().unwrap() + DEADLINE;
     while network.bytes_below(&downloads) < SIZE / 2 {
         assert!(SystemTime::UNIX_EPOCH.elapsed().unwrap() < latest, "too little is staged");

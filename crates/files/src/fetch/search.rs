@@ -26,7 +26,7 @@ pub(super) struct Search {
 
 impl Search {
     /// The odds of the first rounds. Few holders answer at first, because each of them opens a link.
-    pub(super) const ODDS: [u8; 4] = [6, 4, 2, 0];
+    const ODDS: [u8; 4] = [6, 4, 2, 0];
     /// The search ends with this many holders, and uses at most twice as many.
     const ENOUGH: usize = 4;
     /// The time between searches without a holder, and with too few.
