@@ -1,7 +1,7 @@
 //! Compiles the right column of `docs/api-map.md`.
 //!
 //! The lists below hold each piece of code of that column once, and a test compares them with the
-//! page. The code is type-checked, but never runs.
+//! page. The code is type-checked, but never runs. Another test checks the values of the constants.
 #![cfg(all(feature = "bytestag", feature = "chord", feature = "net", feature = "sync"))]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,12 +21,14 @@ use rs2p::base::{
 };
 use rs2p::bytestag::{
     CollectionInfo, Contact, Contents, Dht, DhtConfig, DhtEvent, DhtNode, DhtStatus, DiskContents,
-    Download, Entry, FetchProgress, FileInfo, Library, Located, Magnet, MemoryContents, NodeList,
-    PART_SIZE, Placement, Record, Response, ScanProgress, ShareSummary, SharedFile, Topic,
-    TorrentDocument, ValueId, safe_path,
+    Download, Entry, FetchProgress, FileInfo, Library, Located, MAX_VALUE, Magnet, MemoryContents,
+    NETWORK, NodeList, PART_SIZE, Placement, Record, Response, ScanProgress, ShareSummary,
+    SharedFile, Topic, TorrentDocument, ValueId, safe_path,
 };
-use rs2p::chord::{Bootstrap, Chord, ChordEvent, ChordSocket, ChordStatus, Table, distance};
-use rs2p::kad::{Bucket, Key, Lookup, LookupConfig, RoutingTable, Update};
+use rs2p::chord::{
+    Acknowledgement, Bootstrap, Chord, ChordEvent, ChordSocket, ChordStatus, Table, distance,
+};
+use rs2p::kad::{Bucket, Key, Lookup, LookupConfig, RoutingTable, TableConfig, Update};
 use rs2p::mesh::{
     Mesh, MeshConfig, MeshEvent, MeshSocket, MeshStatus, PeerInfo, PeerKind, Received,
 };
@@ -85,13 +87,15 @@ right_column! {
         replica: Replica; response: Response; rng: StdRng; seconds: u64;
         share_summary: ShareSummary; shared_file: SharedFile; sizes: BTreeMap<ValueId, u64>;
         sync: SyncSocket; table: RoutingTable<SocketAddr>; text: &str; value: Value;
-        values: Vec<Value>;
+        values: Vec<Value>; acknowledgement: Acknowledgement<Value>; option: Option<Value>;
+        size: u64;
     }
     types {
         MainFlag; SubFlag; Value; Received; Link; Handshake; Mesh; PeerInfo; CloseReason;
-        Replica; Meta; Chord; Response; Located; Contact; Bucket<SocketAddr>;
-        Update<SocketAddr>; RoutingTable<SocketAddr>; NodeList; Entry; Vec<Entry>; FileInfo;
-        CollectionInfo; ValueId; dyn Contents; MemoryContents; DiskContents; dyn Library;
+        Replica; Meta; Chord; Response; Located; Contact; NodeId; bool;
+        Update<SocketAddr>; NodeList; Entry; Vec<Entry>; Option<Value>;
+        Option<Acknowledgement<Value>>;
+        ValueId; dyn Contents; MemoryContents; DiskContents; dyn Library;
         Record; DhtEvent; StreamConfig; FetchProgress<'_>; ScanProgress<'_>; Dht;
     }
     patterns {
@@ -203,14 +207,23 @@ right_column! {
         dht_config.incoming; dht.status(); tokio::spawn(async {}); dht_status.to_publish;
         dht_machine.handle_input(now, Input::Datagram { from: address, data });
         dht_machine.poll_output(); dht_status.questions;
-        dht.store_at(contact, None, data, None);
+        dht.store_at(contact, None, data, None); option.unwrap_or(value); acknowledgement.value;
+        NETWORK; MAX_VALUE; dht_config.lookup.alpha; dht_config.parallel; dht_config.expire;
+        dht_config.refresh; dht_config.table.k; Key::<20>::BITS; dht_config.idle;
+        dht_config.timeouts; dht_config.store_timeouts; dht_config.chunk_timeouts;
+        DhtNode::builder().id(id.key).seeds([address]); Bucket::<SocketAddr>::new();
+        RoutingTable::<SocketAddr>::new(id.key, TableConfig::default());
+        FileInfo::new(id.key, vec![id.index]); file_info.with_size(size);
+        file_info.with_filename(vec![text.to_owned()]); CollectionInfo::new(vec![file_info]);
+        collection_info.with_name(text); collection_info.with_comment(text);
+        collection_info.with_timestamp(seconds);
     }
 }
 
-/// The left and right cell of each row, without the heads of the tables.
+/// The first cell and the rest of each row, without the heads of the tables.
 fn rows() -> impl Iterator<Item = (&'static str, &'static str)> {
     let rows = PAGE.lines().filter_map(|line| line.strip_prefix('|')?.split_once('|'));
-    rows.filter(|(_, right)| ![" rs2p |", " --- |"].contains(right))
+    rows.filter(|(_, right)| ![" rs2p |", " --- |"].iter().any(|head| right.starts_with(head)))
 }
 
 fn without_spaces(code: &str) -> String {
@@ -232,4 +245,29 @@ fn each_name_has_code_or_a_link_or_says_why_it_has_no_counterpart() {
         let is_mapped = ["`", "](", " None: "].iter().any(|mark| right.contains(mark));
         assert!(left.contains('`') && is_mapped, "{left}|{right}");
     }
+}
+
+#[test]
+fn each_constant_has_the_stated_value() {
+    let stated: BTreeMap<&str, String> = rows()
+        .filter_map(|(_, right)| right.strip_suffix(" |")?.split_once(" | "))
+        .map(|(code, value)| (code.trim_matches([' ', '`']), value.replace(',', "")))
+        .collect();
+    let config = DhtConfig::default();
+    let seconds = |duration: Duration| format!("{} s", duration.as_secs_f64());
+    let actual = BTreeMap::from([
+        ("NETWORK", NETWORK.to_owned()),
+        ("MAX_VALUE", format!("{MAX_VALUE} bytes")),
+        ("dht_config.lookup.alpha", config.lookup.alpha.to_string()),
+        ("dht_config.parallel", config.parallel.to_string()),
+        ("dht_config.expire", seconds(config.expire)),
+        ("dht_config.refresh", seconds(config.refresh)),
+        ("dht_config.replicate", seconds(config.replicate)),
+        ("dht_config.republish", seconds(config.republish)),
+        ("dht_config.table.k", config.table.k.to_string()),
+        ("Key::<20>::BITS", Key::<20>::BITS.to_string()),
+        ("dht_config.idle", seconds(config.idle)),
+        ("PART_SIZE", format!("{PART_SIZE} bytes")),
+    ]);
+    assert_eq!(stated, actual);
 }
