@@ -9,17 +9,19 @@ use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_simnet::{
-    Broken, Disk, Input, Machine, NodeIndex, NodeInit, Output, Pace, Scenario, ScenarioError,
-    Settings, Time, Trial, Vocabulary, World, run,
+    Broken, Disk, Failure, Input, Machine, NodeIndex, NodeInit, Output, Pace, Scenario,
+    ScenarioError, Settings, Time, Trial, Vocabulary, World, run,
 };
 
 /// Counts the operations of its user, and acknowledges each one.
 struct Counter {
     count: u64,
-    /// As many operations as the user knows to be counted.
+    /// The number of operations that the counter has acknowledged to its user.
     acknowledged: u64,
-    /// As many as the transaction that is under way contains.
+    /// The count in the latest transaction.
     writing: u64,
+    /// The count that is known to be on the disk.
+    written: u64,
 }
 
 impl Machine for Counter {
@@ -65,17 +67,18 @@ impl Trial for CounterTrial {
     fn start(&mut self, init: NodeInit<Counter>) -> Counter {
         let stored = init.disk.get(&b"count"[..]).and_then(|bytes| bytes.first_chunk());
         let count = stored.map_or(0, |bytes| u64::from_be_bytes(*bytes));
-        Counter { count, acknowledged: count, writing: count }
+        Counter { count, acknowledged: count, writing: count, written: count }
     }
 
     /// Writes the count, and acknowledges the operations that are on the disk.
     fn persist(&mut self, _: NodeIndex, counter: &mut Counter, _now: Time, disk: &mut Disk) {
         while let Some((_write, result)) = disk.poll_result() {
             if result.is_ok() {
-                counter.acknowledged = counter.writing;
+                counter.written = counter.writing;
+                counter.acknowledged = counter.acknowledged.max(counter.written);
             }
         }
-        if counter.count > counter.acknowledged && !disk.is_busy() {
+        if counter.count > counter.written && !disk.is_busy() {
             counter.writing = counter.count;
             let count = Bytes::copy_from_slice(&counter.count.to_be_bytes());
             disk.commit([("count".into(), Some(count))]);
@@ -104,7 +107,7 @@ impl Trial for CounterTrial {
             let known = self.acknowledged.entry(node).or_default();
             if counter.count < *known {
                 let seen = format!("it counts {}, after {known} were acknowledged", counter.count);
-                return Err(("acknowledged operations are counted", Broken::at(node, seen)));
+                return Err((INVARIANT, Broken::at(node, seen)));
             }
             *known = counter.acknowledged;
         }
@@ -112,11 +115,14 @@ impl Trial for CounterTrial {
     }
 }
 
+const INVARIANT: &str = "acknowledged operations are counted";
+
+/// An interrupted transaction survives half of the time. Among twenty nodes, some lose theirs.
 const SCENARIO: &str = r#"
     name = "counter/power"
     about = "Hosts lose power while they write, and restart after half a minute."
     layer = "counter"
-    nodes = 5
+    nodes = 20
 
     [[phase]]
     name = "all"
@@ -130,16 +136,17 @@ const SCENARIO: &str = r#"
 "#;
 
 /// Runs the scenario. Returns what went wrong.
-fn failures(seed: u64, bug: Option<&str>) -> Result<Vec<String>, ScenarioError> {
+fn failures(seed: u64, bug: Option<&str>) -> Result<Vec<Failure>, ScenarioError> {
     let scenario = Scenario::read(SCENARIO, CounterTrial::VOCABULARY)?;
     let settings = Settings { seed, bug: bug.map(Into::into), ..Settings::default() };
-    let outcome = run::<CounterTrial>(&scenario, SCENARIO, &settings, &mut |_| {});
-    Ok(outcome.failures.iter().map(ToString::to_string).collect())
+    Ok(run::<CounterTrial>(&scenario, SCENARIO, &settings, &mut |_| {}).failures)
 }
 
 fn main() -> Result<(), ScenarioError> {
-    println!("correct: {:?}", failures(1, None)?);
-    println!("hasty: {:?}", failures(1, Some("hasty"))?);
+    for bug in [None, Some("hasty")] {
+        let failures: Vec<_> = failures(1, bug)?.iter().map(ToString::to_string).collect();
+        println!("{}: {failures:?}", bug.unwrap_or("correct"));
+    }
     Ok(())
 }
 
@@ -147,11 +154,21 @@ fn main() -> Result<(), ScenarioError> {
 mod tests {
     use super::*;
 
+    fn violated_rules(seed: u64, bug: Option<&str>) -> Vec<String> {
+        failures(seed, bug).unwrap().into_iter().map(|failure| failure.rule).collect()
+    }
+
     #[test]
-    fn only_a_counter_that_waits_for_its_disk_survives_power_failures() {
+    fn a_counter_that_waits_for_its_disk_survives_power_failures() {
         for seed in 1..=20 {
-            assert_eq!(failures(seed, None), Ok(Vec::new()), "seed {seed}");
+            assert_eq!(violated_rules(seed, None), Vec::<String>::new(), "seed {seed}");
         }
-        assert!((1..=3).any(|seed| !failures(seed, Some("hasty")).unwrap().is_empty()));
+    }
+
+    #[test]
+    fn a_hasty_counter_loses_acknowledged_operations() {
+        for seed in 1..=20 {
+            assert_eq!(violated_rules(seed, Some("hasty")), [INVARIANT], "seed {seed}");
+        }
     }
 }

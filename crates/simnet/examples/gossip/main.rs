@@ -163,13 +163,14 @@ mod tests {
     fn the_scenario_finds_the_planted_bug() {
         use rs2p_simnet::{Catalog, Settings, Trial as _};
 
-        let passes = |seed, bug: Option<&str>| {
+        let run = |seed, bug: Option<&str>| {
             let bug = bug.map(str::to_owned);
             let settings = Settings { seed, nodes: Some(100), bug, ..Settings::default() };
             let catalog = Catalog::of::<(Rumours,)>();
-            catalog.run(Rumours::SCENARIOS[0], &settings, &mut |_progress| {}).unwrap().passed()
+            catalog.run(Rumours::SCENARIOS[0], &settings, &mut |_progress| {}).unwrap()
         };
-        assert!((1..=10).all(|seed| passes(seed, None)));
-        assert!(!(1..=10).all(|seed| passes(seed, Some("short-datagrams"))));
+        assert!((1..=10).all(|seed| run(seed, None).passed()));
+        let mut failures = (1..=10).flat_map(|seed| run(seed, Some("short-datagrams")).failures);
+        assert!(failures.any(|failure| failure.rule == r#"phase "recovery": known == 1"#));
     }
 }
