@@ -26,7 +26,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
     ("rs2p-cli", EVERYTHING),
-    ("xtask", EVERYTHING),
+    // Every command waits for its build, so it uses testkit without the scripted peers.
+    ("xtask", &["rs2p-testkit"]),
 ];
 
 const LAYERS: &[&str] = &[
@@ -99,7 +100,7 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
     for dependency in &package.dependencies {
         let to = dependency.name.as_str();
         // A crate's tests may name the crate itself, to switch a feature on, and run in the
-        // simulator or among scripted peers. The simulator's own tests run rs2p's links; those of
+        // simulator or with testkit. The simulator's own tests run rs2p's links; those of
         // the facade are the tests of several crates together.
         let simulated = ["rs2p-simnet", "rs2p-testkit"].contains(&to) || name == "rs2p-simnet";
         let tests = dependency.dev && (to == name || simulated || name == "rs2p");
@@ -209,6 +210,13 @@ mod tests {
         assert_eq!(heavy("rs2p", "plain,sync,chord,bytestag"), [""; 0]);
         assert_eq!(heavy("rs2p-bytestag", "net"), ["redb"]);
         assert_eq!(heavy("rs2p-sync", "net"), ["cc", "redb", "ring", "snow"]);
+    }
+
+    #[test]
+    fn xtask_is_built_without_the_protocol_crates() {
+        let mut ours = tree("xtask", "");
+        ours.retain(|name| name.starts_with("rs2p"));
+        assert_eq!(ours, ["rs2p-testkit"]);
     }
 
     #[test]
