@@ -129,6 +129,14 @@ fn program(root: &Path) -> Result<PathBuf, Box<dyn Error>> {
     Ok(root.join("target/release/rs2p"))
 }
 
+/// The programs run in other directories. A bare name is left to `PATH`.
+fn absolute(program: &Path) -> Result<PathBuf, Box<dyn Error>> {
+    if program.components().count() == 1 {
+        return Ok(program.into());
+    }
+    Ok(fs::canonicalize(program).map_err(|error| format!("{}: {error}", program.display()))?)
+}
+
 /// The front of a command line that keeps it on the last core we may use: the first one serves
 /// most interrupts.
 fn pin() -> String {

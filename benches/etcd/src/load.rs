@@ -58,11 +58,11 @@ impl Load {
         let clients = (0..self.clients).map(|client| store.connect(client % MEMBERS));
         let clients = try_join_all(clients).await?;
         let next = Cell::new(0);
-        let (used, start) = (store.servers().cpu_time()?, Instant::now());
+        let (used, start) = (store.servers().cpu_time(), Instant::now());
         try_join_all(clients.into_iter().map(|client| self.work(client, &next))).await?;
         let elapsed = start.elapsed();
         sleep(AFTERWARDS).await;
-        let used = store.servers().cpu_time()? - used;
+        let used = store.servers().cpu_time() - used;
         let count = self.count as f64;
         Ok(Cost {
             cpu_micros: used.as_secs_f64() * 1e6 / count,

@@ -1,7 +1,6 @@
 //! Three members of `rs2p chord` with a key, stores and consistency, and clients of their control sockets.
 
-use std::env;
-use std::path::PathBuf;
+use std::{env, path};
 
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -9,7 +8,7 @@ use tokio::net::UnixStream;
 
 use crate::Result;
 use crate::load::{Client, Store};
-use crate::servers::{MEMBERS, Servers, command, free_addresses};
+use crate::servers::{MEMBERS, Servers, free_addresses};
 
 pub(crate) struct Rs2p(Servers);
 
@@ -18,16 +17,11 @@ pub(crate) struct Control(BufReader<UnixStream>);
 impl Rs2p {
     /// Returns when every range has three replicas.
     pub(crate) async fn start() -> Result<Self> {
-        let program = env::var_os("RS2P_BIN").map_or_else(|| "rs2p".into(), PathBuf::from);
+        // The members run in another directory.
+        let program = env::var_os("RS2P_BIN").map_or_else(|| Ok("rs2p".into()), path::absolute)?;
         let mut servers = Servers::new()?;
         let directory = servers.directory().to_owned();
-        let rs2p = || {
-            let mut command = command(&program, "RS2P_");
-            for name in ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR", "XDG_STATE_HOME"] {
-                command.env(name, &directory);
-            }
-            command
-        };
+        let rs2p = || rs2p_testkit::rs2p(&program, &directory, &[]);
         let key = directory.join("network.key");
         let created = rs2p().args(["network", "new"]).arg(&key).output().map_err(|error| {
             format!("{} cannot be started: {error}. RS2P_BIN names the program", program.display())

@@ -3,10 +3,11 @@
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, io};
 
+use rs2p_testkit::Process;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
@@ -16,7 +17,7 @@ pub(crate) const MEMBERS: usize = 3;
 
 /// Dropping it ends the processes, and removes their data.
 pub(crate) struct Servers {
-    children: Vec<Child>,
+    children: Vec<Process>,
     directory: TempDir,
 }
 
@@ -37,7 +38,8 @@ impl Servers {
 
     pub(crate) fn spawn(&mut self, command: &mut Command) -> Result<()> {
         let log = File::create(self.log(self.children.len()))?;
-        self.children.push(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?);
+        self.children
+            .push(Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log)));
         Ok(())
     }
 
@@ -63,25 +65,14 @@ impl Servers {
     }
 
     /// User and system time of all members.
-    pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        let mut ticks = 0;
-        for child in &self.children {
-            let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
-            let (_, after_name) = stat.rsplit_once(')').ok_or("/proc has an unknown format")?;
-            for field in after_name.split_whitespace().skip(11).take(2) {
-                ticks += field.parse::<u32>()?;
-            }
-        }
-        Ok(TICK * ticks)
+    pub(crate) fn cpu_time(&self) -> Duration {
+        self.children.iter().map(Process::cpu_time).sum()
     }
 
     /// The most bytes that any member has had in memory.
     pub(crate) fn peak_memory(&self) -> Result<u64> {
         self.children.iter().try_fold(0, |most, child| {
-            let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
-            let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-            let peak = peak.ok_or("a member has ended")?.trim_end_matches("kB").trim();
-            Ok(most.max(peak.parse::<u64>()? * 1024))
+            Ok(most.max(child.peak_memory().ok_or("a member has ended")?))
         })
     }
 
@@ -95,16 +86,7 @@ impl Servers {
     }
 }
 
-impl Drop for Servers {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            _ = child.kill();
-            _ = child.wait();
-        }
-    }
-}
-
-/// A command that inherits no variable with this prefix: both programs take options from them.
+/// A command that inherits no variable with this prefix, from which it would take options.
 pub(crate) fn command(program: &Path, prefix: &str) -> Command {
     let mut command = Command::new(program);
     for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(prefix)) {
@@ -128,5 +110,3 @@ fn size(path: &Path) -> io::Result<u64> {
 }
 
 const STARTING: Duration = Duration::from_secs(60);
-/// The unit of times in `/proc`.
-const TICK: Duration = Duration::from_millis(10);

@@ -3,19 +3,18 @@
 
 mod croc;
 mod latency;
-mod namespace;
-mod process;
 mod rs2p;
 mod scratch;
 
+use std::env;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{env, fs};
 
-use self::namespace::Namespace;
-use self::process::Usage;
+use rs2p_testkit::{Namespace, Process};
+
 use self::scratch::{Sample, Scratch};
+use super::absolute;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -38,6 +37,22 @@ struct Cost {
     wire: u64,
     /// Bytes of the manifest and the files, as rs2p reports them; 0 for croc.
     payload: u64,
+}
+
+/// What a process has used since its start.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    /// User and system time.
+    cpu: Duration,
+    /// The most bytes in memory.
+    peak: u64,
+}
+
+impl Usage {
+    /// The peak of a process that has ended is the one of the last update before its end.
+    fn updated(self, process: &Process) -> Self {
+        Self { cpu: process.cpu_time(), peak: process.peak_memory().unwrap_or(self.peak) }
+    }
 }
 
 impl Cost {
@@ -87,14 +102,6 @@ impl Cases {
         }
         if missed.is_empty() { Ok(()) } else { Err(missed.join("\n  and ").into()) }
     }
-}
-
-/// The programs run in other directories. A bare name is left to `PATH`.
-fn absolute(program: &Path) -> Result<PathBuf> {
-    if program.components().count() == 1 {
-        return Ok(program.into());
-    }
-    Ok(fs::canonicalize(program).map_err(|error| format!("{}: {error}", program.display()))?)
 }
 
 fn one_file(setup: &Setup, megabytes: u64) -> Result<Vec<String>> {
@@ -171,7 +178,7 @@ fn many_files(setup: &Setup, count: u64) -> Result<Vec<String>> {
 fn transfer(setup: &Setup, sample: &Sample, program: Program) -> Result<Cost> {
     let (namespace, to) = (Namespace::new()?, setup.scratch.directory()?);
     let (sides, payload) = program(setup, &namespace, &sample.path, to.path())?;
-    let wire = namespace.received("lo")?;
+    let wire = namespace.received("lo");
     sample.compare_with_copy_in(to.path())?;
     Ok(Cost { sides, wire, payload })
 }

@@ -4,9 +4,11 @@ use std::error::Error;
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::node::{Node, TIMEOUT};
+use rs2p_testkit::{DEADLINE, Node, now};
+
+use super::node::{Home, Reader};
 
 pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
     println!(
@@ -15,9 +17,10 @@ pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
     println!("| node | value | control socket | HTTP | ratio |\n| --- | --- | --- | --- | --- |");
     let mut worst: f64 = 0.0;
     for layer in ["sync", "chord"] {
-        let node = Node::start(program, &[layer])?;
+        let home = Home::new(program)?;
+        let node = home.start(&[layer]);
         for size in [100, 10_000] {
-            let [control, http] = measure(&node, size)?;
+            let [control, http] = measure(&home, &node, size)?;
             let ratio = http.div_duration_f64(control);
             println!("| {layer} | {size} B | {control:.1?} | {http:.1?} | {ratio:.2} |");
             worst = worst.max(ratio);
@@ -30,24 +33,25 @@ pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
 }
 
 /// The time of a read over the control socket, and over HTTP.
-fn measure(node: &Node, size: usize) -> Result<[Duration; 2], Box<dyn Error>> {
+fn measure(home: &Home, node: &Node, size: usize) -> Result<[Duration; 2], Box<dyn Error>> {
     let value = "v".repeat(size);
-    let mut control = UnixStream::connect(node.control_socket())?;
-    control.set_read_timeout(Some(TIMEOUT))?;
+    let mut control = UnixStream::connect(home.control_socket())?;
+    control.set_read_timeout(Some(DEADLINE))?;
     control.write_all(format!("set key {value}\n").as_bytes())?;
     BufReader::new(&control).read_line(&mut String::new())?;
     let answer = format!("{{\"reply\":\"get\",\"key\":\"key\",\"value\":\"{value}\"}}\n");
 
-    let mut http = node.connect_http()?;
-    if http.get("/v1/kv/key")? != value.as_bytes() {
+    let mut http = Reader::new(node, "/v1/kv/key")?;
+    let response = http.get()?;
+    if response.body != value.as_bytes() {
         return Err("HTTP returns another value".into());
     }
-    let (mut stream, request, length) = http.prepare("/v1/kv/key")?;
+    let length = response.head.len() + response.body.len();
     // Alternating rounds give both the same share of what else the machine does.
     let mut rounds = [Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
         rounds[0].push(round(&mut control, b"get key\n", answer.len(), &answer)?);
-        rounds[1].push(round(&mut stream, request.as_bytes(), length, &value)?);
+        rounds[1].push(round(http.stream.get_mut(), &http.request, length, &value)?);
     }
     Ok(rounds.map(|mut times| {
         times.sort();
@@ -56,7 +60,6 @@ fn measure(node: &Node, size: usize) -> Result<[Duration; 2], Box<dyn Error>> {
 }
 
 /// Both clients do the same: they write fixed bytes, and read an answer of a known length and end.
-#[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn round(
     stream: &mut (impl Read + Write),
     request: &[u8],
@@ -64,7 +67,7 @@ fn round(
     end: &str,
 ) -> Result<Duration, Box<dyn Error>> {
     let mut answer = vec![0; length];
-    let start = Instant::now();
+    let start = now();
     for _ in 0..READS {
         stream.write_all(request)?;
         stream.read_exact(&mut answer)?;

@@ -2,11 +2,12 @@
 
 use std::error::Error;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, fs, process, thread};
+use std::process::Stdio;
+use std::time::Duration;
 
-use super::node::{Http, Node};
+use rs2p_testkit::{DEADLINE, Node, Process, now, try_until};
+
+use super::node::{Home, Reader};
 
 pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
     println!("\nScrapes on an open connection; {SCRAPES} for each row.\n");
@@ -14,20 +15,26 @@ pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
     println!("| --- | --- | --- | --- | --- |");
     let mut worst = Duration::ZERO;
     for (layer, role) in [("sync", None), ("chord", Some("--no-join"))] {
-        let node = Node::start(program, &[layer, "--max-peers", "1000"])?;
-        let mut peers = Peers(Vec::new());
+        let home = Home::new(program)?;
+        let node = home.start(&[layer, "--max-peers", "1000"]);
+        let mut peers = Vec::new();
         for count in [0, PEERS] {
-            while peers.0.len() < count {
-                peers.start(program, layer, role, &node)?;
+            while peers.len() < count {
+                let name = format!("peer{}", peers.len());
+                let mut peer = home.command(&[layer, "-q", "--memory", "--name", &name]);
+                peer.args(["--connect", &node.address]).args(role).env("TOKIO_WORKER_THREADS", "1");
+                peer.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+                peers.push(Process::spawn(&mut peer));
                 // A burst would exceed the limit of links without a handshake.
-                if peers.0.len().is_multiple_of(BURST) {
-                    await_peers(&node, peers.0.len())?;
+                if peers.len().is_multiple_of(BURST) {
+                    await_peers(&node, peers.len())?;
                 }
             }
             await_peers(&node, count)?;
-            peers.suspend()?;
-            let mut http = node.connect_http()?;
-            let (times, scrape) = (measure(&mut http)?, String::from_utf8(http.get(PATH)?)?);
+            // Real peers run on other machines, and take no processor from the node. Their links stay open.
+            peers.iter().for_each(|peer| peer.signal("SIGSTOP"));
+            let mut http = Reader::new(&node, PATH)?;
+            let (times, scrape) = (measure(&mut http)?, http.get()?.text());
             let series = scrape.lines().filter(|line| line.starts_with("rs2p_")).count();
             let (median, late) = (times[SCRAPES / 2], times[SCRAPES * 99 / 100]);
             let connected = peer_count(&scrape);
@@ -44,66 +51,10 @@ pub(super) fn run(program: &Path) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Processes that end when this is dropped.
-struct Peers(Vec<Child>);
-
-impl Peers {
-    fn start(
-        &mut self,
-        program: &Path,
-        layer: &str,
-        role: Option<&str>,
-        node: &Node,
-    ) -> Result<(), Box<dyn Error>> {
-        let (directory, name) = (Self::directory(), format!("peer{}", self.0.len()));
-        let child = Command::new(program)
-            .args([layer, "-q", "--memory", "--name", &name, "--connect", &node.listen])
-            .args(role)
-            .env_clear()
-            .envs(["HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR"].map(|name| (name, &directory)))
-            .env("TOKIO_WORKER_THREADS", "1")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()?;
-        self.0.push(child);
-        Ok(())
-    }
-
-    /// Real peers run on other machines, and take no processor from the node. Their links stay open.
-    fn suspend(&self) -> Result<(), Box<dyn Error>> {
-        let mut kill = Command::new("sh");
-        kill.args(["-c", "kill -STOP \"$@\"", "sh"]);
-        kill.args(self.0.iter().map(|child| child.id().to_string()));
-        if self.0.is_empty() || kill.status()?.success() {
-            return Ok(());
-        }
-        Err("cannot suspend the peers".into())
-    }
-
-    fn directory() -> std::path::PathBuf {
-        env::temp_dir().join(format!("rs2p-bench-{}-peers", process::id()))
-    }
-}
-
-impl Drop for Peers {
-    fn drop(&mut self) {
-        // Some may have ended by themselves.
-        self.0.iter_mut().for_each(|child| drop(child.kill()));
-        self.0.iter_mut().for_each(|child| drop(child.wait()));
-        let _ = fs::remove_dir_all(Self::directory());
-    }
-}
-
 fn await_peers(node: &Node, count: usize) -> Result<(), Box<dyn Error>> {
-    let mut http = node.connect_http()?;
-    for _ in 0..600 {
-        if peer_count(&String::from_utf8(http.get(PATH)?)?) >= count {
-            return Ok(());
-        }
-        thread::sleep(Duration::from_millis(100));
-    }
-    Err(format!("the node did not get {count} peers within a minute").into())
+    let mut http = Reader::new(node, PATH)?;
+    let has_all = || http.get().is_ok_and(|scrape| peer_count(&scrape.text()) >= count);
+    Ok(try_until(DEADLINE, &format!("{count} peers"), has_all)?)
 }
 
 fn peer_count(scrape: &str) -> usize {
@@ -111,12 +62,11 @@ fn peer_count(scrape: &str) -> usize {
 }
 
 /// The times of the scrapes, in ascending order.
-#[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
-fn measure(http: &mut Http) -> Result<Vec<Duration>, Box<dyn Error>> {
+fn measure(http: &mut Reader) -> Result<Vec<Duration>, Box<dyn Error>> {
     let mut times = Vec::new();
     for _ in 0..SCRAPES {
-        let began = Instant::now();
-        http.get(PATH)?;
+        let began = now();
+        http.get()?;
         times.push(began.elapsed());
     }
     times.sort();

@@ -1,24 +1,30 @@
 //! Transfers with croc. It only ever runs in a namespace, where it cannot reach its public relay.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use super::namespace::Namespace;
-use super::process::{Process, Usage, wait_until};
-use super::{Result, Setup};
+use rs2p_testkit::{Namespace, Process, try_until};
+
+use super::scratch::Directory;
+use super::{Result, Setup, TIMEOUT, Usage};
 
 /// A sender, which is its own relay as in a local network, and a receiver.
 pub(super) struct Transfer {
     sender: Process,
     receiver: Process,
+    usage: [Usage; 2],
+    _homes: [Directory; 2],
 }
 
 pub(super) fn version(setup: &Setup) -> Result<String> {
     let (namespace, home) = (Namespace::new()?, setup.scratch.directory()?);
-    let output =
-        namespace.command(&setup.croc).arg("--version").env("HOME", home.path()).output()?;
+    let output = namespace
+        .enter(&Command::new(&setup.croc))
+        .arg("--version")
+        .env("HOME", home.path())
+        .output()?;
     if !output.status.success() {
         let cause = String::from_utf8_lossy(&output.stderr);
         return Err(format!("croc must be in PATH, or CROC_BIN name it: {}", cause.trim()).into());
@@ -33,7 +39,10 @@ pub(super) fn transfer(
     to: &Path,
 ) -> Result<([Usage; 2], u64)> {
     let mut transfer = Transfer::start(setup, [namespace; 2], "127.0.0.1", source, to)?;
-    wait_until("croc ends", || transfer.usage().and_then(|_| transfer.has_ended()))?;
+    try_until(TIMEOUT, "the end of croc", || {
+        transfer.measure();
+        transfer.has_ended()
+    })?;
     Ok((transfer.finish()?, 0))
 }
 
@@ -46,45 +55,51 @@ impl Transfer {
         source: &Path,
         to: &Path,
     ) -> Result<Self> {
-        let (mut send, home) = (command(setup, sending), setup.scratch.directory()?);
+        let homes = [setup.scratch.directory()?, setup.scratch.directory()?];
+        let mut send = command(setup, sending, &homes[0]);
         // A folder costs croc much less as one archive.
         send.args(["--local", "send"]).args(source.is_dir().then_some("--zip")).arg(source);
-        let sender = Process::spawn(send.current_dir(home.path()), home)?;
-        wait_until("croc prints its code", || {
-            if sender.has_ended()? {
-                return Err(format!("croc cannot send: {}", sender.last_words()).into());
-            }
-            Ok(sender.log().contains("Code is"))
-        })?;
+        let mut sender = Process::start(send.current_dir(homes[0].path()));
+        let has_code = || sender.errors().contains("Code is");
+        try_until(TIMEOUT, "the code of croc", || has_code() || sender.is_zombie())?;
+        if sender.is_zombie() {
+            return Err(format!("croc cannot send: {}", last_words(&sender.finish().1)).into());
+        }
         // It does not report when it has connected to its relay.
         thread::sleep(Duration::from_secs(1));
-        let mut receive = command(setup, receiving);
+        let mut receive = command(setup, receiving, &homes[1]);
         receive.args(["--ip", &format!("{host}:9009")]).current_dir(to);
-        Ok(Self { sender, receiver: Process::spawn(&mut receive, setup.scratch.directory()?)? })
+        let receiver = Process::start(&mut receive);
+        Ok(Self { sender, receiver, usage: Default::default(), _homes: homes })
     }
 
-    pub(super) fn has_ended(&self) -> Result<bool> {
-        self.receiver.has_ended()
+    pub(super) fn has_ended(&self) -> bool {
+        self.receiver.is_zombie()
     }
 
     /// For a transfer that has ended.
     pub(super) fn finish(mut self) -> Result<[Usage; 2]> {
-        let usage = self.usage()?;
-        if !self.receiver.child.wait()?.success() {
-            return Err(format!("croc cannot receive: {}", self.receiver.last_words()).into());
+        self.measure();
+        let (status, log) = self.receiver.finish();
+        if !status.success() {
+            return Err(format!("croc cannot receive: {}", last_words(&log)).into());
         }
-        Ok(usage)
+        Ok(self.usage)
     }
 
-    fn usage(&mut self) -> Result<[Usage; 2]> {
-        Ok([self.sender.usage()?, self.receiver.usage()?])
+    fn measure(&mut self) {
+        self.usage = [self.usage[0].updated(&self.sender), self.usage[1].updated(&self.receiver)];
     }
 }
 
+fn last_words(log: &str) -> &str {
+    log.trim_end().rsplit(['\n', '\r']).next().unwrap_or_default()
+}
+
 /// Without compression, which would only cost time for random bytes.
-fn command(setup: &Setup, namespace: &Namespace) -> Command {
-    let mut command = namespace.command(&setup.croc);
+fn command(setup: &Setup, namespace: &Namespace, home: &Directory) -> Command {
+    let mut command = namespace.enter(&Command::new(&setup.croc));
     command.args(["--yes", "--ignore-stdin", "--disable-clipboard", "--no-compress"]);
-    command.env("CROC_SECRET", "beside-rs2p").stdin(Stdio::null()).stdout(Stdio::null());
+    command.env("CROC_SECRET", "beside-rs2p").env("HOME", home.path());
     command
 }

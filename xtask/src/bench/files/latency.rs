@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rs2p_testkit::{Namespace, now};
 use serde_json::Value;
 
-use super::namespace::Namespace;
 use super::rs2p::Node;
 use super::{MB, Result, Setup, TIMEOUT, croc};
-use crate::step::now;
 
 /// Two hosts behind a router. The queue must be in the router: Linux keeps a sender from filling a
 /// queue on its own host.
@@ -37,11 +36,11 @@ pub(super) fn run(setup: &Setup, megabytes: u64) -> Result<Vec<String>> {
         "| ---: ".repeat(5)
     );
     let start = now();
-    write_until(&mut nodes, "idle", |_| Ok(start.elapsed() > IDLE))?.print("none", None);
+    write_until(&mut nodes, "idle", |_| start.elapsed() > IDLE)?.print("none", None);
 
     let to = setup.scratch.directory()?;
-    nodes[1].fetch(&link, to.path())?;
-    let period = write_until(&mut nodes, "fetch", |line| Ok(line["reply"] == "fetch"))?;
+    nodes[1].fetch(&link, to.path());
+    let period = write_until(&mut nodes, "fetch", |line| line["reply"] == "fetch")?;
     sample.compare_with_copy_in(to.path())?;
     period.print("`fetch` between the same nodes", Some(sample.size));
 
@@ -59,7 +58,7 @@ pub(super) fn run(setup: &Setup, megabytes: u64) -> Result<Vec<String>> {
 fn write_until(
     [writer, reader]: &mut [Node; 2],
     prefix: &str,
-    mut is_over: impl FnMut(&Value) -> Result<bool>,
+    mut is_over: impl FnMut(&Value) -> bool,
 ) -> Result<Period> {
     let (start, mut pending, mut latencies) = (now(), BTreeMap::new(), Vec::new());
     let (mut written, mut lasted) = (0, None);
@@ -67,16 +66,16 @@ fn write_until(
         if lasted.is_none() && start.elapsed() >= PACE * written {
             let key = format!("{prefix}-{written}");
             pending.insert(key.clone(), now());
-            writer.send(&format!("set {key} {written:0100}"))?;
+            writer.send(&format!("set {key} {written:0100}"));
             written += 1;
         }
         // A rejected write is an error here.
         while writer.next(Duration::ZERO)?.is_some() {}
         let wait = lasted.map_or((PACE * written).saturating_sub(start.elapsed()), |_| PACE);
-        let (at, line) = reader.next(wait)?.unwrap_or_else(|| (now(), Value::Null));
+        let (line, at) = (reader.next(wait)?.unwrap_or_default(), now());
         let key = line["key"].as_str().filter(|_| line["event"] == "update");
         latencies.extend(key.and_then(|key| pending.remove(key)).map(|sent| at - sent));
-        if lasted.is_none() && is_over(&line)? {
+        if lasted.is_none() && is_over(&line) {
             lasted = Some(at - start);
         }
         if let Some(lasted) = lasted.filter(|_| pending.is_empty()) {

@@ -1,25 +1,19 @@
 //! Nodes with a key and default options, driven through their pipes.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::Stdio;
 use std::rc::Rc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
 
+use rs2p_testkit::{Namespace, Process, now, rs2p, try_run};
 use serde_json::Value;
 
-use super::namespace::Namespace;
-use super::process::{Process, Usage};
 use super::scratch::Directory;
-use super::{Result, Setup, TIMEOUT};
-use crate::step::now;
+use super::{Result, Setup, TIMEOUT, Usage};
 
 pub(super) struct Node {
     process: Process,
-    /// Each with the time at which it was read.
-    lines: Receiver<(Instant, Value)>,
+    _home: Directory,
     /// The key file stays for as long as a node uses it.
     _keys: Rc<Directory>,
 }
@@ -32,10 +26,10 @@ pub(super) fn transfer(
 ) -> Result<([Usage; 2], u64)> {
     let [mut sender, mut receiver] = Node::pair(setup, "mesh", [namespace; 2], "127.0.0.1")?;
     let link = sender.share(source)?;
-    receiver.fetch(&link, to)?;
+    receiver.fetch(&link, to);
     let reply = receiver.wait("reply", "fetch")?;
     let payload = reply["received"].as_u64().ok_or("the reply to `fetch` has no `received`")?;
-    Ok(([sender.process.usage()?, receiver.process.usage()?], payload))
+    Ok(([sender, receiver].map(|node| Usage::default().updated(&node.process)), payload))
 }
 
 impl Node {
@@ -48,11 +42,7 @@ impl Node {
     ) -> Result<[Self; 2]> {
         let keys = Rc::new(setup.scratch.directory()?);
         let key = keys.path().join("key").to_string_lossy().into_owned();
-        let mut create = near.command(&setup.rs2p);
-        let created = create.args(["network", "new", &key]).env("HOME", keys.path()).output()?;
-        if !created.status.success() {
-            return Err(String::from_utf8_lossy(&created.stderr).trim().into());
-        }
+        try_run(&mut near.enter(&rs2p(&setup.rs2p, keys.path(), &["network", "new", &key])))?;
         let listen = format!("{host}:0");
         let first = Self::start(setup, near, &keys, &[layer, "--key", &key, "--listen", &listen])?;
         let ready = first.wait("event", "ready")?;
@@ -69,43 +59,36 @@ impl Node {
         keys: &Rc<Directory>,
         args: &[&str],
     ) -> Result<Self> {
-        let mut command = namespace.command(&setup.rs2p);
-        command.args(args).arg("--json").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = Process::spawn(&mut command, setup.scratch.directory()?)?;
-        let output = BufReader::new(process.child.stdout.take().ok_or("no output")?);
-        let (sender, lines) = mpsc::channel();
-        thread::spawn(move || {
-            let objects = output.lines().map_while(|line| serde_json::from_str(&line.ok()?).ok());
-            objects.map(|object| (now(), object)).try_for_each(|line| sender.send(line))
-        });
-        Ok(Self { process, lines, _keys: keys.clone() })
+        let home = setup.scratch.directory()?;
+        let mut command = namespace.enter(&rs2p(&setup.rs2p, home.path(), args));
+        let process = Process::with_input(command.arg("--json").env("HOME", home.path()));
+        Ok(Self { process, _home: home, _keys: keys.clone() })
     }
 
     /// Returns the link.
     pub(super) fn share(&mut self, path: &Path) -> Result<String> {
-        self.send(&format!("share {}", quoted(path)))?;
+        self.send(&format!("share {}", quoted(path)));
         let reply = self.wait("reply", "share")?;
         Ok(reply["link"].as_str().ok_or("the reply to `share` has no link")?.into())
     }
 
     /// Does not wait for the reply.
-    pub(super) fn fetch(&mut self, link: &str, directory: &Path) -> Result<()> {
-        self.send(&format!("fetch {link} {}", quoted(&directory.join(""))))
+    pub(super) fn fetch(&mut self, link: &str, directory: &Path) {
+        self.send(&format!("fetch {link} {}", quoted(&directory.join(""))));
     }
 
-    pub(super) fn send(&mut self, line: &str) -> Result<()> {
-        let input = self.process.child.stdin.as_mut().ok_or("no input")?;
-        Ok(input.write_all(format!("{line}\n").as_bytes())?)
+    pub(super) fn send(&mut self, line: &str) {
+        self.process.say(line);
     }
 
-    /// The next line of output and its time, unless it takes longer than this.
-    pub(super) fn next(&self, within: Duration) -> Result<Option<(Instant, Value)>> {
-        match self.lines.recv_timeout(within) {
-            Ok((_, line)) if !line["error"].is_null() => Err(format!("rs2p: {line}").into()),
-            Ok(line) => Ok(Some(line)),
+    /// The next line of output, unless it takes longer than this.
+    pub(super) fn next(&self, within: Duration) -> Result<Option<Value>> {
+        match self.process.line_within(within).map(|line| serde_json::from_str::<Value>(&line)) {
+            Ok(Ok(line)) if !line["error"].is_null() => Err(format!("rs2p: {line}").into()),
+            Ok(line) => Ok(Some(line?)),
             Err(RecvTimeoutError::Timeout) => Ok(None),
             Err(RecvTimeoutError::Disconnected) => {
-                Err(format!("rs2p has ended: {}", self.process.last_words()).into())
+                Err(format!("rs2p has ended: {}", self.process.errors()).into())
             }
         }
     }
@@ -113,7 +96,7 @@ impl Node {
     /// Skips lines until one has this value in this field.
     fn wait(&self, field: &str, value: &str) -> Result<Value> {
         let start = now();
-        while let Some((_, line)) = self.next(TIMEOUT.saturating_sub(start.elapsed()))? {
+        while let Some(line) = self.next(TIMEOUT.saturating_sub(start.elapsed()))? {
             if line[field] == value {
                 return Ok(line);
             }
