@@ -2,14 +2,14 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::sync::{Arc, Mutex};
+use std::process::Command;
 use std::time::Duration;
 
 use rs2p::base::{Endpoint, NodeId};
+use rs2p_testkit::Process;
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::ChildStdin;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -75,12 +75,11 @@ pub(crate) struct Peer {
     pub(crate) id: String,
     pub(crate) host: String,
     pub(crate) port: u16,
-    child: Child,
+    process: Process,
     stdin: ChildStdin,
     lines: mpsc::UnboundedReceiver<Json>,
     /// All events so far.
     log: Vec<Json>,
-    stderr: Arc<Mutex<String>>,
     finished: bool,
 }
 
@@ -106,54 +105,31 @@ impl Peer {
     }
 
     async fn try_start(kind: Kind, options: &[&str], deadline: Instant) -> Result<Self, String> {
-        let mut child = kind
-            .command()
-            .args(options)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap_or_else(|error| panic!("{kind:?} cannot be started: {error}"));
-        let stdin = child.stdin.take().expect("piped");
-        let mut stdout = BufReader::new(child.stdout.take().expect("piped")).lines();
-        let mut errors = child.stderr.take().expect("piped");
+        let mut process = Process::with_input(kind.command().args(options));
+        // A blocking pipe would stop the test's own node, which shares the thread.
+        let stdin =
+            ChildStdin::from_std(process.child.stdin.take().expect("piped")).expect("a pipe");
         let (sender, mut lines) = mpsc::unbounded_channel();
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = stdout.next_line().await {
-                let line = serde_json::from_str(&line).unwrap_or_else(|_| json!({"noise": line}));
-                if sender.send(line).is_err() {
-                    break;
-                }
-            }
-        });
-        let stderr = Arc::new(Mutex::new(String::new()));
-        let log = stderr.clone();
-        let reading = tokio::spawn(async move {
-            let mut chunk = [0; 4096];
-            while let Ok(length @ 1..) = errors.read(&mut chunk).await {
-                let text = String::from_utf8_lossy(&chunk[..length]);
-                log.lock().expect("not poisoned").push_str(&text);
-            }
-        });
+        let parse = |line: String| {
+            serde_json::from_str::<Json>(&line).unwrap_or_else(|_| json!({"noise": line}))
+        };
+        let output = process.lines.take().expect("piped");
+        std::thread::spawn(move || output.iter().try_for_each(|line| sender.send(parse(line))));
         match timeout_at(deadline, lines.recv()).await {
             Ok(Some(ready)) if ready["event"] == "ready" => Ok(Self {
                 kind,
                 id: ready["id"].as_str().expect("an id").to_owned(),
                 host: ready["host"].as_str().expect("a host").to_owned(),
                 port: ready["port"].as_u64().and_then(|port| port.try_into().ok()).expect("a port"),
-                child,
+                process,
                 stdin,
                 lines,
                 log: Vec::new(),
-                stderr,
                 finished: false,
             }),
             first => {
-                let _ = child.kill().await;
-                let _ = reading.await;
-                let stderr = stderr.lock().expect("not poisoned").clone();
-                Err(format!("{first:?}: {stderr}"))
+                process.kill();
+                Err(format!("{first:?}: {}", process.finish().1))
             }
         }
     }
@@ -343,7 +319,7 @@ impl Peer {
 
     /// Its end without a goodbye.
     pub(crate) async fn kill(mut self) {
-        self.child.kill().await.expect("the peer runs");
+        self.process.kill();
         self.finished = true;
     }
 
@@ -358,7 +334,7 @@ impl Peer {
     /// What is known of it, for the message of a failed test.
     fn report(&self) -> String {
         let tail: Vec<_> = self.log.iter().rev().take(8).map(brief).collect();
-        let stderr = self.stderr.lock().expect("not poisoned");
+        let stderr = self.process.errors();
         format!("its last events, newest first: {tail:#?}\nits standard error:\n{stderr}")
     }
 }

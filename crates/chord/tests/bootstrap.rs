@@ -50,6 +50,7 @@ async fn entry(seed: &ChordSocket, node: &MeshSocket, is: impl Fn(&Value) -> boo
             {
                 return;
             }
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(DEADLINE, look).await.unwrap();
@@ -122,7 +123,9 @@ async fn many_that_have_left_are_taken_away_and_those_that_are_there_stay() {
         while !matches!(
             seed.get(network()).await.unwrap(),
             Some(Value::Map(pairs)) if pairs.len() == 1 && pairs[0].1 == address(&node)
-        ) {}
+        ) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     };
     timeout(DEADLINE, only_it).await.unwrap();
 }
@@ -176,6 +179,22 @@ async fn hole() -> (SocketAddr, impl Sized) {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_living_node_among_many_dead_ones_is_found_and_those_are_removed() {
+    enlist_among_dead_nodes().await;
+}
+
+#[cfg(target_os = "linux")]
+mod long {
+    #[tokio::test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    async fn many_dead_nodes_delay_a_new_one_by_seconds_only() {
+        let took = super::enlist_among_dead_nodes().await;
+        assert!(took.as_secs() < 15, "{took:?}");
+    }
+}
+
+/// Returns the time in which the new node has found the living one.
+#[cfg(target_os = "linux")]
+async fn enlist_among_dead_nodes() -> Duration {
     let (seed, one, new) = (seed().await, node().await, node().await);
     let mut holes = Vec::new();
     for _ in 0..24 {
@@ -192,14 +211,17 @@ async fn a_living_node_among_many_dead_ones_is_found_and_those_are_removed() {
     let begin = tokio::time::Instant::now();
     let enlisted = bootstrap.enlist(&new).await.unwrap();
     assert_eq!((enlisted.found(), enlisted.connected()), (25, 1));
-    assert!(begin.elapsed() < Duration::from_secs(15), "{:?}", begin.elapsed());
+    let took = begin.elapsed();
     let only_living = async {
         while !matches!(
             seed.get(network()).await.unwrap(),
             Some(Value::Map(pairs)) if pairs.iter().filter(|(_, it)| !it.is_nil()).count() == 2
-        ) {}
+        ) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     };
     timeout(DEADLINE, only_living).await.unwrap();
+    took
 }
 
 #[tokio::test]

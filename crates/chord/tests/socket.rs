@@ -30,7 +30,7 @@ async fn restart(node: ChordSocket, path: &Path) -> ChordSocket {
             match in_file(path).start().await {
                 Ok(node) => return node,
                 Err(ChordStartError::Store(StoreError::InUse { .. })) => {
-                    tokio::task::yield_now().await;
+                    tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
             }
@@ -246,7 +246,9 @@ async fn a_write_whose_future_is_dropped_goes_on() {
     for number in 0..20 {
         let node = &nodes[(number + 1) % 3];
         let written = async {
-            while node.get(format!("{number}")).await.unwrap() != Some((number as u64).into()) {}
+            while node.get(format!("{number}")).await.unwrap() != Some((number as u64).into()) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
         };
         timeout(DEADLINE, written).await.unwrap();
     }

@@ -3,69 +3,45 @@
 //! Machines and routers are network namespaces, for which the tests need to run as root.
 
 #![cfg(target_os = "linux")]
-#![expect(clippy::expect_used, clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
 
+use rs2p_testkit::{Namespace, Process, rs2p, run, until};
 use serde_json::Value;
 use tempfile::TempDir;
-
-/// Far more than it takes.
-const SOON: Duration = Duration::from_secs(60);
-
-fn run(line: &str) {
-    let mut words = line.split_whitespace();
-    let status = Command::new(words.next().unwrap()).args(words).status().unwrap();
-    assert!(status.success(), "{line}: {status}");
-}
 
 /// Two machines, each behind a router that translates addresses and accepts nothing from outside, and the
 /// machine between the routers.
 struct Network {
-    names: Vec<String>,
+    machines: [Namespace; 5],
 }
 
 impl Network {
     fn new() -> Self {
-        let names = ["inet", "r1", "r2", "h1", "h2"];
-        // Tests run side by side.
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let names = names.map(|name| format!("rs2p-{}-{number}-{name}", std::process::id()));
-        let network = Self { names: names.to_vec() };
-        for name in &network.names {
-            run(&format!("ip netns add {name}"));
-            run(&format!("ip -n {name} link set lo up"));
-        }
-        let inet = &network.names[0];
-        for side in [1, 2] {
-            let (router, host) = (&network.names[side], &network.names[side + 2]);
-            run(&format!(
-                "ip link add w{side} netns {inet} type veth peer name wan netns {router}"
-            ));
-            run(&format!("ip link add lan netns {router} type veth peer name eth0 netns {host}"));
-            for (name, device, address) in [
-                (inet, format!("w{side}").as_str(), format!("203.0.{side}.1")),
-                (router, "wan", format!("203.0.{side}.2")),
-                (router, "lan", "192.168.7.1".to_owned()),
-                (host, "eth0", "192.168.7.2".to_owned()),
-            ] {
-                run(&format!("ip -n {name} addr add {address}/24 dev {device}"));
-                run(&format!("ip -n {name} link set {device} up"));
+        let inet = Namespace::new().unwrap();
+        let [r1, r2, h1, h2] = [(); 4].map(|()| inet.sibling().unwrap());
+        let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/router.nft");
+        let forward = "echo 1 > /proc/sys/net/ipv4/ip_forward";
+        for (side, router, host) in [(1, &r1, &h1), (2, &r2, &h2)] {
+            let (router_id, host_id) = (router.id(), host.id());
+            let outside = format!(
+                "ip link add w{side} type veth peer name wan netns {router_id}
+                ip address add 203.0.{side}.1/24 dev w{side}; ip link set w{side} up; {forward}"
+            );
+            let between = format!(
+                "ip link add lan type veth peer name eth0 netns {host_id}
+                ip address add 203.0.{side}.2/24 dev wan; ip link set wan up
+                ip address add 192.168.7.1/24 dev lan; ip link set lan up
+                ip route add default via 203.0.{side}.1; {forward}; nft -f '{rules}'"
+            );
+            let inside = "ip address add 192.168.7.2/24 dev eth0; ip link set eth0 up
+                ip route add default via 192.168.7.1";
+            for (machine, script) in [(&inet, &*outside), (router, &between), (host, inside)] {
+                machine.run(script).unwrap();
             }
-            run(&format!("ip -n {router} route add default via 203.0.{side}.1"));
-            run(&format!("ip -n {host} route add default via 192.168.7.1"));
-            run(&format!("ip netns exec {router} sysctl -qw net.ipv4.ip_forward=1"));
-            let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/router.nft");
-            run(&format!("ip netns exec {router} nft -f {rules}"));
         }
-        run(&format!("ip netns exec {inet} sysctl -qw net.ipv4.ip_forward=1"));
-        network
+        Self { machines: [inet, r1, r2, h1, h2] }
     }
 
     /// Lets the first router open ports on request.
@@ -80,58 +56,22 @@ impl Network {
     /// Starts a program on a machine: 0 is between the routers, 3 and 4 are behind them.
     fn start(&self, machine: usize, program: &Path, words: &[&str]) -> Program {
         let home = tempfile::tempdir().unwrap();
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.names[machine]]).arg(program).args(words);
-        for name in ["XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"] {
-            command.env(name, home.path());
-        }
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let (sender, lines) = channel();
-        let out = BufReader::new(child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            out.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
-        Program { input: child.stdin.take().unwrap(), child, lines, _home: home }
-    }
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        for name in &self.names {
-            let _ = Command::new("ip").args(["netns", "del", name]).status();
-        }
+        let mut command = self.machines[machine].enter(&rs2p(program, &home, words));
+        Program { process: Process::with_input(command.env("HOME", home.path())), _home: home }
     }
 }
 
 /// A running program. Dropping it ends it.
 struct Program {
-    child: Child,
-    input: ChildStdin,
-    lines: Receiver<String>,
+    process: Process,
     _home: TempDir,
 }
 
 impl Program {
     /// The next line that has this text in it.
     fn line(&self, text: &str) -> String {
-        let mut lines = std::iter::from_fn(|| self.lines.recv_timeout(SOON).ok()).take(1_000);
-        lines.find(|line| line.contains(text)).expect(text)
-    }
-
-    fn say(&mut self, line: &str) {
-        writeln!(self.input, "{line}").unwrap();
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let mut lines = std::iter::repeat_with(|| self.process.line()).take(1_000);
+        lines.find(|line| line.contains(text)).unwrap()
     }
 }
 
@@ -145,17 +85,16 @@ fn program(name: &str) -> PathBuf {
 fn new_key() -> (TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
     let key = directory.path().join("friends.key").to_str().unwrap().to_owned();
-    let created = Command::new(program("rs2p")).args(["network", "new", &key]).output().unwrap();
-    assert!(created.status.success());
+    run(&mut rs2p(program("rs2p"), &directory, &["network", "new", &key]));
     (directory, key)
 }
 
 /// Both write, and both read.
 fn share(mut one: Program, mut two: Program) {
     two.line("\"connect\"");
-    one.say("set colour green");
+    one.process.say("set colour green");
     two.line("green");
-    two.say("set shape round");
+    two.process.say("set shape round");
     one.line("round");
 }
 
@@ -186,14 +125,12 @@ fn a_router_forwards_a_port_to_a_node() {
     let mut one = network.start(3, &program("rs2p"), &options);
     one.line("ready");
     let is_outside = |address: &str| address.starts_with("203.0.1.2:");
-    let address = (0..600).find_map(|_| {
-        // No event reports the mapping.
-        std::thread::sleep(Duration::from_millis(100));
-        one.say("status");
+    // No event reports the mapping.
+    let address = until("a mapping", || {
+        one.process.say("status");
         let status: Value = serde_json::from_str(&one.line("advertised")).unwrap();
         status["advertised"].as_str().filter(|address| is_outside(address)).map(str::to_owned)
     });
-    let address = address.expect("a mapping");
     let options = ["sync", "--json", "--key", &key, "--connect", &address];
     let two = network.start(4, &program("rs2p"), &options);
     share(one, two);

@@ -5,13 +5,11 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use rs2p_simnet::Outcome;
+use rs2p_testkit::{Process, skip, until};
 use tempfile::TempDir;
 
 #[test]
@@ -88,8 +86,7 @@ fn namespaces_can_be_cut_apart() {
     if told.contains("--netns needs") {
         // Not root, or a system without: what it says is all that can be tested.
         assert_eq!(output.status.code(), Some(2), "{told}");
-        let note = b"skipped the partition of real processes: network namespaces need root\n";
-        return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
+        return skip("the partition of real processes: network namespaces need root");
     }
     let outcomes = ended(&output);
     let parts = |phase: usize| outcomes[1].phases[phase].figures["components"];
@@ -100,18 +97,11 @@ fn namespaces_can_be_cut_apart() {
 #[ignore = "starts processes of the program, which cargo xtask test builds before"]
 fn an_interrupt_leaves_no_process_behind() {
     let here = here();
-    let mut command = with_rs2p(&here, "quick.toml --real 5");
-    let mut harness = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let id = harness.id();
-    let mut seen = 0;
-    // Bounded by the run itself, which lasts a minute.
-    while seen < 5 && harness.try_wait().unwrap().is_none() {
-        seen = nodes_of(id);
-        std::thread::yield_now();
-    }
-    assert_eq!(seen, 5);
-    kill(Pid::from_raw(id.try_into().unwrap()), Signal::SIGINT).unwrap();
-    assert_eq!(harness.wait().unwrap().code(), Some(130), "{}", errors(&mut harness));
+    let harness = Process::start(&mut with_rs2p(&here, "quick.toml --real 5"));
+    let id = harness.child.id();
+    until("five nodes", || nodes_of(id) == 5);
+    let (status, _, errors) = harness.stop("SIGINT");
+    assert_eq!(status, Some(130), "{errors}");
     assert_eq!(nodes_of(id), 0);
 }
 
@@ -122,11 +112,6 @@ fn nodes_of(harness: u32) -> usize {
     let lines = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
     let is_node = |line: &Vec<u8>| line.split(|byte| *byte == 0).any(|it| it == subnet.as_bytes());
     lines.filter(is_node).count()
-}
-
-fn errors(harness: &mut Child) -> String {
-    let lines = harness.stderr.take().map(|errors| BufReader::new(errors).lines());
-    lines.into_iter().flatten().map_while(Result::ok).collect::<Vec<_>>().join("\n")
 }
 
 /// The outcomes, once it has ended well.

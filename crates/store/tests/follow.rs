@@ -226,7 +226,9 @@ async fn known_peers_outlive_a_life_in_which_there_were_none() {
 async fn written_anew(bench: &Bench) {
     let mut problems = bench.follower.problems();
     let again = async {
-        while bench.follower.save().await.is_err() || problems.borrow_and_update().is_some() {}
+        while bench.follower.save().await.is_err() || problems.borrow_and_update().is_some() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     };
     in_time(again).await;
 }

@@ -29,10 +29,8 @@ impl SmallDisk {
         if mount.output().is_ok_and(|done| done.status.success()) {
             return Some(Self { directory });
         }
-        // The test harness hides what `eprintln!` prints in a test that passes.
         let test = std::thread::current().name().unwrap_or_default().to_owned();
-        let note = format!("skipped {test}: this user may not mount a file system\n");
-        std::io::stderr().write_all(note.as_bytes()).unwrap();
+        rs2p_testkit::skip(&format!("{test}: this user may not mount a file system"));
         None
     }
 

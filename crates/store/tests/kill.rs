@@ -4,12 +4,13 @@
 
 use std::collections::VecDeque;
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rs2p_store::{Changes, Store, Writer, WriterConfig};
+use rs2p_testkit::{Process, until};
 
 const ROUNDS: u64 = 20;
 const PARTS: u8 = 3;
@@ -46,23 +47,21 @@ fn every_acknowledged_entry_outlives_a_kill() {
     let mut batches = 0;
     for round in 0..ROUNDS {
         let mut child = start(&path);
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut acknowledged = None;
         // Differs from round to round and from run to run; where in its work the child is then,
         // nobody knows.
         let enough = (round * 37 + u64::from(std::process::id())) % 400;
         let mut seen = 0;
         while seen <= enough {
-            let line = lines.next().expect("the child ended by itself").unwrap();
+            let line = child.line();
             if let Some(number) = line.strip_prefix("durable ") {
                 acknowledged = Some(number.parse::<u64>().unwrap());
                 seen += 1;
             }
         }
-        child.kill().unwrap();
-        child.wait().unwrap();
+        child.kill();
         // A line that was cut by the kill is no acknowledgement.
-        for line in lines.map_while(Result::ok) {
+        for line in child.end().1 {
             let number = line.strip_prefix("durable ").and_then(|number| number.parse().ok());
             acknowledged = acknowledged.max(number.filter(|number| *number < batches + 100_000));
         }
@@ -81,33 +80,22 @@ fn a_kill_while_a_store_is_created_leaves_nothing_damaged() {
     for round in 0..ROUNDS {
         let path = directory.path().join(round.to_string());
         let mut child = start(&path);
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        while lines.next().expect("the child ended by itself").unwrap() != "opening" {}
+        while child.line() != "opening" {}
         // Each round a little further into the creation.
         let length = [0, 1, 4097][usize::try_from(round % 3).unwrap()];
-        while fs::metadata(&path).map_or(0, |file| file.len()) < length {
-            assert!(child.try_wait().unwrap().is_none(), "the child ended by itself");
-            std::thread::yield_now();
-        }
-        for _ in 0..round * 20 {
-            std::thread::yield_now();
-        }
-        child.kill().unwrap();
-        child.wait().unwrap();
+        until("the file", || fs::metadata(&path).map_or(0, |file| file.len()) >= length);
+        std::thread::sleep(Duration::from_micros(round * 20));
+        child.kill();
         let store = Store::open(&path, "kill 1").unwrap();
         check(&store);
     }
     assert_eq!(fs::read_dir(directory.path()).unwrap().count() as u64, ROUNDS);
 }
 
-fn start(path: &Path) -> Child {
-    Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "the_child_writes_until_it_is_killed", "--nocapture"])
-        .env("RS2P_STORE_CHILD", path)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap()
+fn start(path: &Path) -> Process {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["the_child_writes_until_it_is_killed", "--nocapture"]);
+    Process::start(command.env("RS2P_STORE_CHILD", path))
 }
 
 /// Whole batches only, from the first on without a gap. Tells how many.

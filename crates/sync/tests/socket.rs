@@ -284,7 +284,7 @@ async fn a_killed_node_finds_its_network_again_without_seeds() {
             match in_file(&path).start().await {
                 Ok(node) => return node,
                 Err(SyncStartError::Store(StoreError::InUse { .. })) => {
-                    tokio::task::yield_now().await;
+                    tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
             }

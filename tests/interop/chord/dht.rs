@@ -84,6 +84,7 @@ impl Dht {
             }
             let now = Instant::now();
             assert!(now < deadline, "{key}: {found}, not {value}\n{}", self.report());
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     }
 
@@ -105,6 +106,7 @@ impl Dht {
                 return wrong;
             }
             left = wrong;
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     }
 

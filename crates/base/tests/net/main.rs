@@ -316,7 +316,7 @@ async fn peers_that_keep_closed_links_open_are_not_kept_without_bound() {
                 }
             }
             kept = left;
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(SOON, few_are_left).await.unwrap();
@@ -381,7 +381,12 @@ async fn dropping_the_last_handle_stops_the_node() {
     drop(clone);
     assert_eq!(b.gone().await, CloseReason::PeerClosed);
     while !matches!(timeout(SOON, events.recv()).await.unwrap(), Err(RecvError::Closed)) {}
-    timeout(SOON, async { while TcpStream::connect(address).await.is_ok() {} }).await.unwrap();
+    let closed = async {
+        while TcpStream::connect(address).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(SOON, closed).await.unwrap();
 }
 
 #[tokio::test]

@@ -76,7 +76,12 @@ async fn what_was_put_while_the_disk_was_full_is_in_the_file_once_there_is_room(
     fs::remove_file(ballast).unwrap();
     within(problems.wait_for(Option::is_none)).await.unwrap();
     // The node measures the free space in the background.
-    within(async { while others[0].put(value(101)).await.is_err() {} }).await;
+    within(async {
+        while others[0].put(value(101)).await.is_err() {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    })
+    .await;
     within(node.close()).await.unwrap();
     let node = start(&store).await;
     for (number, id) in ids.into_iter().enumerate() {

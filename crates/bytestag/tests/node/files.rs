@@ -189,7 +189,7 @@ fn stop_once_there_is(path: &Path, seed: SocketAddr, link: &Magnet, to: &Path) {
                     while !path.exists() {
                         tokio::select! {
                             _ = &mut begun => return,
-                            () = tokio::task::yield_now() => {}
+                            () = tokio::time::sleep(std::time::Duration::from_millis(1)) => {}
                         }
                     }
                 })
@@ -469,7 +469,12 @@ async fn a_folder_is_fetched_from_its_sharer_although_lookups_of_its_parts_miss_
     let link = within(nodes[5].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
     // The sharer announces itself in the background.
     let key = link.magnet.index().unwrap();
-    within(async { while nodes[20].get(key, Some(key)).await.is_err() {} }).await;
+    within(async {
+        while nodes[20].get(key, Some(key)).await.is_err() {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    })
+    .await;
     let to = directory.path().join("copy");
     within(nodes[20].fetch(&link.magnet, &to, |_| {})).await.unwrap();
     for number in 0..10 {
