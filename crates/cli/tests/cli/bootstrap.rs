@@ -30,10 +30,10 @@ fn a_node_is_written_down_under_its_network_and_taken_out_when_it_quits() {
     let port: u16 = node.address.rsplit(':').next().unwrap().parse().unwrap();
     // The other seed may still be on its way into the ring.
     let written = json!({ &node.id: ["127.0.0.1", port] });
-    while seed.ask(&get)["value"] != written {}
+    seed.ask_until(&get, |it| it["value"] == written);
     let gone = json!({ &node.id: null });
     node.quit();
-    while seed.ask(&get)["value"] != gone {}
+    seed.ask_until(&get, |it| it["value"] == gone);
 }
 
 #[test]
@@ -70,13 +70,10 @@ fn who_has_gone_without_a_word_is_passed_over_and_struck_out() {
     assert_eq!((&peers[0]["id"], &peers[1]), (&json!(alive.id), &Value::Null));
     // In the background, the node registers, and then removes the other entry. Chord reports no
     // changes, so this polls.
-    let mut entries = Value::Null;
-    let is_done = (0..6_000).any(|_| {
-        std::thread::sleep(std::time::Duration::from_millis(10));
-        entries = seed.ask("items")["items"][0][1].clone();
+    seed.ask_until("items", |it| {
+        let entries = &it["items"][0][1];
         entries[&node.id].is_array() && entries[&id].is_null()
     });
-    assert!(is_done, "{entries}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Every command, what it answers, and what it says when it cannot.
 
+use std::io::Write as _;
+
 use std::net::TcpListener;
 
 use serde_json::{Value, json};
@@ -108,10 +110,10 @@ fn an_address_where_nobody_listens_is_told_so() {
 #[test]
 fn a_line_that_is_no_text_or_blank_does_no_harm() {
     let mut node = Node::start(&[]);
-    node.say_bytes(b"\n  \n\r\nid \xff\n");
+    node.process.child.stdin.as_ref().unwrap().write_all(b"\n  \n\r\nid \xff\n").unwrap();
     let error = node.wait("an error", |line| !line["error"].is_null());
     assert!(text(&error["error"]).contains("not UTF-8 from byte 3"), "{error}");
-    node.say_bytes(b"id\r\n");
+    node.process.child.stdin.as_ref().unwrap().write_all(b"id\r\n").unwrap();
     assert_eq!(node.wait("a reply", |line| line["reply"] == "id")["id"], node.id);
 }
 
@@ -119,7 +121,7 @@ fn a_line_that_is_no_text_or_blank_does_no_harm() {
 fn replies_come_in_the_order_of_commands_and_each_waits_for_the_one_before() {
     let one = Node::start(&[]);
     let mut two = Node::start(&[]);
-    two.say_bytes(format!("connect {}\nsend hello\nfoo\npeers\n", one.address).as_bytes());
+    two.say(&format!("connect {}\nsend hello\nfoo\npeers", one.address));
     let mut answer = || two.wait("an answer", |line| line["event"].is_null());
     assert_eq!(answer()["reply"], "connect");
     assert_eq!(answer()["reply"], "send");

@@ -9,6 +9,7 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Output, Stdio};
 
+use rs2p_testkit::{Process, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -163,34 +164,22 @@ fn identity_and_data_outlive_kill_9_without_any_option() {
 #[test]
 fn watch_prints_the_changes_of_keys_that_begin_so() {
     let node = Node::start_sync(&[]);
-    let mut watch = node.command(&["watch", "config/"]).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    let mut watch = Process::start(&mut node.command(&["watch", "config/"]));
     // It watches once the first change is seen.
-    let mut first = None;
-    let (sender, changes) = std::sync::mpsc::channel();
-    std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
-    for round in 0.. {
-        assert!(round < 1_000, "no change was printed");
-        run(&node, &["set", "config/round", &round.to_string()]);
-        first = changes.recv_timeout(std::time::Duration::from_millis(50)).ok();
-        if first.is_some() {
-            break;
-        }
-    }
-    assert!(first.unwrap().starts_with("set\tconfig/round\t"));
+    let mut rounds = 0..;
+    let first = until("the first change", || {
+        run(&node, &["set", "config/round", &rounds.next().unwrap().to_string()]);
+        watch.line_within(std::time::Duration::from_millis(50))
+    });
+    assert!(first.starts_with("set\tconfig/round\t"));
     run(&node, &["set", "other", "x"]);
     run(&node, &["set", "config/a", "two words"]);
     run(&node, &["del", "config/a"]);
-    let next = || loop {
-        let line = changes.recv_timeout(crate::node::DEADLINE).unwrap();
-        if !line.contains("round") {
-            return line;
-        }
-    };
+    let next = || std::iter::repeat_with(|| watch.line()).find(|it| !it.contains("round")).unwrap();
     assert_eq!(next(), "set\tconfig/a\ttwo words");
     assert_eq!(next(), "del\tconfig/a");
     assert_eq!(run(&node, &["stop"]).0, Some(0));
-    assert_eq!(watch.wait().unwrap().code(), Some(3), "the node has ended");
+    assert_eq!(watch.wait().code(), Some(3), "the node has ended");
     assert_eq!(node.end().0.code(), Some(0));
 }
 
@@ -203,22 +192,24 @@ fn a_lock_is_held_by_one_process_at_a_time_and_released_at_its_end() {
     let log = directory.path().join("log");
     let critical = format!("echo in >> '{0}'; sleep 0.2; echo out >> '{0}'; exit 5", log.display());
     let lock = |node: &Node| {
-        node.command(&["lock", "backup", "--", "sh", "-c", &critical]).spawn().unwrap()
+        Process::start(&mut node.command(&["lock", "backup", "--", "sh", "-c", &critical]))
     };
     let all = [lock(&one), lock(&one), lock(&two)];
     for mut lock in all {
-        assert_eq!(lock.wait().unwrap().code(), Some(5));
+        assert_eq!(lock.wait().code(), Some(5));
     }
     assert_eq!(fs::read_to_string(log).unwrap(), "in\nout\n".repeat(3));
     assert_eq!(run(&one, &["get", "backup"]).0, Some(4));
     // A key with a value keeps it.
     run(&one, &["set", "data", "7"]);
     two.wait("the key", |line| line["key"] == "data" && line["value"] == "7");
-    let held = one.command(&["lock", "data", "--", "sh", "-c", "read line"]);
-    let mut held = { held }.stdin(Stdio::piped()).spawn().unwrap();
-    while run(&two, &["lock", "data", "--wait", "1s", "--", "true"]).0 != Some(7) {}
-    held.stdin.take().unwrap().write_all(b"\n").unwrap();
-    assert!(held.wait().unwrap().success());
+    let mut held =
+        Process::with_input(&mut one.command(&["lock", "data", "--", "sh", "-c", "read line"]));
+    until("a held lock", || {
+        run(&two, &["lock", "data", "--wait", "1s", "--", "true"]).0 == Some(7)
+    });
+    held.say("");
+    assert!(held.wait().success());
     assert_eq!(run(&two, &["lock", "data", "--", "true"]).0, Some(0));
     assert_eq!(run(&two, &["get", "data"]).1, "7\n");
 }
@@ -287,7 +278,7 @@ fn nodes_that_name_each_other_form_a_network_whoever_starts_first() {
         };
         let mut nodes = [start(0), start(1), start(2)];
         for node in &mut nodes {
-            while node.ask("peers")["peers"].as_array().unwrap().len() < 2 {}
+            node.ask_until("peers", |it| it["peers"].as_array().unwrap().len() >= 2);
         }
     }
 }

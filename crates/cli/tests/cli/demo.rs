@@ -1,51 +1,35 @@
 //! `rs2p demo`: its nodes, the commands that it prints, and what it leaves behind.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::Read as _;
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
+use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use rs2p_testkit::{DEADLINE, Process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, rs2p, wait_for};
+use crate::node::rs2p;
 
 /// A demo whose home and temporary directory are one that has a space in its name.
 struct Demo {
-    child: Child,
-    lines: mpsc::Receiver<Value>,
+    process: Process,
     directory: TempDir,
 }
 
 impl Demo {
     fn spawn(args: &[&str]) -> Self {
         let directory = TempDir::with_prefix("a b").unwrap();
-        let mut child = rs2p(&directory, &[&["demo", "--json"], args].concat())
-            .env("TMPDIR", directory.path())
-            // No node would start with this.
-            .env("RS2P_CONFIG", "absent.toml")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let (sender, lines) = mpsc::channel();
-        let out = BufReader::new(child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            out.lines().try_for_each(|it| sender.send(serde_json::from_str(&it.unwrap()).unwrap()))
-        });
-        Self { child, lines, directory }
+        let mut command = rs2p(&directory, &[&["demo", "--json"], args].concat());
+        // No node would start with this configuration.
+        command.env("TMPDIR", directory.path()).env("RS2P_CONFIG", "absent.toml");
+        Self { process: Process::with_input(&mut command), directory }
     }
 
     /// The next object that has one of these fields.
     fn next(&self, fields: &[&str]) -> Value {
-        loop {
-            let line = self.lines.recv_timeout(DEADLINE).unwrap();
-            if fields.iter().any(|field| line.get(field).is_some()) {
-                return line;
-            }
-        }
+        self.process.object(|line| fields.iter().any(|field| line.get(field).is_some()))
     }
 
     fn event(&self, name: &str) -> Value {
@@ -55,20 +39,12 @@ impl Demo {
     }
 
     fn ask(&mut self, line: &str) -> Value {
-        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+        self.process.say(line);
         self.next(&["reply", "error"])
     }
 
     fn files(&self) -> usize {
         self.directory.path().read_dir().unwrap().count()
-    }
-}
-
-impl Drop for Demo {
-    fn drop(&mut self) {
-        // It has ended, or it has to.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -112,7 +88,7 @@ fn ring_survives(count: usize) {
     assert_eq!(of_nodes(&demo.ask("revive"), "id"), of_nodes(&ready, "id"));
     assert_eq!((&demo.event("settled")["running"], listed()), (&json!(count), count));
     assert_eq!(demo.ask("quit")["reply"], "quit");
-    assert_eq!((wait_for(&mut demo.child).code(), demo.files()), (Some(0), 0));
+    assert_eq!((demo.process.wait().code(), demo.files()), (Some(0), 0));
 }
 
 #[test]
@@ -150,8 +126,8 @@ fn no_signal_leaves_a_process_or_a_file_behind() {
         }
         let mut demo = Demo::spawn(&["2", "--kind", "mesh"]);
         let pids = of_nodes(&demo.event("ready"), "pid");
-        kill(pid(&demo.child.id().into()), signal).unwrap();
-        assert_eq!((wait_for(&mut demo.child).code(), demo.files()), (status, 0), "{signal}");
+        demo.process.signal(signal);
+        assert_eq!((demo.process.wait().code(), demo.files()), (status, 0), "{signal}");
         assert!(pids.iter().all(|it| kill(pid(it), None).is_err()), "{signal}");
     }
     let demo = Demo::spawn(&["2", "--kind", "mesh", "--", "--http-timeout", "10m"]);
@@ -159,7 +135,7 @@ fn no_signal_leaves_a_process_or_a_file_behind() {
         TcpStream::connect(url.as_str().unwrap().trim_start_matches("http://")).unwrap()
     };
     let connections: Vec<_> = of_nodes(&demo.event("ready"), "http").iter().map(connect).collect();
-    kill(pid(&demo.child.id().into()), SIGKILL).unwrap();
+    demo.process.signal(SIGKILL);
     for mut connection in connections {
         connection.set_read_timeout(Some(DEADLINE)).unwrap();
         let end = connection.read(&mut [0]).map_err(|error| error.kind());
@@ -179,7 +155,7 @@ fn a_node_that_cannot_start_ends_the_demo_with_its_reason() {
     let mut demo = Demo::spawn(&["--", "--replicas", "99"]);
     let error = demo.next(&["event", "error"]);
     assert!(error["error"].as_str().unwrap().contains("--replicas"), "{error}");
-    assert_eq!((wait_for(&mut demo.child).code(), demo.files()), (Some(1), 0));
+    assert_eq!((demo.process.wait().code(), demo.files()), (Some(1), 0));
 }
 
 mod long {

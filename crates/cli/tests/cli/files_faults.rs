@@ -4,13 +4,13 @@ mod valve;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
+use rs2p_testkit::until;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use self::valve::Valve;
-use super::node::{DEADLINE, Node, output, reserved_address};
+use super::node::{Node, output, reserved_address};
 
 #[test]
 fn a_file_arrives_whole_while_half_of_its_holders_are_killed() {
@@ -57,11 +57,7 @@ fn a_fetch_that_was_killed_receives_only_what_is_missing() {
     receiver.say(&fetch);
     valve.await_limit();
     // No event reports that a part is on the disk.
-    let latest = SystemTime::UNIX_EPOCH.elapsed().unwrap() + DEADLINE;
-    while network.bytes_below(&downloads) < SIZE / 2 {
-        assert!(SystemTime::UNIX_EPOCH.elapsed().unwrap() < latest, "too little is staged");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("half of the file", || network.bytes_below(&downloads) >= SIZE / 2);
     receiver.kill();
     valve.cut();
     assert!(!downloads.join(NAME).exists(), "an incomplete file has its final name");

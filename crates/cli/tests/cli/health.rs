@@ -3,17 +3,16 @@
 #[cfg(feature = "http")]
 mod metrics;
 
-use std::process::Stdio;
 use std::rc::Rc;
 
+use rs2p_testkit::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::limits::until;
-use super::node::{Node, reserved_address, rs2p, wait_for};
+use super::node::{Node, reserved_address, rs2p};
 
 fn await_state(node: &mut Node, state: &str) -> Value {
-    until(node, "health", |health| health["state"] == state)
+    node.ask_until("health", |health| health["state"] == state)
 }
 
 /// The exit status and the standard output of a command.
@@ -38,11 +37,11 @@ fn a_node_waits_for_the_node_that_it_names_and_the_first_one_for_nobody() {
             let (status, text) = run(&second, command);
             assert!(status == 1 && text.contains(health["reason"].as_str().unwrap()), "{text}");
         }
-        let mut waiting = second.command(&["health", "-q", "--wait", "2m"]).spawn().unwrap();
+        let mut waiting = Process::start(&mut second.command(&["health", "-q", "--wait", "2m"]));
         let mut first = Node::start_as(layer, &["--memory", "--listen", &address]);
         await_state(&mut first, "ready");
         await_state(&mut second, "ready");
-        assert!(wait_for(&mut waiting).success(), "{layer}");
+        assert!(waiting.wait().success(), "{layer}");
     };
     // Each spends seconds waiting for its next dial.
     std::thread::scope(|scope| {
@@ -67,10 +66,9 @@ fn waiting_includes_the_start_of_the_node() {
     let directory = Rc::new(TempDir::new().unwrap());
     let status = rs2p(&directory, &["health", "-q", "--wait", "100ms"]).status().unwrap();
     assert_eq!(status.code(), Some(3));
-    let mut waiting =
-        rs2p(&directory, &["health", "--wait"]).stdout(Stdio::null()).spawn().unwrap();
-    let _node = Node::run_in(directory, &["sync"], [("RS2P_QUIET", "")]);
-    assert!(wait_for(&mut waiting).success());
+    let mut waiting = Process::start(&mut rs2p(&directory, &["health", "--wait"]));
+    let _node = Node::run_in(directory, &["sync"]);
+    assert!(waiting.wait().success());
 }
 
 #[test]
@@ -97,7 +95,7 @@ fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
     let options = ["--memory", "--partition", "consistency", "--create"];
     let mut nodes = Node::chord_ring_with(3, &options);
     let client = Node::start_chord(&["--memory", "--no-join", "--connect", &nodes[2].address]);
-    let listing = until(&mut nodes[0], "members", |it| with_state(it, "ready").len() == 4);
+    let listing = nodes[0].ask_until("members", |it| with_state(it, "ready").len() == 4);
     let members = with_state(&listing, "ready");
     for node in nodes.iter().chain([&client]) {
         let member = members.iter().find(|it| it["id"] == node.id).unwrap();
@@ -116,7 +114,7 @@ fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
     client.kill();
     nodes.drain(1..).for_each(Node::kill);
     await_state(&mut nodes[0], "no_majority");
-    until(&mut nodes[0], "members", |it| {
+    nodes[0].ask_until("members", |it| {
         let counts = ["no_majority", "unreachable"].map(|state| with_state(it, state).len());
         it["links"] == json!([]) && counts == [1, 2]
     });
@@ -129,14 +127,14 @@ fn a_restarted_member_is_ready_when_the_others_count_on_it_again() {
     let (own, seed) = (reserved_address().to_string(), nodes[0].address.clone());
     let args = ["chord", "--partition=consistency", "--listen", &own, "--connect", &seed];
     for round in 0..2 {
-        let mut third = Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")]);
+        let mut third = Node::run_in(directory.clone(), &args);
         await_state(&mut third, "ready");
         assert!(third.ask("status")["chord"]["records"].as_u64().unwrap() >= round * 20);
         nodes.iter_mut().chain([&mut third]).for_each(|node| node.await_replicas(3));
         third.kill();
         nodes.iter_mut().for_each(|node| drop(await_state(node, "ready")));
         for key in 0..20 * (1 - round) {
-            until(&mut nodes[0], &format!("set {key} x"), |answer| answer["reply"] == "set");
+            nodes[0].ask_until(&format!("set {key} x"), |answer| answer["reply"] == "set");
         }
     }
 }
@@ -146,7 +144,7 @@ fn members_finds_the_nodes_of_a_dictionary_and_of_a_kad_network() {
     let (mut one, mut two) = Node::sync_pair();
     one.ask("set a 1");
     two.event("update");
-    let listing = until(&mut one, "members", |it| with_state(it, "ready").len() == 2);
+    let listing = one.ask_until("members", |it| with_state(it, "ready").len() == 2);
     for member in with_state(&listing, "ready") {
         assert_eq!((&member["share"], &member["records"]), (&json!(1.0), &json!(1)));
         assert!(member["protocols"]["sync"].is_u64());
@@ -154,7 +152,7 @@ fn members_finds_the_nodes_of_a_dictionary_and_of_a_kad_network() {
 
     let first = Node::start_as("kad", &["--memory"]);
     let mut second = Node::start_as("kad", &["--memory", "--join", &first.address]);
-    let listing = until(&mut second, "members", |it| with_state(it, "reachable").len() == 1);
+    let listing = second.ask_until("members", |it| with_state(it, "reachable").len() == 1);
     let other = with_state(&listing, "reachable")[0];
     assert_eq!((&other["id"], &other["share"]), (&json!(first.id), &json!(0.5)));
 }
@@ -164,7 +162,7 @@ fn members_finds_the_nodes_of_a_dictionary_and_of_a_kad_network() {
 fn systemd_learns_that_a_node_waits_is_ready_and_stops() {
     let directory = Rc::new(TempDir::new().unwrap());
     let manager = std::os::unix::net::UnixDatagram::bind(directory.path().join("notify")).unwrap();
-    manager.set_read_timeout(Some(super::node::DEADLINE)).unwrap();
+    manager.set_read_timeout(Some(rs2p_testkit::DEADLINE)).unwrap();
     let next = || {
         let mut buffer = [0; 1024];
         let length = manager.recv(&mut buffer).unwrap();
@@ -173,7 +171,7 @@ fn systemd_learns_that_a_node_waits_is_ready_and_stops() {
     let address = reserved_address().to_string();
     let args = ["sync", "--memory", "--connect", &address];
     // The path is relative to the node's directory.
-    let mut node = Node::run_in(directory.clone(), &args, [("NOTIFY_SOCKET", "notify")]);
+    let mut node = Node::run_with(directory.clone(), &args, &[("NOTIFY_SOCKET", "notify")]);
     let waiting = next();
     assert!(waiting.starts_with("EXTEND_TIMEOUT_USEC=") && waiting.contains("\nSTATUS=not ready"));
     let _first = Node::start_sync(&["--memory", "--listen", &address]);

@@ -1,8 +1,8 @@
 //! `rs2p inspect` against bytes that the original implementations wrote.
 
-use std::io::Write as _;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
+use rs2p_testkit::feed;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -26,14 +26,7 @@ fn object(done: &Output) -> Value {
 /// By way of standard input, which takes frames of any length.
 fn inspect(frame: &str) -> Output {
     let directory = TempDir::new().unwrap();
-    let mut child = rs2p(&directory, &["inspect", "frame", "-"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    child.stdin.take().unwrap().write_all(frame.as_bytes()).unwrap();
-    child.wait_with_output().unwrap()
+    feed(&mut rs2p(&directory, &["inspect", "frame", "-"]), frame)
 }
 
 #[test]

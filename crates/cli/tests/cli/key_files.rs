@@ -122,7 +122,8 @@ fn a_key_that_others_can_access_is_used_with_a_warning_and_rotated_into_a_privat
 #[cfg(target_os = "linux")]
 #[test]
 fn nodes_one_step_of_a_rotation_apart_find_each_other_in_the_local_network() {
-    if !super::namespace::is_inside() {
+    use rs2p_testkit::Namespace;
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let keys = Keys::new();

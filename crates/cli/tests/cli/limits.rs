@@ -1,27 +1,12 @@
 //! Limits that refuse peers: their options, the log and `status`.
 
-use std::time::Duration;
-
 use serde_json::Value;
 
-use super::node::{DEADLINE, Node};
-
-/// Asks until the answer is as expected, as no event reports a limit.
-pub(crate) fn until(node: &mut Node, line: &str, is: impl Fn(&Value) -> bool) -> Value {
-    const PAUSE: Duration = Duration::from_millis(50);
-    for _ in 0..DEADLINE.as_millis() / PAUSE.as_millis() {
-        let answer = node.ask(line);
-        if is(&answer) {
-            return answer;
-        }
-        std::thread::sleep(PAUSE);
-    }
-    panic!("{}", node.ask(line));
-}
+use super::node::Node;
 
 /// Checks that the status and the log of a node report one limit, with its remedy. Returns the report.
 fn reports(mut node: Node, limit: &str, remedy: &str) -> Value {
-    let status = until(&mut node, "status", |status| status["limits"][0]["limit"] == limit);
+    let status = node.ask_until("status", |status| status["limits"][0]["limit"] == limit);
     let report = &status["limits"][0];
     assert!(report["what"].as_str().unwrap().contains(remedy), "{status}");
     assert!(status["problems"].to_string().contains(remedy), "{status}");
@@ -55,7 +40,8 @@ fn a_kad_node_reports_that_it_is_full() {
 #[cfg(target_os = "linux")]
 #[test]
 fn clients_behind_one_proxy_are_only_limited_without_a_key() {
-    if !super::namespace::is_inside() {
+    use rs2p_testkit::Namespace;
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let hub = |options: &[&str]| {
@@ -76,7 +62,7 @@ fn clients_behind_one_proxy_are_only_limited_without_a_key() {
         members[number].event("connect");
         // Each has a share of the dictionary of its own.
         members[number].ask(&format!("set key{number} value"));
-        until(&mut node, "status", |status| status["sync"]["keys"] == number + 1);
+        node.ask_until("status", |status| status["sync"]["keys"] == number + 1);
     }
     let status = node.ask("status");
     assert_eq!((&status["peers"], &status["limits"]), (&3.into(), &serde_json::json!([])));

@@ -9,21 +9,17 @@ mod protocol;
 #[cfg(target_os = "linux")]
 mod terminal;
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use rs2p_testkit::Process;
 
-use crate::node::{DEADLINE, Node};
+use crate::node::Node;
 
-/// `rs2p lock job` with a shell script. Dropping it kills the process that was started.
-struct Holder {
-    child: Child,
-    lines: mpsc::Receiver<String>,
-}
+/// `rs2p lock job` with a shell script.
+struct Holder(Process);
 
 impl Holder {
     fn start(node: &Node, options: &[&str], script: &str) -> Self {
@@ -33,25 +29,11 @@ impl Holder {
     }
 
     fn spawn(mut command: Command) -> Self {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.process_group(0).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap());
-        let (printed, lines) = mpsc::channel();
-        std::thread::spawn(move || output.lines().try_for_each(|it| printed.send(it.unwrap())));
-        Self { child, lines }
-    }
-
-    /// The next line of output; nothing once all processes that could print one have ended.
-    fn next(&self) -> Option<String> {
-        match self.lines.recv_timeout(DEADLINE) {
-            Ok(line) => Some(line),
-            Err(RecvTimeoutError::Disconnected) => None,
-            Err(RecvTimeoutError::Timeout) => panic!("the command neither prints nor ends"),
-        }
+        Self(Process::with_input(command.process_group(0)))
     }
 
     fn line(&self) -> String {
-        self.next().unwrap()
+        self.0.line()
     }
 
     /// A process id that the script prints.
@@ -60,35 +42,24 @@ impl Holder {
     }
 
     fn press_enter(&mut self) {
-        self.child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
+        self.0.say("");
     }
 
     fn id(&self) -> Pid {
-        Pid::from_raw(self.child.id().cast_signed())
+        Pid::from_raw(self.0.child.id().cast_signed())
     }
 
     fn signal(&self, signal: Signal) {
-        kill(self.id(), signal).unwrap();
+        self.0.signal(signal);
     }
 
     /// Waits until all processes have ended: exit status, remaining output, and standard error.
-    fn end(mut self) -> (Option<i32>, Vec<String>, String) {
-        let lines = std::iter::from_fn(|| self.next()).collect();
-        let mut errors = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
-        (self.child.wait().unwrap().code(), lines, errors)
+    fn end(self) -> (Option<i32>, Vec<String>, String) {
+        self.0.end()
     }
 
     fn status(self) -> Option<i32> {
         self.end().0
-    }
-}
-
-impl Drop for Holder {
-    fn drop(&mut self) {
-        // It has ended, or it has to.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

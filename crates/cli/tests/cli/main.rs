@@ -25,8 +25,6 @@ mod limits;
 mod lock;
 #[cfg(target_os = "linux")]
 mod manual;
-#[cfg(target_os = "linux")]
-mod namespace;
 mod network;
 mod node;
 mod options;

@@ -34,7 +34,8 @@ fn quit(directory: &TempDir) -> std::path::PathBuf {
 
 #[test]
 fn the_environment_alone_can_say_it_all() {
-    let one = Node::start_with(&[], [("RS2P_SUBNET", "friends"), ("RS2P_LISTEN", "localhost:0")]);
+    let env = [("RS2P_SUBNET", "friends"), ("RS2P_LISTEN", "localhost:0")];
+    let one = Node::run_with(TempDir::new().unwrap().into(), &["mesh"], &env);
     let directory = TempDir::new().unwrap();
     let done = rs2p(&directory, &["mesh"])
         .envs([("RS2P_CONNECT", one.address.as_str()), ("RS2P_SUBNET", "friends")])

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
 
-use crate::files::{Running, photos};
-use crate::namespace;
-use crate::node::{DEADLINE, Node, rs2p};
+use rs2p_testkit::{DEADLINE, Namespace, Process};
+
+use crate::files::photos;
+use crate::node::{Node, rs2p};
 
 #[test]
 fn every_kind_of_node_gets_its_port_and_releases_it_when_it_stops() {
-    if !namespace::is_inside() {
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let removals = router();
@@ -29,11 +29,7 @@ fn every_kind_of_node_gets_its_port_and_releases_it_when_it_stops() {
     stop(kad);
     for (mut node, external) in over_tcp {
         // No event reports the advertised address.
-        let is_advertised = (0..600).any(|_| {
-            std::thread::sleep(Duration::from_millis(100));
-            node.ask("status")["advertised"] == external
-        });
-        assert!(is_advertised, "{external}");
+        node.ask_until("status", |status| status["advertised"] == external);
         stop(node);
     }
 
@@ -46,13 +42,13 @@ fn every_kind_of_node_gets_its_port_and_releases_it_when_it_stops() {
 
 #[test]
 fn a_temporary_share_puts_the_external_address_first_and_releases_it() {
-    if !namespace::is_inside() {
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let (removals, top) = (router(), tempfile::TempDir::new().unwrap());
     photos(top.path());
     let args = ["share", "--json", "--port-forwarding", "--listen", "0.0.0.0:4448", "photos"];
-    let sharer = Running::start(&mut rs2p(&top, &args));
+    let sharer = Process::start(&mut rs2p(&top, &args));
     let addresses = serde_json::json!(["203.0.113.7:4448", "10.9.0.1:4448", "127.0.0.1:4448"]);
     assert_eq!(sharer.object(|it| it["reply"] == "share")["addresses"], addresses);
     assert_eq!(sharer.stop(nix::sys::signal::Signal::SIGINT).0, Some(0));

@@ -2,10 +2,10 @@
 
 use std::fs::File;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::key_files::Keys;
-use super::node::{DEADLINE, Node, output};
+use super::node::{Node, output};
 
 /// Excludes a node with a copy of the key that knows no other revocation. Returns the path of the copy.
 fn revoke(keys: &Keys, copy: &str, node: &str) -> String {
@@ -13,14 +13,6 @@ fn revoke(keys: &Keys, copy: &str, node: &str) -> String {
     let copy = keys.copy(copy);
     assert!(output(&["network", "revoke", &copy, node]).status.success());
     copy
-}
-
-fn await_status(node: &mut Node, is_done: impl Fn(&Value) -> bool) {
-    let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
-    let latest = now() + DEADLINE;
-    while !is_done(&node.ask("status")) {
-        assert!(now() < latest, "{}", node.ask("status"));
-    }
 }
 
 /// A node that is killed after it has learnt of two revocations enforces both when it restarts with a key
@@ -36,13 +28,13 @@ fn revocations_outlast_a_restart(layer: &str) {
     let mut server = start(&key, "server", &[]);
     for (copy, id) in ["one", "two"].into_iter().zip(&ids) {
         let office = start(&revoke(&keys, copy, id), "office", &["--connect", &server.address]);
-        await_status(&mut server, |status| {
+        server.ask_until("status", |status| {
             status["revoked"].as_array().unwrap().contains(&json!(id))
         });
         office.kill();
     }
     // A copy of the files is what a kill at this moment would leave.
-    await_status(&mut server, |_| {
+    server.ask_until("status", |_| {
         let [folder, copy] = ["server", "copy"].map(|it| user.directory().join("rs2p").join(it));
         std::fs::create_dir_all(&copy).unwrap();
         for file in folder.read_dir().unwrap().map(Result::unwrap) {
@@ -97,8 +89,8 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
 
     let informed = revoke(&keys, "new", &stolen.id);
     let mut office = Node::start_sync(&["--key", &informed, "--connect", &server.address]);
-    await_status(&mut stolen, |status| status["excluded"] == true);
-    await_status(&mut server, |status| status["revoked"] == json!([stolen.id]));
+    stolen.ask_until("status", |status| status["excluded"] == true);
+    server.ask_until("status", |status| status["revoked"] == json!([stolen.id]));
     assert_eq!(server.ask("set colour red")["reply"], "set");
     office.wait("the new value", |line| line["value"] == "red");
     assert_eq!(stolen.ask("get colour")["value"], "green");

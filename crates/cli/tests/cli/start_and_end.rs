@@ -2,8 +2,8 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
-use std::process::Stdio;
 
+use rs2p_testkit::{feed, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -27,10 +27,9 @@ fn sigterm_ends_with_status_0_and_peers_hear_of_it() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_end_of_the_terminal_ends_a_node_in_order_unless_it_was_started_with_nohup() {
-    use std::io::{BufRead as _, BufReader};
     use std::process::Command;
 
-    use nix::sys::signal::{Signal, kill};
+    use nix::sys::signal::Signal;
     use tokio::signal::unix::{SignalKind, signal};
 
     // The tests may run under nohup themselves. Children inherit an ignored signal, but no handler.
@@ -40,21 +39,17 @@ fn the_end_of_the_terminal_ends_a_node_in_order_unless_it_was_started_with_nohup
     two.signal(Signal::SIGHUP);
     assert_eq!(one.event("disconnect")["peer"], two.id);
     assert_eq!(two.end().0.code(), Some(0));
-    let program = env!("CARGO_BIN_EXE_rs2p");
-    let directory = TempDir::new().unwrap();
-    let settings = rs2p(&directory, &["mesh", "--json"]);
-    let variables = settings.get_envs().filter_map(|(name, value)| Some((name, value?)));
-    let mut command = Command::new("sh");
-    command.args(["-c", "trap '' HUP; exec \"$0\" mesh --json", program]).envs(variables);
-    let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
-    assert!(lines.next().unwrap().unwrap().contains("ready"));
-    kill(nix::unistd::Pid::from_raw(node.id().try_into().unwrap()), Signal::SIGHUP).unwrap();
+    let (directory, mut shell) = (TempDir::new().unwrap(), Command::new("sh"));
+    shell.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]);
+    let mut command = rs2p_testkit::through(shell, &rs2p(&directory, &["mesh", "--json"]));
+    let mut node = rs2p_testkit::Process::with_input(&mut command);
+    assert!(node.line().contains("ready"));
+    node.signal(Signal::SIGHUP);
     for command in ["status", "id", "quit"] {
-        writeln!(node.stdin.as_ref().unwrap(), "{command}").unwrap();
-        assert!(lines.next().unwrap().unwrap().starts_with(&format!("{{\"reply\":\"{command}\"")));
+        node.say(command);
+        assert!(node.line().starts_with(&format!("{{\"reply\":\"{command}\"")));
     }
-    assert!(node.wait().unwrap().success());
+    assert!(node.wait().success());
 }
 
 #[cfg(unix)]
@@ -87,7 +82,7 @@ fn a_signal_ends_a_node_that_waits_for_somebody() {
 fn the_end_of_input_leaves_the_node_running() {
     let mut one = Node::start(&[]);
     one.say("id");
-    one.close_input();
+    one.process.child.stdin = None;
     assert_eq!(one.wait("the reply", |line| line["reply"] == "id")["id"], one.id);
     let mut two = Node::start(&["--connect", &one.address]);
     assert_eq!(one.event("connect")["peer"], two.id);
@@ -101,13 +96,8 @@ fn the_end_of_input_leaves_the_node_running() {
 fn a_script_needs_no_waits() {
     let mut one = Node::start(&[]);
     let directory = TempDir::new().unwrap();
-    let mut script = rs2p(&directory, &["mesh", "--connect", &one.address])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    script.stdin.take().unwrap().write_all(b"send hello\nquit\n").unwrap();
-    let done = script.wait_with_output().unwrap();
+    let mut script = rs2p(&directory, &["mesh", "--connect", &one.address]);
+    let done = feed(&mut script, "send hello\nquit\n");
     assert!(done.status.success());
     assert_eq!(one.event("message")["packets"], json!(["hello"]));
     let text = String::from_utf8(done.stdout).unwrap();
@@ -194,10 +184,11 @@ fn somebody_who_speaks_another_protocol_is_told_so() {
 #[test]
 fn a_node_whose_output_nobody_reads_ends_with_status_1() {
     let mut node = Node::start(&[]);
-    node.close_output();
+    node.process.lines = None;
     // The driver's reader goes with the first line that nobody takes, the pipe with the reader.
     node.say("id");
-    while node.try_say("id") {}
+    let input = node.process.child.stdin.as_mut().unwrap();
+    until("the end of the node", || input.write_all(b"id\n").is_err());
     let (status, error) = node.end();
     assert_eq!(status.code(), Some(1));
     assert!(error.contains("nobody reads standard output"), "{error}");

@@ -3,19 +3,18 @@
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::os::fd::OwnedFd;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc;
 
 use nix::pty::{Winsize, openpty};
-use nix::sys::signal::{Signal, kill};
 use nix::sys::termios::{LocalFlags, tcgetattr};
-use nix::unistd::Pid;
+use rs2p_testkit::{DEADLINE, Process};
 use tempfile::TempDir;
 
-use super::node::{DEADLINE, Node, rs2p, wait_for};
+use super::node::{Node, rs2p};
 
 struct Terminal {
-    child: Child,
+    process: Process,
     keys: File,
     screen: mpsc::Receiver<Vec<u8>>,
     /// What was shown and not waited for yet.
@@ -34,15 +33,9 @@ impl Terminal {
         let pty = openpty(Some(&size), None).unwrap();
         let directory = TempDir::new().unwrap();
         let end = || Stdio::from(pty.slave.try_clone().unwrap());
-        let child = rs2p(&directory, args)
-            .env("TERM", "xterm")
-            .env_remove("NO_COLOR")
-            .envs(env.iter().copied())
-            .stdin(end())
-            .stdout(end())
-            .stderr(end())
-            .spawn()
-            .unwrap();
+        let mut command = rs2p(&directory, args);
+        command.env("TERM", "xterm").env_remove("NO_COLOR").envs(env.iter().copied());
+        let process = Process::spawn(command.stdin(end()).stdout(end()).stderr(end()));
         let keys = File::from(pty.master);
         let (shows, screen) = mpsc::channel();
         let mut master = keys.try_clone().unwrap();
@@ -54,7 +47,7 @@ impl Terminal {
                 }
             }
         });
-        Self { child, keys, screen, shown: String::new(), slave: pty.slave, directory }
+        Self { process, keys, screen, shown: String::new(), slave: pty.slave, directory }
     }
 
     fn press(&mut self, keys: &str) {
@@ -78,14 +71,6 @@ impl Terminal {
 
     fn is_raw(&self) -> bool {
         !tcgetattr(&self.slave).unwrap().local_flags.contains(LocalFlags::ICANON)
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        // It has ended, or it has to.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -126,7 +111,7 @@ fn a_message_does_not_tear_the_line_and_history_is_kept() {
     terminal.press("\x03");
     terminal.wait("> ");
     terminal.press("quit\r");
-    assert_eq!(wait_for(&mut terminal.child).code(), Some(0));
+    assert_eq!(terminal.process.wait().code(), Some(0));
     assert!(!terminal.is_raw());
     let history = std::fs::read_to_string(terminal.directory.path().join("rs2p/history")).unwrap();
     assert!(history.contains("send half done"), "{history}");
@@ -140,7 +125,7 @@ fn a_node_that_keeps_nothing_on_disk_writes_no_history() {
     terminal.wait("locked for other nodes");
     terminal.wait("> ");
     terminal.press("quit\r");
-    assert_eq!(wait_for(&mut terminal.child).code(), Some(0));
+    assert_eq!(terminal.process.wait().code(), Some(0));
     assert!(!terminal.directory.path().join("rs2p/history").exists());
 }
 
@@ -248,7 +233,7 @@ fn ctrl_c_on_an_empty_line_ends_with_status_130() {
     let mut terminal = Terminal::start(&[], &[]);
     terminal.wait("> ");
     terminal.press("\x03");
-    assert_eq!(wait_for(&mut terminal.child).code(), Some(130));
+    assert_eq!(terminal.process.wait().code(), Some(130));
     assert!(!terminal.is_raw());
 }
 
@@ -259,8 +244,8 @@ fn sigterm_gives_the_terminal_back_as_it_was() {
     terminal.press("half a line\x0c");
     terminal.wait("> half a line");
     assert!(terminal.is_raw());
-    kill(Pid::from_raw(terminal.child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
-    assert_eq!(wait_for(&mut terminal.child).code(), Some(0));
+    terminal.process.signal("SIGTERM");
+    assert_eq!(terminal.process.wait().code(), Some(0));
     assert!(!terminal.is_raw());
 }
 
@@ -280,5 +265,5 @@ fn a_terminal_that_is_too_simple_gets_plain_lines() {
     terminal.press("peers\n");
     terminal.wait("no peers");
     terminal.press("quit\n");
-    assert_eq!(wait_for(&mut terminal.child).code(), Some(0));
+    assert_eq!(terminal.process.wait().code(), Some(0));
 }

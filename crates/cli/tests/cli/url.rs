@@ -5,11 +5,12 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 
+use rs2p_testkit::{DEADLINE, Process};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::http::client::pem;
-use crate::node::{DEADLINE, Node, reserved_address, rs2p, wait_for};
+use crate::node::{Node, reserved_address, rs2p};
 
 const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
 const TOKEN: &str = "a-token-that-no-message-shows";
@@ -86,17 +87,14 @@ fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
         node.ask("set b/1 1");
         let line = "watch b/ --current";
         let commands = [node.command(&Vec::from_iter(line.split(' '))), by_url(&node, line)];
-        let mut watches =
-            commands.map(|mut it| it.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
-        let mut lines =
-            watches.each_mut().map(|it| BufReader::new(it.stdout.take().unwrap()).lines());
+        let mut watches = commands.map(|mut it| Process::start(&mut it));
         for (expected, next) in
             [("set\tb/1\t1", "set b/2 2"), ("set\tb/2\t2", "del b/1"), ("del\tb/1", "quit")]
         {
-            assert_eq!(lines.each_mut().map(|it| it.next().unwrap().unwrap()), [expected; 2]);
+            assert_eq!(watches.each_ref().map(Process::line), [expected; 2]);
             node.ask(next);
         }
-        assert_eq!(watches.each_mut().map(|it| wait_for(it).code()), [Some(3); 2], "{layer}");
+        assert_eq!(watches.each_mut().map(|it| it.wait().code()), [Some(3); 2], "{layer}");
     }
 }
 
@@ -189,8 +187,9 @@ fn a_frozen_node_is_unresponsive_after_the_time_limit() {
     let node = Node::start_sync(&HTTP);
     node.signal(nix::sys::signal::Signal::SIGSTOP);
     // It stops a moment after the signal.
-    let is_frozen = |_| run(&mut by_url(&node, "get a --timeout 100ms")).0 == Some(3);
-    assert!((0..1_000).any(is_frozen));
+    rs2p_testkit::until("the pause", || {
+        run(&mut by_url(&node, "get a --timeout 100ms")).0 == Some(3)
+    });
     let (_, answer, _) = run(&mut by_url(&node, "get a --timeout 100ms --json"));
     assert_eq!(serde_json::from_slice::<Value>(&answer).unwrap()["kind"], "unresponsive");
 }

@@ -2,12 +2,12 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::Stdio;
 
+use rs2p_testkit::{DEADLINE, feed};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::node::{DEADLINE, Node, output, rs2p};
+use super::node::{Node, output, rs2p};
 
 /// Each command, and the protocol that it runs on the mesh.
 const COMMANDS: [(&str, &str); 3] = [("sync", "sync"), ("chord", "chord"), ("seed", "chord")];
@@ -156,11 +156,7 @@ fn options_of_0dac5b3_start_a_node_with_a_warning() {
         let directory = TempDir::new().unwrap();
         std::fs::write(directory.path().join("node.toml"), file).unwrap();
         let mut node = rs2p(&directory, &[args, &["--memory", "--config", "node.toml"]].concat());
-        node.envs(variables.iter().copied());
-        let node = node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut node = node.spawn().unwrap();
-        node.stdin.take().unwrap().write_all(b"quit\n").unwrap();
-        let done = node.wait_with_output().unwrap();
+        let done = feed(node.envs(variables.iter().copied()), "quit\n");
         let log = String::from_utf8(done.stderr).unwrap();
         assert!(done.status.success() && log.contains(warning), "{args:?}: {log}");
         assert_eq!(log.contains("warning: --"), !warning.is_empty(), "{args:?}: {log}");

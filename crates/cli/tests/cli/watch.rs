@@ -2,26 +2,27 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::rc::Rc;
 use std::sync::mpsc;
 
+use rs2p_testkit::{DEADLINE, Process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, Node, wait_for};
+use crate::node::Node;
 
-/// A watch whose output is only read as far as the test asks for it. Dropping it kills it.
-struct Watch(Child, mpsc::Receiver<String>);
+/// A watch whose output is only read as far as the test asks for it.
+struct Watch(Process, mpsc::Receiver<String>);
 
 impl Watch {
     fn start(node: &Node, args: &[&str]) -> Self {
         let mut command = node.command(&[&["watch", "--json"], args].concat());
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut process = Process::spawn(command.stdout(Stdio::piped()).stderr(Stdio::null()));
+        let mut lines = BufReader::new(process.child.stdout.take().unwrap()).lines();
         let (sender, receiver) = mpsc::sync_channel(0);
         std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
-        Self(child, receiver)
+        Self(process, receiver)
     }
 
     fn next(&self) -> Value {
@@ -33,13 +34,6 @@ impl Watch {
         let events = std::iter::repeat_with(|| self.next());
         let events = events.take_while(|event| event["event"] != "caught_up");
         events.map(|event| json!([event["key"], event["value"]])).collect()
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -68,7 +62,7 @@ fn a_slow_reader_gets_the_last_value_of_every_key() {
         assert!(event["event"] == "delete" || event["owner"] == node.id, "{event}");
     }
     node.quit();
-    assert_eq!(wait_for(&mut watch.0).code(), Some(3));
+    assert_eq!(watch.0.wait().code(), Some(3));
 }
 
 #[test]
@@ -76,7 +70,7 @@ fn a_watch_that_reconnects_prints_what_has_changed_meanwhile() {
     let directory = Rc::new(TempDir::new().unwrap());
     let start = |name| {
         let args = ["sync", "--name", name, "--store", "data"];
-        Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")])
+        Node::run_in(directory.clone(), &args)
     };
     let mut node = start("watched");
     node.ask("update same 1 changed 1 deleted 1");
@@ -100,7 +94,7 @@ fn a_node_without_keys_refuses_a_watch() {
     let node = Node::start(&["--memory"]);
     let mut watch = Watch::start(&node, &[]);
     assert!(watch.next()["error"].as_str().unwrap().contains("does not report changes"));
-    assert_eq!(wait_for(&mut watch.0).code(), Some(2));
+    assert_eq!(watch.0.wait().code(), Some(2));
 }
 
 #[test]
@@ -110,7 +104,7 @@ fn a_chord_node_reports_the_changes_of_the_whole_ring_also_across_its_restart() 
     let address = member.address.clone();
     let start = || {
         let args = ["chord", "--name", "watched", "--no-join", "--connect", &address];
-        Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")])
+        Node::run_in(directory.clone(), &args)
     };
     member.ask("update k-deleted 1 other 1");
     let client = start();

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use rs2p_testkit::{Http, run};
 use serde_json::Value;
 
-use crate::http::Server;
 use crate::image::Image;
 use crate::machine::{Machine, Mount, Network, User, set_owner};
 use crate::sandbox::{
-    ROOT, commands_of_manual, create_secrets, is_inside, items, run, text, texts, until,
+    ROOT, commands_of_manual, create_secrets, is_inside, items, text, texts, until,
 };
 
 #[test]
@@ -38,10 +38,10 @@ fn the_services_become_healthy_share_their_data_and_keep_it() {
     let published = &project["services"]["one"]["ports"][0];
     assert_eq!(published["host_ip"], "127.0.0.1");
     for (name, container) in &containers {
-        let server = Server::at(&format!("{}:{}", container.ip, published["target"]));
+        let server = Http::at(&format!("{}:{}", container.ip, published["target"]));
         for host in [name, "localhost"] {
             let server = server.clone().named(host).with_token(&token);
-            assert_eq!(until("a read", || server.get("/v1/kv/colour")), "green");
+            assert_eq!(until("a read", || server.read("/v1/kv/colour")), "green");
         }
     }
 }

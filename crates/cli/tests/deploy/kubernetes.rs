@@ -5,10 +5,12 @@ mod writers;
 
 use std::process::Command;
 
+use rs2p_testkit::run;
+
 use cluster::{Cluster, MANIFEST, resource};
 use writers::Writers;
 
-use crate::sandbox::{ROOT, commands_of_manual, is_inside, items, read_yaml, run, until};
+use crate::sandbox::{ROOT, commands_of_manual, is_inside, items, read_yaml, until};
 
 #[test]
 #[ignore = "needs other programs: cargo xtask ci deploy runs it"]

@@ -4,16 +4,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
+use rs2p_testkit::{Process, run, try_run};
 use tempfile::TempDir;
 
-use crate::sandbox::{PROGRAM, has_users, run, try_run, until};
+use crate::sandbox::{PROGRAM, has_users};
 
 /// A bridge in the test's network namespace, and the names of the machines on it.
 pub(crate) struct Network {
@@ -80,16 +79,19 @@ impl Network {
         script += "mount -o remount,bind,ro \"$PWD\"; echo ready; exec cat";
         let mut holder = Command::new("unshare");
         holder.args(["--net", "--mount", "sh", "-ec", &script]).current_dir(&root);
-        let mut holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let ready = BufReader::new(holder.stdout.take().unwrap()).lines().next();
-        assert!(ready.is_some(), "this script failed: {script}");
+        let mut holder = Process::with_input(&mut holder);
+        assert!(
+            holder.next_line().is_some(),
+            "this script failed: {script}\n{}",
+            holder.finish().1
+        );
         run(Command::new("ip").args(["link", "set", &link, "master", "bridge0", "up"]));
 
         let log = self.directory.path().join(format!("log{}", self.machines));
         let file = File::create(&log).unwrap();
         let inside = Inside { holder, root, setup };
         let mut process = inside.command(command);
-        let process = process.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+        let process = Process::spawn(process.stdout(file.try_clone().unwrap()).stderr(file));
         Machine { ip, process, log, inside }
     }
 }
@@ -139,7 +141,7 @@ pub(crate) fn set_owner(path: &Path, owner: User, mode: u32) {
 /// A machine with its main process. Dropping it kills that.
 pub(crate) struct Machine {
     pub(crate) ip: String,
-    process: Child,
+    process: Process,
     log: PathBuf,
     inside: Inside,
 }
@@ -151,18 +153,17 @@ impl Machine {
     }
 
     pub(crate) fn assert_runs(&mut self) {
-        assert_eq!(self.process.try_wait().unwrap(), None, "the node has ended");
+        assert_eq!(self.process.child.try_wait().unwrap(), None, "the node has ended");
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.process.id().try_into().unwrap()), signal).unwrap();
+        self.process.signal(signal);
     }
 
     /// Sends SIGTERM. The process has to end well, without a complaint about its files.
     pub(crate) fn stop(mut self) {
         self.signal(Signal::SIGTERM);
-        let status = until("the end", || self.process.try_wait().unwrap().ok_or_else(String::new));
-        assert_eq!(status.code(), Some(0));
+        assert_eq!(self.process.wait().code(), Some(0));
         let log = fs::read_to_string(&self.log).unwrap();
         for complaint in ["other users", "cannot command", "in memory", "denied", "Read-only"] {
             assert!(!log.contains(complaint), "{log}");
@@ -172,18 +173,14 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        for child in [&mut self.process, &mut self.inside.holder] {
-            // It may have ended.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process.kill();
         println!("log of {}:\n{}", self.ip, fs::read_to_string(&self.log).unwrap_or_default());
     }
 }
 
 struct Inside {
     /// Keeps the namespaces of the machine.
-    holder: Child,
+    holder: Process,
     root: PathBuf,
     setup: Setup,
 }
@@ -192,7 +189,7 @@ impl Inside {
     /// Each of these programs replaces itself with the next one, so the child is the command itself.
     fn command(&self, words: &[String]) -> Command {
         let mut command = Command::new("nsenter");
-        command.args(["--net", "--mount", "--target", &self.holder.id().to_string()]);
+        command.args(["--net", "--mount", "--target", &self.holder.child.id().to_string()]);
         command.args(["unshare", "--root"]).arg(&self.root);
         if has_users() {
             let User { uid, gid } = self.setup.user;

@@ -8,7 +8,6 @@
 #![expect(clippy::print_stdout, reason = "a failure shows the steps, and the logs of all nodes")]
 
 mod compose;
-mod http;
 mod image;
 mod kubernetes;
 mod machine;

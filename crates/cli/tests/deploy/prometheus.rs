@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
+use rs2p_testkit::{Http, Process, rs2p, run};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::http::Server;
-use crate::sandbox::{PROGRAM, ROOT, is_inside, items, read, read_yaml, run, text, until};
+use crate::sandbox::{PROGRAM, ROOT, is_inside, items, read, read_yaml, text, until};
 
 const ALERTS: &str = "deploy/prometheus/alerts.yml";
 const TESTS: &str = "deploy/prometheus/alerts.test.yml";
@@ -44,13 +43,13 @@ fn every_rule_and_query_finds_its_series_in_real_nodes() {
     let token = fs::read_to_string(text(&ready["token_file"])).unwrap();
     let prometheus = Prometheus::start(&targets);
     // Some series begin with their first event.
-    let server = Server::at(&targets[0]).with_token(token.trim());
+    let server = Http::at(&targets[0]).with_token(token.trim());
     for (method, path, status) in
         [("PUT", "a", 200), ("GET", "a", 200), ("DELETE", "a", 200), ("GET", "b", 404)]
     {
         until("a command", || server.expect(status, method, &format!("/v1/kv/{path}"), ""));
     }
-    writeln!(ring.0.stdin.as_mut().unwrap(), "kill 4").unwrap();
+    ring.0.say("kill 4");
 
     let (alerts, tests) = (read_yaml(ALERTS), read_yaml(TESTS));
     let rules: Vec<_> = nested(&alerts[0], "groups", "rules").map(|it| text(&it["expr"])).collect();
@@ -139,24 +138,19 @@ fn check_names(expression: &str, series: &Value) -> Result<(), String> {
     })
 }
 
-/// Starts the program, and returns its event `ready`.
-fn start(arguments: &str) -> (Process, Value) {
+/// Starts the program in a home of its own, and returns its event `ready`.
+fn start(arguments: &str) -> ((Process, TempDir), Value) {
     let home = TempDir::new().unwrap();
-    let mut command = Command::new(PROGRAM);
-    command.args(arguments.split(' ')).arg("--json").current_dir(&home);
-    command.envs(["HOME", "XDG_RUNTIME_DIR"].map(|name| (name, home.path())));
-    let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut process = Process(child, home);
-    let mut line = String::new();
-    BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-    let ready: Value = serde_json::from_str(&line).unwrap();
+    let mut command = rs2p(PROGRAM, &home, &Vec::from_iter(arguments.split(' ')));
+    let process = Process::with_input(command.arg("--json").env("HOME", home.path()));
+    let ready = process.object(|_| true);
     assert_eq!(ready["event"], "ready", "{ready}");
-    (process, ready)
+    ((process, home), ready)
 }
 
 struct Prometheus {
-    server: Server,
-    _process: Process,
+    server: Http,
+    _process: (Process, TempDir),
 }
 
 impl Prometheus {
@@ -176,24 +170,13 @@ impl Prometheus {
             "--storage.tsdb.path=data",
             "--log.level=warn",
         ]);
-        let child = command.args(["--web.listen-address", ADDRESS]).current_dir(&directory).spawn();
-        Self { server: Server::at(ADDRESS), _process: Process(child.unwrap(), directory) }
+        command.args(["--web.listen-address", ADDRESS]).current_dir(&directory);
+        Self { server: Http::at(ADDRESS), _process: (Process::spawn(&mut command), directory) }
     }
 
     fn get(&self, path: &str) -> Result<Value, String> {
-        let body = self.server.get(&format!("/api/v1/{path}"))?;
+        let body = self.server.read(&format!("/api/v1/{path}"))?;
         Ok(serde_json::from_str::<Value>(&body).unwrap()["data"].take())
-    }
-}
-
-/// A process, which is killed before its directory is removed.
-struct Process(Child, #[expect(dead_code, reason = "it lives as long as the process")] TempDir);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

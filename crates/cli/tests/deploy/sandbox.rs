@@ -2,9 +2,10 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime};
-use std::{env, fs, thread};
+use std::time::Duration;
+use std::{env, fs};
 
+use rs2p_testkit::{Attempt, Namespace, run, until_within};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -17,34 +18,14 @@ const DEADLINE: Duration = Duration::from_secs(180);
 /// Whether the test has a network, mounts and processes of its own. If not, this runs the test again
 /// with them, and the caller returns. All processes end with the test.
 pub(crate) fn is_inside() -> bool {
-    const INSIDE: &str = "DEPLOY_TEST_IS_INSIDE";
-    if env::var_os(INSIDE).is_some() {
-        run(Command::new("ip").args(["link", "set", "lo", "up"]));
-        return true;
-    }
-    let mut command = Command::new("timeout");
-    command.args([
-        "--signal=KILL",
-        "15m",
-        "unshare",
-        "--net",
-        "--pid",
-        "--mount-proc",
-        "--kill-child",
-    ]);
-    if !nix::unistd::geteuid().is_root() {
-        command.arg("--map-root-user");
-    }
-    let name = thread::current().name().unwrap().to_owned();
-    command.arg(env::current_exe().unwrap()).args(["--ignored", "--nocapture", "--exact", &name]);
     let tools = format!("{ROOT}/target/tools");
     let path = format!("{}:/usr/sbin:{tools}/bin:{tools}/conda/bin", env::var("PATH").unwrap());
     let files = TempDir::new().unwrap();
-    command.env_clear().env(INSIDE, "1").env("PATH", path).env("TMPDIR", files.path());
-    let log = run(&mut command);
-    println!("{log}");
-    assert!(log.contains("ok. 1 passed"));
-    false
+    Namespace::is_inside_with("", |unshare| {
+        unshare.args(["--pid", "--mount-proc", "--kill-child"]);
+        unshare.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
+        unshare.env_clear().env("PATH", &path).env("TMPDIR", files.path());
+    })
 }
 
 /// Whether processes and files can belong to other users than root. That needs the real root.
@@ -53,38 +34,10 @@ pub(crate) fn has_users() -> bool {
     map.split_whitespace().nth(2) != Some("1")
 }
 
-/// Runs a command that has to succeed, and returns its output.
-pub(crate) fn run(command: &mut Command) -> String {
-    try_run(command).unwrap_or_else(|error| panic!("{error}"))
-}
-
-pub(crate) fn try_run(command: &mut Command) -> Result<String, String> {
-    let done = command.output().map_err(|error| format!("{command:?}: {error}"))?;
-    let [output, errors] = [&done.stdout, &done.stderr].map(|it| String::from_utf8_lossy(it));
-    if done.status.success() {
-        Ok(output.into_owned())
-    } else {
-        Err(format!("{command:?}: {}\n{output}{errors}", done.status))
-    }
-}
-
 /// Repeats an attempt until it succeeds.
-pub(crate) fn until<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap();
-    let start = now();
-    loop {
-        let result = attempt();
-        let waited = now().saturating_sub(start);
-        match result {
-            Ok(value) if waited.as_secs() == 0 => return value,
-            Ok(value) => {
-                println!("waited {waited:.1?} for {what}");
-                return value;
-            }
-            Err(error) => assert!(waited < DEADLINE, "waited in vain for {what}: {error}"),
-        }
-        thread::sleep(Duration::from_millis(100));
-    }
+#[track_caller]
+pub(crate) fn until<A: Attempt>(what: &str, attempt: impl FnMut() -> A) -> A::Output {
+    until_within(DEADLINE, what, attempt)
 }
 
 /// A file of the repository.

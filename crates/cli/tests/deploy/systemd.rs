@@ -8,9 +8,10 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::thread;
 
-use crate::http::Server;
+use rs2p_testkit::{Http, run};
+
 use crate::machine::{Mount, Network, Setup, User, set_owner};
-use crate::sandbox::{PROGRAM, ROOT, create_secrets, is_inside, read, run, until, words};
+use crate::sandbox::{PROGRAM, ROOT, create_secrets, is_inside, read, until, words};
 
 const UNIT: &str = "deploy/systemd/rs2p.service";
 const CREDENTIALS: &str = "/run/credentials/rs2p.service";
@@ -67,11 +68,11 @@ fn the_service_reads_its_credentials_notifies_and_keeps_its_data() {
         setup.variables.insert("RS2P_HTTP_INSECURE".into(), "1".into());
         let service = network.start(setup, &words(&settings("ExecStart")[0]));
         await_message("READY=1");
-        let server = Server::at(&format!("{}:{port}", service.ip)).with_token(&token);
+        let server = Http::at(&format!("{}:{port}", service.ip)).with_token(&token);
         if is_first {
             until("a write", || service.exec(&words("rs2p set colour green")));
         }
-        assert_eq!(until("a read", || server.get("/v1/kv/colour")), "green");
+        assert_eq!(until("a read", || server.read("/v1/kv/colour")), "green");
         await_message("WATCHDOG=1");
         service.stop();
         await_message("STOPPING=1");

@@ -9,7 +9,7 @@ fn what_one_node_sets_every_other_gets() {
     let mut nodes = Node::chord_ring(3);
     // The owner does not wait long for a third replica, whose disk can be busy.
     let saved = json!({ "reply": "set", "key": "colour", "replicas": 3 });
-    assert!((0..100).any(|_| nodes[0].ask("set colour 'dark green'") == saved));
+    nodes[0].ask_until("set colour 'dark green'", |it| *it == saved);
     for node in &mut nodes {
         let got = node.ask("get colour");
         assert_eq!(got, json!({ "reply": "get", "key": "colour", "value": "dark green" }));
@@ -60,9 +60,7 @@ fn a_value_with_an_expiry_disappears() {
     assert_eq!(node.ask("set a b --expire=0s")["kind"], "usage");
     node.ask("set lasting x --expire=1day");
     assert_eq!(node.ask("set brief x --expire=1s")["replicas"], 1);
-    let pause = crate::node::DEADLINE / 600;
-    let mut attempts = (0..600).inspect(|_| std::thread::sleep(pause));
-    assert!(attempts.any(|_| node.ask("keys")["keys"] == json!(["lasting"])));
+    node.ask_until("keys", |it| it["keys"] == json!(["lasting"]));
 }
 
 #[test]

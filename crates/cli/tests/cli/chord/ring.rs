@@ -12,12 +12,7 @@ fn a_member_reports_its_neighbours_and_its_lease() {
     for node in &mut nodes {
         assert_eq!(node.event("joined"), json!({ "event": "joined" }));
         // The last one to join is known to all soon.
-        let ring = loop {
-            let ring = node.ask("ring");
-            if ring["successors"].as_array().unwrap().len() == 2 {
-                break ring;
-            }
-        };
+        let ring = node.ask_until("ring", |it| it["successors"].as_array().unwrap().len() == 2);
         assert_eq!((&ring["reply"], &ring["membership"]), (&json!("ring"), &json!("joined")));
         let digits = ring["position"].as_str().unwrap();
         assert!(digits.len() < 117 && digits.bytes().all(|digit| digit.is_ascii_digit()));
@@ -175,7 +170,7 @@ fn the_last_of_three_members_answers_only_with_availability() {
     {
         let mut nodes = Node::chord_ring_with(3, &["--partition", partition, "--create"]);
         // The owner does not wait long for a third replica, whose disk can be busy.
-        assert!((0..100).any(|_| nodes[0].ask("set colour green")["replicas"] == awaited));
+        nodes[0].ask_until("set colour green", |it| it["replicas"] == awaited);
         nodes.drain(1..).for_each(Node::kill);
         let answer = nodes[0].ask("pop colour");
         assert!(answer[outcome].is_string(), "{partition}: {answer}");

@@ -2,21 +2,21 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::Stdio;
 use std::rc::Rc;
 
 use nix::sys::signal::Signal;
+use rs2p_testkit::{Process, until};
 use tempfile::TempDir;
 
 use super::run;
-use crate::node::{Node, rs2p, wait_for};
+use crate::node::{Node, rs2p};
 
 #[test]
 fn every_client_gives_up_on_a_frozen_node() {
     let node = Node::start_sync(&[]);
     node.signal(Signal::SIGSTOP);
     // A thread can answer until the signal has reached it.
-    while run(&node, &["status", "--timeout", "100ms"]).0 == Some(0) {}
+    until("the pause", || run(&node, &["status", "--timeout", "100ms"]).0 != Some(0));
     let lines = [
         "get a",
         "len",
@@ -30,13 +30,11 @@ fn every_client_gives_up_on_a_frozen_node() {
     ];
     let clients = lines.map(|line| {
         let mut command = node.command(&Vec::from_iter(line.split(' ')));
-        command.env("RS2P_CLIENT_TIMEOUT", "100ms").stdin(Stdio::null());
-        (line, command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+        (line, Process::start(command.env("RS2P_CLIENT_TIMEOUT", "100ms")))
     });
-    for (line, mut client) in clients {
-        let status = wait_for(&mut client).code();
-        let done = client.wait_with_output().unwrap();
-        let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+    for (line, client) in clients {
+        let (status, lines, errors) = client.end();
+        let text = lines.join("\n") + &errors;
         assert_eq!(status, Some(if line == "doctor" { 1 } else { 3 }), "{line}: {text}");
         assert!(text.contains(" for 100ms"), "{line}: {text}");
     }
@@ -45,22 +43,17 @@ fn every_client_gives_up_on_a_frozen_node() {
 #[test]
 fn a_client_notices_a_node_that_freezes_later() {
     let node = Node::start_sync(&[]);
-    let mut client = loop {
-        let mut command = node.command(&["attach", "--json", "--timeout", "1s"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut client = command.spawn().unwrap();
+    let mut client = until("an answer", || {
+        let mut client =
+            Process::with_input(&mut node.command(&["attach", "--json", "--timeout", "1s"]));
         // On a busy machine it can time out before the first answer.
-        let _ = client.stdin.as_mut().unwrap().write_all(b"id\n");
-        let mut line = String::new();
-        BufReader::new(client.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        if line.contains(&node.id) {
-            break client;
-        }
-        assert!(line.contains("unresponsive"), "{line}");
-        wait_for(&mut client);
-    };
+        let _ = client.child.stdin.as_mut().unwrap().write_all(b"id\n");
+        let line = client.line();
+        assert!(line.contains(&node.id) || line.contains("unresponsive"), "{line}");
+        line.contains(&node.id).then_some(client)
+    });
     node.signal(Signal::SIGSTOP);
-    assert_eq!(wait_for(&mut client).code(), Some(3));
+    assert_eq!(client.wait().code(), Some(3));
 }
 
 #[test]
@@ -68,7 +61,7 @@ fn a_node_sends_heartbeats_to_a_client_that_asks_for_them() {
     let node = Node::start(&[]);
     let path = node.directory().join("rs2p/mesh.sock");
     let mut stream = std::os::unix::net::UnixStream::connect(path).unwrap();
-    stream.set_read_timeout(Some(crate::node::DEADLINE)).unwrap();
+    stream.set_read_timeout(Some(rs2p_testkit::DEADLINE)).unwrap();
     stream.write_all(b"records 10\n").unwrap();
     let lines = BufReader::new(&stream).lines().take(3).map(Result::unwrap);
     assert_eq!(lines.filter(|line| line.contains("heartbeat")).count(), 2);
@@ -81,8 +74,9 @@ fn a_node_is_reached_from_another_login_and_after_its_files_are_removed() {
     for runtime in ["login", &long] {
         let runtime = home.path().join(runtime);
         fs::create_dir_all(&runtime).unwrap();
-        let text: &str = runtime.to_str().unwrap().to_owned().leak();
-        let node = Node::run_in(home.clone(), &["sync", "--memory"], [("XDG_RUNTIME_DIR", text)]);
+        let text = runtime.to_str().unwrap();
+        let node =
+            Node::run_with(home.clone(), &["sync", "--memory"], &[("XDG_RUNTIME_DIR", text)]);
         let is_reached = |runtime: &std::path::Path| {
             let done = node.command(&["id"]).env("XDG_RUNTIME_DIR", runtime).output().unwrap();
             assert_eq!(String::from_utf8_lossy(&done.stdout).trim(), node.id, "{done:?}");

@@ -1,14 +1,15 @@
 //! `rs2p export`, `rs2p import` and `rs2p backup`, on nodes with a key and a store.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
+use rs2p_testkit::{DEADLINE, feed, until_within};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, Node, reserved_address, rs2p};
+use crate::node::{Node, reserved_address, rs2p};
 
 /// A network key, and room for files.
 struct Network {
@@ -31,11 +32,7 @@ impl Network {
 
 /// Runs a command with this input: its exit status, its output and its errors.
 fn pipe(mut command: Command, input: &[u8]) -> (i32, String, String) {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    // The command may fail before it has read all.
-    let _ = child.stdin.take().unwrap().write_all(input);
-    let done = child.wait_with_output().unwrap();
+    let done = feed(&mut command, input);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (done.status.code().unwrap(), text(done.stdout), text(done.stderr))
 }
@@ -236,11 +233,7 @@ fn a_node_that_lacks_records_fails_to_export_and_keeps_the_last_file() {
 
     // Without the large value, the next comparison finds that nothing is missing.
     full.ask("del large");
-    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap();
-    let latest = now() + 2 * DEADLINE;
-    while node.ask("export_page")["error"].is_string() {
-        assert!(now() < latest);
-    }
+    until_within(2 * DEADLINE, "an export", || !node.ask("export_page")["error"].is_string());
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::fs;
 
+use rs2p_testkit::Process;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{Running, assert_fails, assert_photos, photos, stdout};
+use super::{assert_fails, assert_photos, photos, stdout};
 use crate::node::{Node, rs2p};
 
 /// Two connected nodes with a key. The first one has `photos` in its directory.
@@ -86,7 +87,7 @@ fn subcommands_take_paths_from_their_own_directory_and_print_bare_data() {
 fn every_node_fetches_the_link_of_a_temporary_share_and_gets_no_peer_by_that() {
     let top = TempDir::new().unwrap();
     photos(top.path());
-    let sharer = Running::start(&mut rs2p(&top, &["share", "--listen", "0", "photos"]));
+    let sharer = Process::start(&mut rs2p(&top, &["share", "--listen", "0", "photos"]));
     let link = sharer.line();
     for layer in ["chord", "kad"] {
         let mut node = Node::start_as(layer, &[]);

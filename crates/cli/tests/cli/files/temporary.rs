@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::io::{Read as _, copy};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
-use std::time::Duration;
 
 use nix::sys::signal::Signal::{SIGINT, SIGTERM};
+use rs2p_testkit::{Process, until};
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{Running, assert_fails, assert_photos, photos, stdout};
+use super::{assert_fails, assert_photos, photos, stdout};
 use crate::node::{Node, reserved_address, rs2p};
 
 fn machine() -> TempDir {
@@ -19,8 +19,8 @@ fn machine() -> TempDir {
     top
 }
 
-fn share(top: &TempDir, args: &[&str]) -> Running {
-    Running::start(&mut rs2p(top, &[&["share", "--listen", "127.0.0.1:0"], args].concat()))
+fn share(top: &TempDir, args: &[&str]) -> Process {
+    Process::start(&mut rs2p(top, &[&["share", "--listen", "127.0.0.1:0"], args].concat()))
 }
 
 #[test]
@@ -46,11 +46,12 @@ fn the_link_is_the_only_output_and_a_signal_is_the_normal_end() {
 #[cfg(target_os = "linux")]
 #[test]
 fn without_options_the_link_has_all_addresses_and_loopback_last() {
-    if !crate::namespace::is_inside() {
+    use rs2p_testkit::Namespace;
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let (here, there) = (machine(), TempDir::new().unwrap());
-    let sharer = Running::start(&mut rs2p(&here, &["share", "--json", "photos"]));
+    let sharer = Process::start(&mut rs2p(&here, &["share", "--json", "photos"]));
     let reply = sharer.object(|it| it["reply"] == "share");
     let port = reply["addresses"][0].as_str().unwrap().rsplit(':').next().unwrap();
     assert_eq!(
@@ -61,7 +62,7 @@ fn without_options_the_link_has_all_addresses_and_loopback_last() {
     sharer.object(|it| it["event"] == "sent");
 
     let args = ["share", "--json", "--advertise", "10.9.0.1:4448", "photos"];
-    let sharer = Running::start(&mut rs2p(&here, &args));
+    let sharer = Process::start(&mut rs2p(&here, &args));
     let reply = sharer.object(|it| it["reply"] == "share");
     assert_eq!(reply["addresses"], json!(["10.9.0.1:4448"]));
     stdout(&mut rs2p(&there, &["fetch", reply["link"].as_str().unwrap(), "copy"]));
@@ -72,7 +73,7 @@ fn a_running_node_is_passed_over_unless_a_flag_names_it() {
     let node = Node::start_as("kad", &[]);
     photos(node.directory());
     let args = ["share", "--quiet", "--temporary", "--listen", "0", "photos"];
-    let sharer = Running::start(node.command(&args).env("RS2P_NODE", "kad"));
+    let sharer = Process::start(node.command(&args).env("RS2P_NODE", "kad"));
     stdout(node.command(&["fetch", &sharer.line(), "copy"]).env("RS2P_NODE", "absent"));
     assert_photos(&node.directory().join("copy"));
     assert_eq!(sharer.stop(SIGTERM), (Some(0), Vec::new(), String::new()));
@@ -128,7 +129,7 @@ fn a_changed_file_fails_both_sides() {
     let sharer = share(&top, &["photos"]);
     let link = sharer.line();
     fs::write(top.path().join("photos/beach.jpg"), "pebbles").unwrap();
-    let fetch = Running::start(&mut rs2p(&top, &["fetch", &link, "copy"]));
+    let fetch = Process::start(&mut rs2p(&top, &["fetch", &link, "copy"]));
     let (status, _, remarks) = sharer.end();
     assert!(status == Some(1) && remarks.contains("beach.jpg"), "{remarks}");
     assert_eq!(fetch.end().0, Some(1));
@@ -140,28 +141,25 @@ fn an_interrupted_fetch_fails_and_the_same_command_resumes_it() {
     let film: Vec<u8> = (0..500_000_u32).flat_map(u32::to_le_bytes).collect();
     fs::write(top.path().join("film"), &film).unwrap();
     let (listen, proxy) = (listen.to_string(), stalling_proxy(listen).to_string());
-    let sharer = Running::start(&mut rs2p(
+    let sharer = Process::start(&mut rs2p(
         &top,
         &["share", "--listen", &listen, "--advertise", &proxy, "film"],
     ));
     let args = ["fetch", "--json", &sharer.line(), "copy"];
 
-    let fetch = Running::start(&mut rs2p(&top, &args));
+    let fetch = Process::start(&mut rs2p(&top, &args));
     fetch.object(|it| it["doing"] == "fetching" && it["bytes_done"].as_u64() > Some(1_000_000));
     // No event reports that a part is on the disk.
     let has_part = |entry: fs::DirEntry| {
         let staged = fs::read(entry.path().join("content")).unwrap_or_default();
         staged.chunks(PART).zip(film.chunks(PART)).any(|(staged, part)| staged == part)
     };
-    assert!((0..600).any(|_| {
-        thread::sleep(Duration::from_millis(100));
-        fs::read_dir(&top).unwrap().flatten().any(has_part)
-    }));
+    until("a staged part", || fs::read_dir(&top).unwrap().flatten().any(has_part));
     let (status, lines, remarks) = fetch.stop(SIGINT);
     assert!(status == Some(130) && remarks.contains("the same command resumes"), "{remarks}");
     assert!(lines.last().unwrap().contains("\"error\"") && !top.path().join("copy").exists());
 
-    let reply = Running::start(&mut rs2p(&top, &args)).object(|it| it["event"].is_null());
+    let reply = Process::start(&mut rs2p(&top, &args)).object(|it| it["event"].is_null());
     assert!(reply["received"].as_u64().unwrap() < 2_000_000, "{reply}");
     assert!(fs::read(top.path().join("copy")).unwrap() == film);
 }

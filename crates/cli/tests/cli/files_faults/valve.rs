@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
-use crate::node::DEADLINE;
+use rs2p_testkit::DEADLINE;
 
 /// It is open at first.
 pub(super) struct Valve {

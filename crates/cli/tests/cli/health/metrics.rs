@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;
 
+use rs2p_testkit::{Http, until};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::await_state;
-use crate::limits::until;
-use crate::node::{DEADLINE, Node, output, reserved_address};
+use crate::node::{Node, output, reserved_address};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -20,15 +20,7 @@ fn start(layer: &str, args: &[&str]) -> Node {
 }
 
 fn get(node: &Node, path: &str) -> (u16, String) {
-    let address = node.ready["http"].as_str().unwrap().strip_prefix("http://").unwrap();
-    let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
+    Http::at(node.ready["http"].as_str().unwrap()).probe("GET", path, "").unwrap()
 }
 
 fn series(scrape: &str) -> BTreeMap<String, f64> {
@@ -39,14 +31,11 @@ fn series(scrape: &str) -> BTreeMap<String, f64> {
 
 /// Scrapes until a series that begins so is above 0.
 fn await_series(node: &Node, name: &str) -> String {
-    let latest = std::time::UNIX_EPOCH.elapsed().unwrap() + DEADLINE;
-    loop {
+    until(name, || {
         let (_, scrape) = get(node, "/metrics");
-        if series(&scrape).iter().any(|(it, value)| it.starts_with(name) && *value > 0.0) {
-            return scrape;
-        }
-        assert!(std::time::UNIX_EPOCH.elapsed().unwrap() < latest, "no {name} in {scrape}");
-    }
+        let has_it = series(&scrape).iter().any(|(it, value)| it.starts_with(name) && *value > 0.0);
+        if has_it { Ok(scrape) } else { Err(scrape) }
+    })
 }
 
 /// A scrape of a node that has had the events whose series do not exist from the start.
@@ -184,7 +173,7 @@ fn metrics_follow_commands_peers_and_limits() {
     let _first = Node::start_sync(&["--memory", "--connect", &node.address]);
     node.event("connect");
     let _second = Node::start_sync(&["--memory", "--connect", &node.address]);
-    until(&mut node, "set a 1", |answer| answer["reply"] == "set");
+    node.ask_until("set a 1", |answer| answer["reply"] == "set");
     node.ask("get a");
     node.ask("set b more-than-ten-bytes");
     let after = series(&await_series(&node, "rs2p_limit_exceeded_total{limit=\"max_peers\"}"));

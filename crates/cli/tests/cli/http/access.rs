@@ -5,11 +5,12 @@ use std::io::{BufReader, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
+use rs2p_testkit::{Http, Response};
 use tempfile::TempDir;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use super::client::{Client, Response, pem, start};
+use super::client::{pem, refusals, start};
 use crate::node::{Node, rs2p};
 
 #[test]
@@ -17,7 +18,7 @@ fn a_node_keeps_a_private_token_in_its_folder_and_a_node_without_one_leaves_none
     let keeper = Node::start(&["--memory"]);
     let run = |option: &str| {
         let mut node = keeper.start_beside(&["sync", "--http", "0", option]);
-        let (client, file) = (Client::of(&node), node.ready["http_token_file"].clone());
+        let (client, file) = (Http::of(&node), node.ready["http_token_file"].clone());
         assert_eq!(client.get("/v1/status").json()["http"], node.ask("status")["http"]);
         let file = Path::new(file.as_str().unwrap());
         #[cfg(unix)]
@@ -37,7 +38,7 @@ fn only_the_whole_token_of_a_configuration_file_opens_v1() {
     let config = directory.path().join("node.toml");
     fs::write(&config, "http = 0\nhttp_token = 'token'\nhttp_host = ['one.test']").unwrap();
     let node = Node::start(&["--config", config.to_str().unwrap()]);
-    let client = Client::of(&node);
+    let client = Http::of(&node);
     let send = |target: &str, token: &str| {
         let headers = [&format!("Authorization:{token}"), "Host: one.test"];
         client.send(&format!("GET {target}"), &headers, b"")
@@ -50,7 +51,7 @@ fn only_the_whole_token_of_a_configuration_file_opens_v1() {
         assert!(refused.header("www-authenticate").starts_with("Bearer"));
     }
     assert_eq!(send("/v1/unknown", "").status, 401);
-    assert_eq!(client.refusals("token"), 6);
+    assert_eq!(refusals(&client, "token"), 6);
 }
 
 #[test]
@@ -63,7 +64,7 @@ fn other_hosts_and_origins_are_refused_although_they_have_the_token() {
         assert_eq!(send("Host: localhost:1").status, 200);
         assert_eq!(send(&format!("Origin: http://{}", client.address)).status, 200);
     }
-    assert_eq!((client.refusals("host"), client.refusals("origin")), (2, 2));
+    assert_eq!((refusals(&client, "host"), refusals(&client, "origin")), (2, 2));
 }
 
 #[test]
@@ -79,17 +80,18 @@ fn with_a_certificate_the_port_serves_only_https() {
 #[cfg(target_os = "linux")]
 #[test]
 fn off_loopback_v1_needs_tls_or_an_option_and_other_paths_do_not() {
-    if !crate::namespace::is_inside() {
+    use rs2p_testkit::Namespace;
+    if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
     let start = |args: &[&str]| {
         let node = Node::start(&[&["--memory", "--http", "10.9.0.1:0"], args].concat());
-        (Client::of(&node), node)
+        (Http::of(&node), node)
     };
     let (client, _node) = start(&[]);
     client.get("/v1/status").assert_error(403, "--http-insecure");
     assert_eq!(client.send("GET /healthz", &["Host: any.test"], b"").status, 200);
-    assert_eq!(client.refusals("tls"), 1);
+    assert_eq!(refusals(&client, "tls"), 1);
 
     let (client, _node) = start(&["--http-insecure"]);
     assert_eq!(client.get("/v1/status").status, 200);
@@ -139,7 +141,7 @@ fn certificate(directory: &TempDir, name: &str) -> (CertificateDer<'static>, [St
 }
 
 #[expect(deprecated, reason = "the program is built with ring")]
-fn status_by_tls(client: &Client, certificate: CertificateDer<'static>) -> Response {
+fn status_by_tls(client: &Http, certificate: CertificateDer<'static>) -> Response {
     let mut roots = RootCertStore::empty();
     roots.add(certificate).unwrap();
     let config =

@@ -2,9 +2,10 @@
 
 use std::io::{BufReader, Write as _};
 
+use rs2p_testkit::Response;
 use serde_json::json;
 
-use super::client::{Response, start};
+use super::client::start;
 
 #[test]
 fn a_watch_sends_the_current_values_and_then_the_changes_of_its_prefix() {

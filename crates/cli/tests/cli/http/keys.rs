@@ -1,11 +1,12 @@
 //! `/v1/kv` on both kinds of dictionary.
 
+use rs2p_testkit::{Http, until};
 use serde_json::json;
 
-use super::client::{Client, start, until};
+use super::client::start;
 use crate::node::{Node, reserved_address};
 
-fn on_both(test: impl Fn(&mut Node, &Client)) {
+fn on_both(test: impl Fn(&mut Node, &Http)) {
     for layer in ["sync", "chord"] {
         let (mut node, client) = start(layer, &["--memory"]);
         test(&mut node, &client);
@@ -107,20 +108,20 @@ fn a_conditional_write_applies_only_to_the_value_that_it_names() {
 
 #[test]
 fn concurrent_conditional_writes_lose_no_increment() {
-    fn increment(client: &Client) {
-        until(|| {
+    fn increment(client: &Http) {
+        until("an increment", || {
             let read = client.get("/v1/kv/count");
             let next = (read.text().parse::<u32>().unwrap() + 1).to_string();
             let condition = format!("If-Match: {}", read.header("etag"));
             let written = client.send("PUT /v1/kv/count", &[&condition], next.as_bytes());
             assert!([200, 412].contains(&written.status), "{}", written.text());
-            (written.status == 200).then_some(())
+            written.status == 200
         });
     }
     // Chord decides at the key's owner, and sync on each node.
     let ring = Node::chord_ring_with(2, &["--memory", "--http", "0", "--timeout", "1m"]);
     let (_node, sync) = start("sync", &["--memory"]);
-    for clients in [[Client::of(&ring[0]), Client::of(&ring[1])], [sync.clone(), sync]] {
+    for clients in [[Http::of(&ring[0]), Http::of(&ring[1])], [sync.clone(), sync]] {
         assert_eq!(clients[0].put("/v1/kv/count", "0").status, 200);
         std::thread::scope(|scope| {
             for client in clients.iter().chain(&clients) {
@@ -139,7 +140,7 @@ fn each_write_decides_whether_its_value_expires() {
         assert_eq!(client.put("/v1/kv/plain?expire=1s", "x").status, 200);
         let created = client.send("PUT /v1/kv/created?expire=1s", &["If-None-Match: *"], b"x");
         assert_eq!(created.status, 200);
-        until(|| (client.get("/v1/kv").json()["keys"] == json!(["lasting"])).then_some(()));
+        until("the expiry", || client.get("/v1/kv").json()["keys"] == json!(["lasting"]));
         assert_eq!(node.ask("export_page")["lines"], json!([r#"{"key":"lasting","value":"y"}"#]));
         client.put("/v1/kv/k?expire=soon", "x").assert_error(400, "90s");
         client.put("/v1/kv/k?ttl=1s", "x").assert_error(400, "expire");

@@ -2,7 +2,9 @@
 
 use std::io::{BufReader, Read as _, Write as _};
 
-use super::client::{Response, start, until};
+use rs2p_testkit::{Response, until};
+
+use super::client::{refusals, start};
 
 #[test]
 fn large_heads_and_bodies_are_refused_before_they_are_read() {
@@ -12,8 +14,8 @@ fn large_heads_and_bodies_are_refused_before_they_are_read() {
     let announced = client.send("PUT /v1/kv/k", &["Content-Length: 16777217"], b"x");
     announced.assert_error(413, "16777216 bytes");
     client.put("/v1/kv/k", &"x".repeat(2_000)).assert_error(413, "1024");
-    until(|| (client.refusals("head") == 1).then_some(()));
-    assert_eq!(client.refusals("body"), 1);
+    until("a refused head", || refusals(&client, "head") == 1);
+    assert_eq!(refusals(&client, "body"), 1);
     assert_eq!(client.get("/v1/kv/k").status, 404);
 }
 
@@ -29,9 +31,9 @@ fn unfinished_commands_by_url_share_the_memory_of_bodies() {
         let _ = stream.write_all(&part);
         stream
     });
-    until(|| (client.refusals("bodies") >= 1).then_some(()));
+    until("a refused body", || refusals(&client, "bodies") >= 1);
     drop(tunnels);
-    until(|| (client.put("/v1/kv/k", "v").status == 200).then_some(()));
+    until("room for a body", || client.put("/v1/kv/k", "v").status == 200);
 }
 
 #[test]
@@ -54,33 +56,35 @@ fn neither_watches_nor_idle_strangers_keep_probes_out() {
     assert_eq!(idle[0].read(&mut [0]).unwrap(), 0, "the oldest one is closed");
     client.get("/v1/status").assert_error(503, "--http-max-connections");
     assert_eq!(client.get("/healthz").status, 200);
-    assert_eq!(client.refusals("connections"), 1);
-    assert!(client.refusals("anonymous_connections") >= 2);
+    assert_eq!(refusals(&client, "connections"), 1);
+    assert!(refusals(&client, "anonymous_connections") >= 2);
     node.ask("set k v");
     assert_eq!(watch.next().unwrap()["key"], "k");
     drop(watch);
-    until(|| (client.get("/v1/status").status == 200).then_some(()));
+    until("room for a connection", || client.get("/v1/status").status == 200);
 }
 
 /// A busy machine can make any connection of this test look idle, so each is repeated.
 #[test]
 fn clients_that_stall_are_disconnected() {
     let (mut node, client) = start("sync", &["--memory", "--http-timeout", "500ms"]);
-    let half_head = until(|| {
+    let half_head = until("an answer to half a head", || {
         let mut stream = client.connect();
         stream.write_all(b"GET /healthz HTTP/1.1\r\n").ok()?;
         Response::read(&mut BufReader::new(stream))
     });
     half_head.assert_error(408, "--http-timeout");
-    let half_body = until(|| client.try_send("PUT /v1/kv/k", &["Content-Length: 9"], b"half"));
+    let half_body = until("an answer to half a body", || {
+        client.try_send("PUT /v1/kv/k", &["Content-Length: 9"], b"half")
+    });
     half_body.assert_error(408, "--http-timeout");
-    assert!(client.refusals("slow_request") >= 2);
+    assert!(refusals(&client, "slow_request") >= 2);
 
     node.ask(&format!("set k {}", "x".repeat(500_000)));
-    let _unread = until(|| {
+    let _unread = until("a connection that is not read", || {
         let mut stream = client.connect();
         stream.write_all(&client.request("GET /v1/kv/k", &[], b"").repeat(200)).ok()?;
         (stream.peek(&mut [0]).ok()? == 1).then_some(stream)
     });
-    until(|| (client.refusals("slow_reader") > 0).then_some(()));
+    until("a refused reader", || refusals(&client, "slow_reader") > 0);
 }

@@ -1,8 +1,9 @@
 //! The `curl` commands of the manual, which share the variables of one shell.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
+
+use rs2p_testkit::{Process, skip};
 
 use super::client::start;
 
@@ -10,27 +11,19 @@ use super::client::start;
 fn the_requests_of_the_manual_work() {
     if ["curl", "jq"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "this test needs curl and jq");
-        // The test harness would capture `eprintln!`.
-        std::io::stderr()
-            .write_all(b"skipped the requests of the manual: needs curl, jq\n")
-            .unwrap();
-        return;
+        return skip("the requests of the manual: needs curl, jq");
     }
     let (node, client) = start("sync", &[]);
     let page = include_str!("../../../../../docs/operations/http.md");
     let blocks = page.split("```bash").skip(1).filter_map(|rest| rest.split("```").next());
     let script = blocks.collect::<String>().replace("localhost:4480", &client.address);
     let programs = Path::new(env!("CARGO_BIN_EXE_rs2p")).parent().unwrap().display();
-    let mut shell = Command::new("timeout")
-        .args(["60", "bash", "-eo", "pipefail", "-c", &script])
-        .env_clear()
-        .env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))
-        .envs(["HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR"].map(|name| (name, node.directory())))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let mut lines = BufReader::new(shell.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut shell = Command::new("timeout");
+    shell.args(["60", "bash", "-eo", "pipefail", "-c", &script]).env_clear();
+    shell.env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()));
+    shell.envs(["HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR"].map(|name| (name, node.directory())));
+    let mut shell = Process::start(&mut shell);
+    let mut lines = std::iter::from_fn(|| shell.next_line());
     let printed: String = lines.by_ref().take_while(|line| line != "event: caught_up").collect();
     for shown in script.lines().filter_map(|line| Some(line.split_once(" # ")?.1)) {
         assert!(printed.contains(shown), "{shown} is not in {printed}");
@@ -38,5 +31,5 @@ fn the_requests_of_the_manual_work() {
     // The last command is a watch, which ends with the node.
     node.quit();
     assert!(lines.any(|line| line == "event: end"), "{printed}");
-    assert!(shell.wait().unwrap().success());
+    assert!(shell.wait().success());
 }

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use rs2p_testkit::{Http, Response, until};
 use serde_json::Value;
 
-use super::client::{Client, Response, start, until};
+use super::client::start;
 use crate::node::{Node, reserved_address};
 
 #[test]
@@ -88,17 +89,19 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     check.send(&sync, "GET /v1/kv/0", &["If-None-Match: *"], 304);
 
     let (_six, impatient) = start("sync", &["--memory", "--http-timeout", "100ms"]);
-    let stalled = until(|| impatient.try_send("PUT /v1/kv/k", &["Content-Length: 1"], b""));
+    let stalled = until("an answer to half a body", || {
+        impatient.try_send("PUT /v1/kv/k", &["Content-Length: 1"], b"")
+    });
     check.note("PUT /v1/kv/k", &stalled, 408);
 
     let first = Node::start_sync(&["--memory", "--http", "0"]);
     let second = Node::start_sync(&["--memory", "--http", "0", "--connect", &first.address]);
     let (owner, mut other) = Node::ordered(first, second);
-    check.send(&Client::of(&owner), "PUT /v1/kv/k?lease=1h&expire=1h", &[], 200);
+    check.send(&Http::of(&owner), "PUT /v1/kv/k?lease=1h&expire=1h", &[], 200);
     other.event("update");
-    check.send(&Client::of(&other), "PUT /v1/kv/k", &[], 409);
-    check.send(&Client::of(&other), "DELETE /v1/kv/k", &[], 409);
-    check.send(&Client::of(&other), "DELETE /v1/kv/k?force=true", &[], 200);
+    check.send(&Http::of(&other), "PUT /v1/kv/k", &[], 409);
+    check.send(&Http::of(&other), "DELETE /v1/kv/k", &[], 409);
+    check.send(&Http::of(&other), "DELETE /v1/kv/k?force=true", &[], 200);
 
     assert_eq!(check.unseen(), [""; 0], "these are described, and no request has caused them");
 }
@@ -110,7 +113,7 @@ struct Check {
 }
 
 impl Check {
-    fn send(&mut self, client: &Client, request: &str, headers: &[&str], status: u16) {
+    fn send(&mut self, client: &Http, request: &str, headers: &[&str], status: u16) {
         self.note(request, &client.send(request, headers, b""), status);
     }
 

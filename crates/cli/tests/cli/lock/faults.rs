@@ -106,7 +106,7 @@ fn a_restarted_node_does_not_grant_a_lock_whose_command_still_runs() {
     let restart = |signal| {
         let arguments = ["sync", "--name", "one"];
         let home = std::rc::Rc::new(tempfile::TempDir::new().unwrap());
-        let start = || Node::run_in(home.clone(), &arguments, [("RS2P_QUIET", "")]);
+        let start = || Node::run_in(home.clone(), &arguments);
         let node = start();
         let holder = Holder::start(&node, &["--lease", "1h", "--kill-after", "10m"], STUBBORN);
         let process = holder.process();

@@ -6,15 +6,16 @@
 use std::process::Command;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use std::{fs, thread};
 
 use nix::sys::signal::{Signal, kill, killpg};
+use rs2p_testkit::until;
 use tempfile::TempDir;
 
 use super::Holder;
 use super::faults::STUBBORN;
-use crate::node::{DEADLINE, Node, reserved_address, rs2p};
+use crate::node::{Node, reserved_address, rs2p};
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -61,7 +62,7 @@ fn a_thousand_rounds_with_signals_restarts_and_pauses_never_overlap() {
             vec!["sync", "--name", &name, "--key", "key", "--listen", &addresses[index]];
         let others = addresses.iter().filter(|it| **it != addresses[index]);
         arguments.extend(others.flat_map(|it| ["--connect", it]));
-        Node::run_in(home.clone(), &arguments, [("RS2P_QUIET", "")])
+        Node::run_in(home.clone(), &arguments)
     };
     let mut nodes: Vec<_> = (0..NODES).map(start).collect();
     await_peers(&mut nodes);
@@ -119,7 +120,8 @@ fn inject(fault: Fault, directory: &TempDir, index: usize, node: &Node) -> Optio
     until("a holder", || {
         if !matches!(fault, Fault::AnyNode(_)) {
             let holder = Holder::spawn(lock(directory, index, &format!("echo $PPID; {STUBBORN}")));
-            let supervisor = holder.next().zip(holder.next()).map(|it| it.0.parse().unwrap());
+            let supervisor =
+                holder.0.next_line().zip(holder.0.next_line()).map(|it| it.0.parse().unwrap());
             victim = supervisor.map(|id| (holder, nix::unistd::Pid::from_raw(id)));
         }
         victim.is_some() || matches!(fault, Fault::AnyNode(_))
@@ -173,15 +175,6 @@ fn check(log: &str, fault: Fault) {
 fn await_peers(nodes: &mut [Node]) {
     for node in nodes {
         until("all peers", || node.ask("peers")["peers"].as_array().unwrap().len() == NODES - 1);
-    }
-}
-
-fn until(what: &str, mut is_reached: impl FnMut() -> bool) {
-    let now = || UNIX_EPOCH.elapsed().unwrap();
-    let latest = now() + DEADLINE;
-    while !is_reached() {
-        assert!(now() < latest, "{what} did not come");
-        thread::sleep(Duration::from_millis(20));
     }
 }
 

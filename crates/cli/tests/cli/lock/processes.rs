@@ -1,7 +1,10 @@
 //! What only Linux can supervise: processes outside the command's group, and the supervisor itself.
 
+use std::process::Command;
+
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use rs2p_testkit::through;
 
 use super::faults::STUBBORN;
 use super::{Holder, successor, try_lock};
@@ -68,24 +71,6 @@ fn a_suspended_job_keeps_its_lock_and_continues() {
 fn a_command_under_nohup_ignores_a_hang_up() {
     let node = Node::start_sync(&[]);
     let lock = node.command(&["lock", "job", "--", "sh", "-c", "kill -HUP $$ $PPID; echo alive"]);
-    let holder = Holder::spawn(through("nohup", &[], &lock));
+    let holder = Holder::spawn(through(Command::new("nohup"), &lock));
     assert_eq!((holder.line(), holder.status()), ("alive".into(), Some(0)));
-}
-
-/// A command as the last arguments of another program.
-pub(super) fn through(
-    program: &str,
-    arguments: &[&str],
-    inner: &std::process::Command,
-) -> std::process::Command {
-    let mut outer = std::process::Command::new(program);
-    outer.args(arguments).arg(inner.get_program()).args(inner.get_args());
-    for (name, value) in inner.get_envs() {
-        match value {
-            Some(value) => outer.env(name, value),
-            None => outer.env_remove(name),
-        };
-    }
-    outer.current_dir(inner.get_current_dir().unwrap());
-    outer
 }

@@ -5,10 +5,11 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
 
 use nix::sys::signal::Signal;
+use rs2p_testkit::DEADLINE;
 use serde_json::{Value, json};
 
 use super::{Holder, try_lock};
-use crate::node::{DEADLINE, Node};
+use crate::node::Node;
 
 struct Socket(BufReader<UnixStream>);
 

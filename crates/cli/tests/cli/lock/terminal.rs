@@ -1,18 +1,18 @@
 //! `rs2p lock` in a shell with job control, at a pseudo-terminal.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, Stdio};
+use std::io::Write as _;
+use std::process::{Command, Stdio};
 use std::sync::mpsc;
 
 use nix::pty::openpty;
+use rs2p_testkit::{DEADLINE, Process, lines, through};
 
-use super::processes::through;
 use super::try_lock;
-use crate::node::{DEADLINE, Node};
+use crate::node::Node;
 
 struct Shell {
-    child: Child,
+    _process: Process,
     keys: File,
     screen: mpsc::Receiver<String>,
 }
@@ -22,14 +22,12 @@ impl Shell {
     fn start(node: &Node, script: &str) -> Self {
         let pty = openpty(None, None).unwrap();
         let end = || Stdio::from(pty.slave.try_clone().unwrap());
-        let shell = ["--ctty", "env", "--default-signal", "bash", "-c", script];
-        let mut command = through("setsid", &shell, &node.command(&[]));
-        let child = command.stdin(end()).stdout(end()).stderr(end()).spawn().unwrap();
+        let mut shell = Command::new("setsid");
+        shell.args(["--ctty", "env", "--default-signal", "bash", "-c", script]);
+        let mut command = through(shell, &node.command(&[]));
+        let _process = Process::spawn(command.stdin(end()).stdout(end()).stderr(end()));
         let keys = File::from(pty.master);
-        let lines = BufReader::new(keys.try_clone().unwrap()).lines().map_while(Result::ok);
-        let (shown, screen) = mpsc::channel();
-        std::thread::spawn(move || { lines }.try_for_each(|line| shown.send(line)));
-        Self { child, keys, screen }
+        Self { _process, screen: lines(keys.try_clone().unwrap()), keys }
     }
 
     fn press(&mut self, keys: &str) {
@@ -45,14 +43,6 @@ impl Shell {
             shown.push(line);
         }
         panic!("{end:?} was not shown: {shown:?}");
-    }
-}
-
-impl Drop for Shell {
-    fn drop(&mut self) {
-        // It has ended, or it has to.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

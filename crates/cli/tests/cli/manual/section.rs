@@ -1,19 +1,17 @@
 //! Runs the commands of one section, and provides the files and nodes that the section assumes.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use std::sync::mpsc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+use rs2p_testkit::{DEADLINE, Process, until};
 use tempfile::TempDir;
 
 use super::page::{Place, Step};
-use crate::files::Running;
-use crate::node::{DEADLINE, Node, rs2p};
+use crate::node::{Node, rs2p};
 
 /// Commands that contain one of these are not run. Every other command has to work.
 const NOT_RUN: &[(&str, &str)] = &[
@@ -50,7 +48,7 @@ pub(super) struct Section {
     /// The nodes of the reader's machine. They end before their directory is removed.
     nodes: Vec<Node>,
     /// The latest temporary share.
-    sharer: Option<Running>,
+    sharer: Option<Process>,
     home: Rc<TempDir>,
     /// The link of the latest `share`.
     link: String,
@@ -98,7 +96,7 @@ impl Section {
             }
             (_, ["rs2p", "network" | "inspect", ..]) => shell(&self.home, &command, step.fails),
             (_, ["rs2p", "share", ..]) if self.nodes.is_empty() => {
-                let sharer = self.sharer.insert(Running::start(&mut rs2p(&self.home, &words[1..])));
+                let sharer = self.sharer.insert(Process::start(&mut rs2p(&self.home, &words[1..])));
                 self.link = sharer.line();
             }
             (_, ["rs2p", "fetch", LINK, ..]) => {
@@ -163,21 +161,13 @@ impl Section {
     /// Writes a key until the command prints it.
     fn watch(&mut self, command: &str, prefix: &str) {
         self.provide_nodes(command, &[]);
-        let mut child = bash(&self.home, command).stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let (send, printed) = mpsc::channel();
-        std::thread::spawn(move || send.send(lines.next()));
-        let latest = now() + DEADLINE;
-        let line = loop {
-            let answer = self.nodes[0].ask(&format!("set {prefix}size {}", now().as_nanos()));
-            assert!(answer["reply"] == "set" && now() < latest, "{answer}");
-            if let Ok(line) = printed.recv_timeout(Duration::from_millis(50)) {
-                break line;
-            }
-        };
-        assert!(line.unwrap().unwrap().contains(&format!("{prefix}size")));
-        child.kill().unwrap();
-        child.wait().unwrap();
+        let (watch, mut values) = (Process::start(&mut bash(&self.home, command)), 0..);
+        let line = until("a change", || {
+            let answer = self.nodes[0].ask(&format!("set {prefix}size {}", values.next().unwrap()));
+            assert_eq!(answer["reply"], "set", "{answer}");
+            watch.line_within(Duration::from_millis(50))
+        });
+        assert!(line.contains(&format!("{prefix}size")));
     }
 }
 
@@ -193,21 +183,18 @@ fn values<'a>(words: &'a [&'a str], flag: &'a str) -> impl Iterator<Item = &'a s
 fn start(directory: &Rc<TempDir>, args: &[&str]) -> Node {
     // `-q` would suppress the event for which the test waits.
     let args: Vec<_> = args.iter().copied().filter(|arg| *arg != "-q").collect();
-    let mut node = Node::run_in(directory.clone(), &args, [("RS2P_QUIET", "")]);
+    let mut node = Node::run_in(directory.clone(), &args);
     assert_eq!(node.ask("id")["reply"], "id");
     node
 }
 
 /// Runs a command line. It is repeated while it lacks a key, which can still be in transit.
 fn shell(directory: &TempDir, command: &str, fails: bool) {
-    let latest = now() + DEADLINE;
-    loop {
-        let done = bash(directory, command).output().unwrap();
-        if done.status.code() != Some(4) || now() > latest {
-            assert_eq!(done.status.code(), Some(i32::from(fails)), "{done:?}");
-            return;
-        }
-    }
+    let done = until(command, || {
+        Some(bash(directory, command).output().unwrap())
+            .filter(|done| done.status.code() != Some(4))
+    });
+    assert_eq!(done.status.code(), Some(i32::from(fails)), "{done:?}");
 }
 
 /// A shell with the environment of the tests, and the program on its path.
@@ -225,8 +212,4 @@ fn bash(directory: &TempDir, line: &str) -> Command {
     bash.env("PATH", format!("{folder}:{}", std::env::var("PATH").unwrap()));
     bash.current_dir(directory).stdin(Stdio::null());
     bash
-}
-
-fn now() -> Duration {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap()
 }

@@ -1,10 +1,11 @@
 //! The exit status in each kind of outcome.
 
 use std::net::{TcpListener, TcpStream};
-use std::process::Stdio;
+
+use rs2p_testkit::Process;
 
 use super::{Listing, check};
-use crate::node::{Node, output, wait_for};
+use crate::node::{Node, output};
 
 #[test]
 fn exit_statuses_remain() {
@@ -49,9 +50,7 @@ fn observe() -> Listing {
         ("stop", &chord, &["stop"]),
     ];
     for (what, node, args) in cases {
-        let mut command = node.command(args);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        note(what, wait_for(&mut command.spawn().unwrap()));
+        note(what, Process::with_input(&mut node.command(args)).wait());
     }
     note("node after stop", chord.end().0);
     one.signal(nix::sys::signal::Signal::SIGTERM);

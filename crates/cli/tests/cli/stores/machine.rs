@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use rs2p_testkit::{DEADLINE, Process, try_until};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, rs2p, wait_for};
+use crate::node::rs2p;
 
 /// Keys and their values.
 pub(super) type Records = BTreeMap<String, Value>;
 
+/// Dropping it makes it fail for good.
 pub(super) struct Machine {
+    /// It ends before its home is removed.
+    node: Option<Process>,
     home: TempDir,
     /// It stays the same through restarts, and no other test uses it.
     pub(super) address: String,
     /// The command line of its node, without `--listen`.
     pub(super) args: Vec<String>,
-    node: Option<Child>,
 }
 
 impl Machine {
@@ -60,24 +60,21 @@ impl Machine {
         let mut command = rs2p(&self.home, &[]);
         command.args(&self.args).args(["-q", "--listen", &self.address]);
         let command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        assert!(self.node.replace(command.spawn().unwrap()).is_none());
+        assert!(self.node.replace(Process::spawn(command)).is_none());
         self.until("the start", |machine| machine.try_run(&["status", "-q"]).status.success());
     }
 
     /// Stops the node as a service manager does.
     pub(super) fn stop(&mut self) {
         let mut node = self.node.take().unwrap();
-        kill(Pid::from_raw(node.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
-        assert!(wait_for(&mut node).success(), "{}", self.log());
+        node.signal("SIGTERM");
+        assert!(node.wait().success(), "{}", self.log());
     }
 
     /// The error of a start with these further options, which has to fail.
     pub(super) fn refusal(&self, more: &[&str]) -> String {
         let mut command = rs2p(&self.home, &[]);
-        command.args(&self.args).args(more).stdin(Stdio::null()).stdout(Stdio::null());
-        let mut node = command.stderr(File::create(self.path("error")).unwrap()).spawn().unwrap();
-        let status = wait_for(&mut node);
-        let error = fs::read_to_string(self.path("error")).unwrap();
+        let (status, error) = Process::start(command.args(&self.args).args(more)).finish();
         assert_eq!(status.code(), Some(1), "{error}");
         error
     }
@@ -112,14 +109,9 @@ impl Machine {
     }
 
     pub(super) fn until(&self, what: &str, holds: impl Fn(&Self) -> bool) {
-        let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
-        let latest = now() + 3 * DEADLINE;
-        while !holds(self) {
-            if now() > latest {
-                let status = self.try_run(&["status"]);
-                panic!("{what}: {}\n{}", String::from_utf8_lossy(&status.stdout), self.log());
-            }
-            std::thread::park_timeout(POLL);
+        if let Err(error) = try_until(3 * DEADLINE, what, || holds(self)) {
+            let status = self.try_run(&["status"]);
+            panic!("{error}\n{}\n{}", String::from_utf8_lossy(&status.stdout), self.log());
         }
     }
 
@@ -127,17 +119,3 @@ impl Machine {
         fs::read_to_string(self.path("log")).unwrap_or_default()
     }
 }
-
-/// The machine fails for good.
-impl Drop for Machine {
-    fn drop(&mut self) {
-        if let Some(node) = &mut self.node {
-            // It has ended, or it has to.
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
-}
-
-/// Between two questions to a node, each of which starts a process.
-const POLL: Duration = Duration::from_millis(50);

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use crate::node::{DEADLINE, Node, output};
+use crate::node::{Node, output};
 
 #[test]
 fn a_key_of_another_node_is_refused_with_its_owner_and_the_end_of_its_lease() {
@@ -40,11 +40,7 @@ fn a_lease_of_chosen_length_runs_out_for_all() {
     let (mut one, mut two) = Node::sync_pair();
     one.ask("set colour green 1s");
     two.event("update");
-    let begun = SystemTime::UNIX_EPOCH.elapsed().unwrap();
-    while two.ask("set colour red")["error"] != Value::Null {
-        assert!(SystemTime::UNIX_EPOCH.elapsed().unwrap() - begun < DEADLINE, "it never ran out");
-        std::thread::yield_now();
-    }
+    two.ask_until("set colour red", |answer| answer["error"].is_null());
     one.event("update");
     assert_eq!(one.event("update")["owner"], two.id);
     assert_eq!(one.ask("entry colour")["owner"], two.id);

@@ -1,8 +1,7 @@
 //! A dictionary that is kept in a file.
 
 use std::fs;
-use std::io::Write as _;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -143,24 +142,13 @@ fn a_disk_that_is_full_is_told_by_writes_by_status_and_at_the_end() {
     // A shell that lets no file grow beyond 2 MB stands between.
     let node = rs2p(&directory, &["sync", "--json", "--store", &file.path]);
     let limited = "trap '' XFSZ; ulimit -f 4000; exec \"$0\" \"$@\"";
-    let mut child = Command::new("sh")
-        .args(["-c", limited])
-        .arg(node.get_program())
-        .args(node.get_args())
-        .env_remove("RS2P_STORE")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut stdin = child.stdin.take().unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", limited]);
     let large = "x".repeat(900_000);
     let script = format!(
         "set a 1\nstatus\nset b {large}\nset c {large}\nset d {large}\nstatus\nhealth\nquit\n"
     );
-    let said = std::thread::spawn(move || stdin.write_all(script.as_bytes()));
-    let done = child.wait_with_output().unwrap();
-    said.join().unwrap().unwrap();
+    let done = rs2p_testkit::feed(&mut rs2p_testkit::through(shell, &node), script);
     assert_eq!(done.status.code(), Some(1));
     assert!(String::from_utf8(done.stderr).unwrap().contains("is full"));
     let lines = String::from_utf8(done.stdout).unwrap();

@@ -1,12 +1,9 @@
 //! What people and pipes read.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::Stdio;
-use std::sync::mpsc;
-
+use rs2p_testkit::{Process, feed, until};
 use tempfile::TempDir;
 
-use crate::node::{DEADLINE, Node, rs2p, script, wait_for};
+use crate::node::{Node, rs2p, script};
 
 #[test]
 fn a_pipe_gets_the_bare_data_and_remarks_go_to_standard_error() {
@@ -70,14 +67,8 @@ fn a_quiet_node_prints_no_values_that_nobody_asked_for() {
     other.ask("set password secret");
     for (args, is_shown) in [(&[][..], true), (&["-q"][..], false)] {
         let directory = TempDir::new().unwrap();
-        let child = rs2p(&directory, &[&["sync", "--connect", &other.address], args].concat())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.as_ref().unwrap().write_all(b"len\nquit\n").unwrap();
-        let done = child.wait_with_output().unwrap();
+        let args = [&["sync", "--connect", &other.address], args].concat();
+        let done = feed(&mut rs2p(&directory, &args), "len\nquit\n");
         assert_eq!(done.stdout, b"1\n");
         let remarks = String::from_utf8(done.stderr).unwrap();
         assert_eq!(remarks.contains("secret"), is_shown, "{remarks}");
@@ -102,23 +93,14 @@ fn what_others_write_is_told_with_its_author_and_cannot_steer_the_terminal() {
     let mut other = Node::start_sync(&[]);
     other.ask("set hex:1b5b324a 'json:\"\\u001b[2J\"'");
     let directory = TempDir::new().unwrap();
-    let mut child = rs2p(&directory, &["sync", "--connect", &other.address])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut node =
+        Process::with_input(&mut rs2p(&directory, &["sync", "--connect", &other.address]));
     other.event("connect");
     other.ask(&format!("set long {}", "x".repeat(1_000)));
-    let (lines, output) = mpsc::channel();
-    let out = BufReader::new(child.stderr.take().unwrap());
-    std::thread::spawn(move || out.lines().try_for_each(|line| lines.send(line.unwrap())));
-    let mut text = String::new();
-    while !(text.contains("hex:1b5b324a") && text.contains("long")) {
-        text += &output.recv_timeout(DEADLINE).unwrap();
-        text.push('\n');
-    }
-    child.stdin.take().unwrap().write_all(b"quit\n").unwrap();
-    assert!(wait_for(&mut child).success());
+    until("both remarks", || ["hex:1b5b324a", "long"].iter().all(|it| node.errors().contains(it)));
+    node.say("quit");
+    let (status, text) = node.finish();
+    assert!(status.success());
     let by = format!("  by {}…", &other.id[..10]);
     assert!(text.contains(&format!("hex:1b5b324a = \"\\u001b[2J\"{by}\n")), "{text}");
     assert!(text.contains(&format!("{}… (1002 B){by}\n", "x".repeat(299))), "{text}");

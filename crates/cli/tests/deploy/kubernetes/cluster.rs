@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use nix::sys::signal::Signal;
+use rs2p_testkit::Http;
 use serde_json::Value;
 
-use crate::http::Server;
 use crate::image::Image;
 use crate::machine::{Machine, Mount, Network, User, set_owner};
 use crate::sandbox::{commands_of_manual, create_secrets, items, read_yaml, text, texts, until};
@@ -19,7 +19,7 @@ pub(super) const MANIFEST: &str = "deploy/kubernetes/rs2p.yaml";
 const NAMESPACE: &str = "shop";
 
 /// The pods to which the service `rs2p-api` leads, by their ordinals.
-pub(super) type Endpoints = Arc<Mutex<BTreeMap<usize, Server>>>;
+pub(super) type Endpoints = Arc<Mutex<BTreeMap<usize, Http>>>;
 
 /// The field `spec` of a resource.
 pub(super) fn resource<'a>(resources: &'a [Value], kind: &str, name: &str) -> &'a Value {
@@ -115,7 +115,7 @@ impl Cluster {
             self.server(ordinal, &self.api["ports"][0]["targetPort"]).with_token(&self.token);
         for name in names {
             let server = server.clone().named(&format!("rs2p-api{name}"));
-            until("an answer by each name of the service", || server.get("/v1/status"));
+            until("an answer by each name of the service", || server.read("/v1/status"));
         }
         self.endpoints.lock().unwrap().insert(ordinal, server.named("rs2p-api"));
     }
@@ -152,9 +152,9 @@ impl Cluster {
         &self.set["template"]["spec"]["containers"][0]
     }
 
-    fn server(&self, ordinal: usize, port: &Value) -> Server {
+    fn server(&self, ordinal: usize, port: &Value) -> Http {
         let port = items(&self.container()["ports"]).find(|it| it["name"] == *port).unwrap();
-        Server::at(&format!("{}:{}", self.pods[&ordinal].ip, port["containerPort"]))
+        Http::at(&format!("{}:{}", self.pods[&ordinal].ip, port["containerPort"]))
     }
 
     fn publish(&mut self, ordinal: usize) {

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use rs2p_testkit::Http;
+
 use super::cluster::Endpoints;
-use crate::http::Server;
 use crate::sandbox::until;
 
 const WRITERS: usize = 4;
@@ -65,7 +66,7 @@ impl Writers {
 impl Shared {
     fn read(&self, turn: usize, key: &str) {
         let server = self.server(turn).unwrap();
-        let answer = until(key, || match server.request("GET", &format!("/v1/kv/{key}"), "") {
+        let answer = until(key, || match server.probe("GET", &format!("/v1/kv/{key}"), "") {
             Ok((status, body)) if status < 500 => Ok((status, body)),
             other => Err(format!("{other:?}")),
         });
@@ -86,7 +87,7 @@ impl Shared {
         }
     }
 
-    fn server(&self, turn: usize) -> Option<Server> {
+    fn server(&self, turn: usize) -> Option<Http> {
         self.endpoints.lock().unwrap().values().cycle().nth(turn % 12).cloned()
     }
 }

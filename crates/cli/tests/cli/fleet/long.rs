@@ -6,7 +6,7 @@
 //! changes its address, in namespaces of its own:
 //!
 //! ```sh
-//! sudo RS2P_SOAK=3600 RS2P_SOAK_ADDRESSES=1 unshare -nm cargo test -p rs2p-cli --test cli fleet
+//! sudo RS2P_SOAK=3600 RS2P_SOAK_ADDRESSES=1 unshare -nm cargo test -p rs2p-cli --test cli -- --ignored fleet
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,21 +14,21 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use rs2p_testkit::{Process, now, skip, until};
+use serde_json::Value;
 use tempfile::TempDir;
 
-use super::node::rs2p;
+use crate::node::rs2p;
 
 /// One node and its supervisor.
 struct Service {
     home: PathBuf,
     args: Vec<String>,
-    child: Child,
+    process: Process,
     starts: u32,
     /// When it is to go on, if it is paused.
     paused: Option<f64>,
@@ -40,8 +40,7 @@ struct Service {
 struct Fleet {
     directory: TempDir,
     services: Vec<Service>,
-    /// Since 1970.
-    start: Duration,
+    start: Instant,
     random: u64,
     /// The last acknowledged number of each key, and the last that was tried.
     keys: BTreeMap<String, (u64, u64)>,
@@ -89,23 +88,20 @@ impl Fleet {
                 args.extend(["--connect", other]);
             }
             let args: Vec<_> = args.into_iter().map(ToOwned::to_owned).collect();
-            let child = launch(&directory, &home, &args);
-            Service { home, args, child, starts: 1, paused: None, full: None, has_own_disk }
+            let process = launch(&directory, &home, &args);
+            Service { home, args, process, starts: 1, paused: None, full: None, has_own_disk }
         });
         let services: Vec<_> = services.collect();
         if !services.iter().all(|service| service.has_own_disk) {
-            // The test harness would hide what `eprintln!` prints.
-            let note = b"skipped the full disks of the fleet: only root can mount one\n";
-            std::io::stderr().write_all(note).unwrap();
+            skip("the full disks of the fleet: only root can mount one");
         }
-        let start = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let (keys, counts) = (BTreeMap::new(), BTreeMap::new());
         let random = 0x9e37_79b9_7f4a_7c15;
-        Self { directory, services, start, random, keys, counts, moves }
+        Self { directory, services, start: now(), random, keys, counts, moves }
     }
 
     fn now(&self) -> f64 {
-        (SystemTime::UNIX_EPOCH.elapsed().unwrap() - self.start).as_secs_f64()
+        self.start.elapsed().as_secs_f64()
     }
 
     /// A number below `limit` (xorshift; any sequence will do).
@@ -125,15 +121,15 @@ impl Fleet {
         let now = self.now();
         for service in &mut self.services {
             if service.paused.is_some_and(|until| until <= now) {
-                signal(&service.child, Signal::SIGCONT);
+                service.process.signal("SIGCONT");
                 service.paused = None;
             }
             if service.full.is_some_and(|until| until <= now) {
                 fs::remove_file(service.home.join("ballast")).unwrap();
                 service.full = None;
             }
-            if service.child.try_wait().unwrap().is_some() {
-                service.child = launch(&self.directory, &service.home, &service.args);
+            if service.process.child.try_wait().unwrap().is_some() {
+                service.process = launch(&self.directory, &service.home, &service.args);
                 service.starts += 1;
             }
         }
@@ -152,15 +148,15 @@ impl Fleet {
         let service = &mut self.services[number];
         let what = match fault {
             0 if service.paused.is_none() => {
-                service.child.kill().unwrap();
+                service.process.child.kill().unwrap();
                 "kill -9"
             }
             1 if service.paused.is_none() => {
-                signal(&service.child, Signal::SIGTERM);
+                service.process.signal("SIGTERM");
                 "orderly restart"
             }
             2 if service.paused.is_none() => {
-                signal(&service.child, Signal::SIGSTOP);
+                service.process.signal("SIGSTOP");
                 service.paused = Some(now + length);
                 "pause"
             }
@@ -201,19 +197,12 @@ impl Fleet {
     /// Every node holds at least the last acknowledged number of each key.
     fn misses(&self) -> Option<String> {
         for number in 0..NODES {
-            let Some(items) = self.ask(number, &["ls", "--json"]) else {
+            let Some(reply) = self.ask(number, &["copy", "--json"]) else {
                 return Some(format!("node {number} does not answer"));
             };
-            for (key, (acknowledged, tried)) in &self.keys {
-                if *acknowledged == 0 {
-                    continue;
-                }
-                let value = if items.contains(&format!("\"{key}\"")) {
-                    self.ask(number, &["get", key])
-                } else {
-                    None
-                };
-                let value = value.and_then(|it| it.trim().parse::<u64>().ok());
+            let reply: Value = serde_json::from_str(&reply).unwrap();
+            for (key, (acknowledged, tried)) in self.keys.iter().filter(|(_, it)| it.0 > 0) {
+                let value = reply["copy"][key].as_str().and_then(|it| it.parse::<u64>().ok());
                 if !value.is_some_and(|it| (*acknowledged..=*tried).contains(&it)) {
                     return Some(format!(
                         "node {number} has {value:?} for {key}, acknowledged was {acknowledged}"
@@ -225,27 +214,22 @@ impl Fleet {
     }
 
     /// Ends all faults, and waits until every node has everything.
-    fn settle(&mut self, limit: f64) {
+    fn settle(&mut self) {
         for service in &mut self.services {
             service.paused = service.paused.map(|_| 0.0);
             service.full = service.full.map(|_| 0.0);
         }
-        let latest = self.now() + limit;
-        loop {
+        until("all acknowledged writes", || {
             self.supervise();
-            let Some(misses) = self.misses() else { return };
-            assert!(self.now() < latest, "{misses}; {:?}", self.counts);
-            sleep(Duration::from_millis(100));
-        }
+            self.misses().map_or(Ok(()), |misses| Err(format!("{misses}; {:?}", self.counts)))
+        });
     }
 }
 
 impl Drop for Fleet {
     fn drop(&mut self) {
         for service in &mut self.services {
-            // It has ended, or it has to.
-            let _ = service.child.kill();
-            let _ = service.child.wait();
+            service.process.kill();
             if service.has_own_disk {
                 let _ = Command::new("umount").arg("-l").arg(&service.home).status();
             }
@@ -266,7 +250,7 @@ fn move_to(directory: &TempDir, number: u8) {
 
 fn run(line: &str) {
     let words: Vec<_> = line.split(' ').collect();
-    assert!(Command::new(words[0]).args(&words[1..]).status().unwrap().success(), "{line}");
+    rs2p_testkit::run(Command::new(words[0]).args(&words[1..]));
 }
 
 /// By which the nodes know the machine.
@@ -278,23 +262,19 @@ fn client(directory: &TempDir, home: &Path, args: &[&str]) -> Command {
     command
 }
 
-fn launch(directory: &TempDir, home: &Path, args: &[String]) -> Child {
+fn launch(directory: &TempDir, home: &Path, args: &[String]) -> Process {
     let args: Vec<_> = args.iter().map(String::as_str).collect();
     let log = File::options().create(true).append(true).open(home.with_extension("log")).unwrap();
     let mut command = client(directory, home, &args);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap()
-}
-
-fn signal(child: &Child, signal: Signal) {
-    // One that has ended is started again.
-    let _ = kill(Pid::from_raw(child.id().try_into().unwrap()), signal);
+    Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log))
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci long runs it"]
 fn a_fleet_under_a_supervisor_loses_no_acknowledged_write() {
     let seconds = std::env::var("RS2P_SOAK").map_or(20.0, |text| text.parse().unwrap());
     let mut fleet = Fleet::start();
-    fleet.settle(60.0);
+    fleet.settle();
     let mut next = 0.0;
     while fleet.now() < seconds {
         fleet.supervise();
@@ -306,12 +286,12 @@ fn a_fleet_under_a_supervisor_loses_no_acknowledged_write() {
         // Ordinary work, not a load test.
         sleep(Duration::from_millis(20));
     }
-    fleet.settle(60.0);
+    fleet.settle();
     // A power failure: all at once.
     for service in &mut fleet.services {
-        service.child.kill().unwrap();
+        service.process.child.kill().unwrap();
     }
-    fleet.settle(60.0);
+    fleet.settle();
     let starts: Vec<_> = fleet.services.iter().map(|service| service.starts).collect();
     println!("{:?}, starts {starts:?}, {:.0} s", fleet.counts, fleet.now());
     assert!(fleet.counts["acknowledged"] > 10, "{:?}", fleet.counts);

@@ -1,0 +1,3 @@
+//! Nodes under a supervisor, as operators run them.
+
+mod long;
