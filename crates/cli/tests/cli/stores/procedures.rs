@@ -161,17 +161,31 @@ fn run_procedures(kind: &'static str, options: &[&'static str], count: usize) {
 
 #[test]
 fn a_dictionary_keeps_every_record_through_the_procedures_of_the_manual() {
-    run_procedures("sync", &[], 10_000);
+    run_procedures("sync", &[], 500);
 }
 
 #[test]
 fn a_ring_keeps_every_record_through_the_procedures_of_the_manual() {
-    run_procedures("chord", &[], 10_000);
+    run_procedures("chord", &[], 500);
 }
 
 #[test]
 fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
     run_procedures("chord", &["--partition", "consistency"], 500);
+}
+
+mod long {
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_large_dictionary_keeps_every_record_through_the_procedures() {
+        super::run_procedures("sync", &[], 10_000);
+    }
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_large_ring_keeps_every_record_through_the_procedures() {
+        super::run_procedures("chord", &[], 10_000);
+    }
 }
 
 /// The survivor and a member that is restored from its backup are no majority.

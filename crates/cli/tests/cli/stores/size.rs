@@ -7,12 +7,26 @@ use serde_json::json;
 use super::machine::Machine;
 
 #[test]
-fn a_full_dictionary_has_a_file_within_a_quarter_of_its_limit_for_values_of_any_size() {
+fn a_dictionary_full_of_large_values_has_a_file_within_a_quarter_of_its_limit() {
+    fill(&[(66_000, SIGNED)]);
+}
+
+mod long {
+    use super::{SIGNED, fill};
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_full_dictionary_has_a_file_within_a_quarter_of_its_limit_for_values_of_any_size() {
+        fill(&[(200, &[]), (200, SIGNED), (1_000, SIGNED), (4_100, &[])]);
+    }
+}
+
+const SIGNED: &[&str] = &["--signed"];
+
+/// Each case is the size of the values, and the options of the network's key.
+fn fill(cases: &[(usize, &[&str])]) {
     const LIMIT: usize = 16 << 20;
-    let (trusting, signed) = (&[][..], &["--signed"][..]);
-    for (size, kind) in
-        [(200, trusting), (200, signed), (1_000, signed), (4_100, trusting), (66_000, signed)]
-    {
+    for &(size, kind) in cases {
         let mut machine = Machine::new(&["sync", "--key", "key", "--max-bytes", "16M"]);
         machine.run(&[&["network", "new", "key"], kind].concat());
         machine.start();
