@@ -3,12 +3,14 @@
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use flate2::read::GzDecoder;
 use rs2p_chord::{Chord, ChordConfig};
 use rs2p_mesh::MeshSocket;
 use rs2p_store::{Changes, Store};
 use rs2p_sync::{Replica, SyncConfig};
+use rs2p_testkit::{Namespace, run};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -23,17 +25,32 @@ struct Sample {
 
 impl Sample {
     fn unpack(name: &str) -> Self {
-        let read = |extension| {
-            let file = File::open(samples().join(name).with_extension(extension)).unwrap();
-            let mut bytes = Vec::new();
-            GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
-            bytes
-        };
-        let expected = serde_json::from_slice(&read("json.gz")).unwrap();
+        let expected = serde_json::from_slice(&unzip(name, "json.gz")).unwrap();
         let sample = Self { directory: TempDir::new().unwrap(), expected };
-        fs::write(sample.path("store"), read("store.gz")).unwrap();
-        fs::copy(samples().join("97e3e5a/throwaway.key"), sample.path("throwaway.key")).unwrap();
+        fs::write(sample.path("store"), unzip(name, "store.gz")).unwrap();
+        // The first release had no keys.
+        let key = samples().join(name).with_file_name("throwaway.key");
+        let key = if key.exists() { key } else { samples().join("97e3e5a/throwaway.key") };
+        fs::copy(key, sample.path("throwaway.key")).unwrap();
+        if sample.expected["command"] == "kad" {
+            sample.renew_foreign_values();
+        }
         sample
+    }
+
+    /// The values of other nodes expire a day after they were stored, so this dates them today.
+    fn renew_foreign_values(&self) {
+        let today = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+        let store = Store::open(self.path("store"), "bytestag 1").unwrap();
+        let mut changes = Changes::new();
+        // A record is a size, a time and a lifetime of eight bytes each, and 0 for a foreign value.
+        let renew = |key: &[u8], record: &[u8]| {
+            if record[24] == 0 {
+                changes.put(key, [&record[..8], &today.to_be_bytes(), &record[16..]].concat());
+            }
+        };
+        store.entries_of(b"r", renew).unwrap();
+        store.write(&changes).unwrap();
     }
 
     fn path(&self, name: &str) -> String {
@@ -42,8 +59,12 @@ impl Sample {
 
     /// A node of the sample's network.
     fn node(&self, more: &[&str]) -> Node {
+        self.node_with(&self.expected["options"], more)
+    }
+
+    fn node_with(&self, options: &Value, more: &[&str]) -> Node {
         let key = self.path("throwaway.key");
-        let options = self.expected["options"].as_array().unwrap().iter();
+        let options = options.as_array().unwrap().iter();
         let options = options.map(|it| it.as_str().unwrap()).chain(more.iter().copied());
         let options: Vec<_> =
             options.map(|it| if it == "throwaway.key" { &key } else { it }).collect();
@@ -57,7 +78,7 @@ impl Sample {
     fn assert_data(&self, node: &mut Node) {
         let Some(values) = self.expected["values"].as_object() else {
             assert!(node.ask("copy")["copy"] == self.expected["copy"], "the data differs");
-            return;
+            return self.assert_details(node);
         };
         for (key, value) in values {
             assert_eq!(node.ask(&format!("get {key}"))["value"]["bin"], *value, "{key}");
@@ -66,6 +87,41 @@ impl Sample {
             assert!(node.ask(&format!("get {}", key.as_str().unwrap()))["value"].is_null());
         }
     }
+
+    /// What `copy` does not show, as far as the sample records it.
+    fn assert_details(&self, node: &mut Node) {
+        for key in self.expected["deleted"].as_array().into_iter().flatten() {
+            let reply = node.ask(&format!("get {key}"));
+            assert!(reply["reply"] == "get" && reply["value"].is_null(), "{reply}");
+        }
+        if let Some(expiry) = self.expected.get("expiry") {
+            let export = run(&mut node.command(&["export"]));
+            let mut records = export.lines().map(|it| serde_json::from_str::<Value>(it).unwrap());
+            let record = records.find(|record| record["key"] == expiry["key"]).unwrap();
+            // The sample has the time of the command that has set the key.
+            let [found, expected] =
+                [&record["expires"], &expiry["expiry"]].map(|it| it.as_u64().unwrap());
+            assert!(found.abs_diff(expected) <= 1, "{record}");
+        }
+        if let Some(signed) = self.expected.get("signed") {
+            let reply = node.ask(&format!("get_signed {} {}", self.expected["id"], signed["name"]));
+            assert!(["sequence", "value"].iter().all(|it| reply[it] == signed[it]), "{reply}");
+        }
+        if let Some(locks) = self.expected.get("locks") {
+            let mut lock =
+                node.command(&["lock", locks["free"].as_str().unwrap(), "--wait", "30s"]);
+            let token = run(lock.args(["--", "sh", "-c", "echo $RS2P_LOCK_TOKEN"]));
+            let number = |text: &str| text.trim().parse::<u64>().unwrap();
+            assert!(number(&token) > number(locks["token"].as_str().unwrap()), "{token}");
+        }
+    }
+}
+
+fn unzip(name: &str, extension: &str) -> Vec<u8> {
+    let file = File::open(samples().join(name).with_extension(extension)).unwrap();
+    let mut bytes = Vec::new();
+    GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
+    bytes
 }
 
 fn samples() -> PathBuf {
@@ -79,7 +135,8 @@ fn every_store_opens_twice(release: &str, count: usize) {
     let names: Vec<_> =
         files.filter_map(|it| Some(it.strip_suffix(".store.gz")?.to_owned())).collect();
     assert_eq!(names.len(), count);
-    for name in names {
+    // A member of a ring needs the others.
+    for name in names.iter().filter(|name| !name.ends_with("-ring")) {
         let sample = Sample::unpack(&format!("{release}/{name}"));
         for _ in 0..2 {
             let mut node = sample.open(&[]);
@@ -107,6 +164,39 @@ fn every_store_of_0dac5b3_opens_with_its_id_and_all_data() {
 #[test]
 fn every_store_of_97e3e5a_opens_with_its_id_and_all_data() {
     every_store_opens_twice("97e3e5a", 7);
+}
+
+#[test]
+fn every_store_of_0f8103c7_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("0f8103c7", 9);
+}
+
+#[test]
+fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
+    // The stores and the options name fixed ports.
+    if !Namespace::is_inside("") {
+        return;
+    }
+    const NAME: &str = "0f8103c7/chord-ring";
+    let mut sample = Sample::unpack(NAME);
+    let others = ["member1", "member2"];
+    for other in others {
+        fs::write(sample.path(other), unzip(NAME, &format!("{other}.gz"))).unwrap();
+    }
+    for start in ["first", "second"] {
+        let open = |name| {
+            sample.node_with(&sample.expected["members"][name], &["--store", &sample.path(name)])
+        };
+        let mut ring = [sample.open(&[]), open(others[0]), open(others[1])];
+        assert_eq!(ring[0].id, sample.expected["id"]);
+        for member in &mut ring {
+            member.ask_until("health", |health| health["ready"] == true);
+            member.await_replicas(3);
+        }
+        ring.iter_mut().for_each(|member| sample.assert_data(member));
+        assert_eq!(ring[1].ask(&format!("set {start} start"))["reply"], "set");
+        sample.expected["copy"][start] = "start".into();
+    }
 }
 
 #[test]
