@@ -40,6 +40,8 @@ mod stores;
 mod sync;
 #[cfg(unix)]
 mod terminal;
+#[cfg(all(unix, feature = "http"))]
+mod upgrade;
 #[cfg(feature = "http")]
 mod url;
 mod versions;

@@ -1,0 +1,120 @@
+//! Running networks are upgraded one node at a time, and no write fails or is lost.
+
+use std::fs;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rs2p_testkit::until;
+use tempfile::TempDir;
+
+use super::Version::{Current, Released};
+use super::load::{Watch, Worker, Writes, locker, tokens};
+use super::machine::{Machine, ask};
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_replicated_dictionary_is_upgraded_under_load() {
+    upgrade_dictionary(&["sync"], 3);
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn an_available_ring_is_upgraded_under_load() {
+    upgrade_dictionary(&["chord", "--partition", "availability"], 4);
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_consistent_ring_is_upgraded_under_load() {
+    upgrade_dictionary(&["chord", "--partition", "consistency"], 4);
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn a_kademlia_network_is_upgraded_with_its_values_and_a_shared_file() {
+    let mut machines = Machine::network(&["kad"], &[Released; 3]);
+    let content: Vec<u8> = (0..75_000_u32).flat_map(u32::to_le_bytes).collect();
+    fs::write(machines[1].home().join("file"), &content).unwrap();
+    let shared = machines[1].ask(&["share", "file"]);
+    let values = Arc::new(Mutex::new(Vec::new()));
+    let publisher = |_, machine: &Machine| {
+        static NEXT: AtomicUsize = AtomicUsize::new(0);
+        let (values, socket) = (values.clone(), machine.socket());
+        vec![Worker::start(Duration::from_millis(300), move || {
+            let text = format!("value-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+            let reply = ask(&socket, &["put", &text]).unwrap();
+            assert!(reply["stored"] != 0 || reply["had"] != 0, "{reply}");
+            values.lock().unwrap().push((reply["key"].as_str().unwrap().to_owned(), text));
+        })]
+    };
+    upgrade(&mut machines, publisher, |machines| {
+        let values = values.lock().unwrap().clone();
+        for machine in machines {
+            for (key, text) in &values {
+                assert_eq!(machine.ask(&["get", key])["value"]["bin"], hex::encode(text), "{text}");
+            }
+            machine.ask(&["fetch", shared["magnet"].as_str().unwrap(), "copy"]);
+            assert!(fs::read(machine.home().join("copy")).unwrap() == content);
+            fs::remove_file(machine.home().join("copy")).unwrap();
+        }
+    });
+}
+
+fn upgrade_dictionary(args: &[&str], count: usize) {
+    let mut machines = Machine::network(args, &vec![Released; count]);
+    let (writes, shared) = (Writes::default(), TempDir::new().unwrap());
+    // In all mixed stages, the first node is a new one, and the last an old one.
+    let mut watches =
+        [Watch::start(&machines[0], Released), Watch::start(&machines[count - 1], Current)];
+    let load = |index, machine: &Machine| {
+        vec![writes.writer(index, machine), locker(machine, shared.path())]
+    };
+    upgrade(&mut machines, load, |machines| {
+        let check = writes.so_far();
+        for machine in machines {
+            let read = || check(&machine.ask(&["copy"])["copy"]);
+            // A `sync` node reads its own copy, which a write reaches after its acknowledgement.
+            if machine.kind() == "sync" { until("all writes", read) } else { read().unwrap() }
+        }
+        watches.iter_mut().for_each(|watch| watch.await_values(&check));
+    });
+
+    let values = writes.values();
+    for watch in &mut watches {
+        watch.await_values(|found| (*found == values).then_some(()).ok_or(found.to_string()));
+    }
+    for machine in &machines {
+        assert!(machine.ask(&["copy"])["copy"] == values, "a node has other keys or values");
+    }
+    let tokens = tokens(shared.path());
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+    println!("{} keys, {} locks", values.as_object().unwrap().len(), tokens.len());
+}
+
+/// Replaces one node after another. `load` starts the workers of a machine, of which the first one
+/// writes; they pause only while that machine restarts. `check` runs in each stage, and after the load.
+fn upgrade(
+    machines: &mut [Machine],
+    load: impl Fn(usize, &Machine) -> Vec<Worker>,
+    mut check: impl FnMut(&[Machine]),
+) {
+    let mut workers: Vec<_> = machines.iter().enumerate().map(|(at, it)| load(at, it)).collect();
+    Worker::await_progress(workers.iter().flatten());
+    for index in 0..machines.len() {
+        println!("upgrading node {index}");
+        let id = machines[index].ready()["id"].clone();
+        workers[index].clear();
+        machines[index].stop();
+        // The node misses writes. A lock of `sync` can wait for its return.
+        Worker::await_progress(workers.iter().filter_map(|it| it.first()));
+        machines[index].start(Current, &[]);
+        assert_eq!(machines[index].ready()["id"], id);
+        machines.iter().for_each(|machine| machine.await_ready(machines.len()));
+        workers[index] = load(index, &machines[index]);
+        Worker::await_progress(workers.iter().flatten());
+        check(machines);
+    }
+    drop(workers);
+    check(machines);
+}
