@@ -1,4 +1,4 @@
-# Runs what anybody can run by hand, and nothing else.
+# Prepares a runner, and then runs only what anybody can run by hand.
 name: ci
 on:
   push:
@@ -12,7 +12,17 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: rustup update stable && rustup default stable
+        with:
+          # `cargo xtask ci release` builds an earlier commit.
+          fetch-depth: 0
+      # The job is not root, and since Ubuntu 24.04 AppArmor denies it the use of user namespaces.
+      # The tests of the manual, of deploy/ and of port mappings would be skipped.
+      # https://github.com/actions/runner-images/issues/10443
+      - name: Allow user namespaces
+        run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+      # With the compiler of the image: the tool can need a later one than the workspace.
+      - run: cargo install --locked --debug cargo-deny
+      - run: .github/toolchain
       # For the tests with real peers: py2p's pins are for this version.
       - uses: actions/setup-python@v5
         with:
@@ -27,6 +37,6 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: rustup update stable && rustup default stable
       - run: cargo install --locked cargo-fuzz
+      - run: .github/toolchain
       - run: cargo xtask fuzz --seconds 20
