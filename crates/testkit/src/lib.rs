@@ -27,7 +27,7 @@ mod wait;
 pub use http::{Events, Http, Response};
 pub use namespace::{Namespace, skip};
 pub use node::{Node, rs2p};
-pub use process::{Process, feed, lines, run, through, try_run, wait_for};
+pub use process::{Process, feed, lines, run, through, try_run};
 pub use wait::{Attempt, DEADLINE, now, try_until, until, until_within};
 #[cfg(feature = "peers")]
 pub use {

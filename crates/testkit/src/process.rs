@@ -105,7 +105,7 @@ impl Process {
     /// Waits for its end. Its input stays open.
     #[track_caller]
     pub fn wait(&mut self) -> ExitStatus {
-        wait_for(&mut self.child)
+        until("the end of a process", || self.child.try_wait().unwrap())
     }
 
     /// Waits for its end, and for that of its standard error, which it returns.
@@ -158,12 +158,6 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-/// Waits for the end of a child, whose input stays open.
-#[track_caller]
-pub fn wait_for(child: &mut Child) -> ExitStatus {
-    until("the end of a process", || child.try_wait().unwrap())
 }
 
 /// Reads lines on a thread, so that a wait for one can have a deadline.
