@@ -24,6 +24,7 @@ mod long {
 const SIGNED: &[&str] = &["--signed"];
 
 /// Each case is the size of the values, and the options of the network's key.
+#[expect(clippy::print_stdout, reason = "the measured sizes")]
 fn fill(cases: &[(usize, &[&str])]) {
     const LIMIT: usize = 16 << 20;
     for &(size, kind) in cases {

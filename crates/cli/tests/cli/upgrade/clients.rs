@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::thread;
 
 use rs2p_testkit::{Process, feed, rs2p, run};
 use serde_json::{Value, json};
@@ -13,17 +14,23 @@ use super::machine::Machine;
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn the_commands_of_each_version_work_on_a_node_of_the_other_one() {
-    for (client, node) in Version::PAIRS {
-        for kind in ["sync", "chord"] {
-            println!("a {client:?} client, and a {node:?} {kind} node");
-            let machine = Machine::network(&[kind], &[node]).remove(0);
-            let [url, token] =
-                ["http", "http_token_file"].map(|it| machine.ready()[it].as_str().unwrap());
-            common_commands(&machine, client, &[]);
-            common_commands(&machine, client, &["--url", url, "--token-file", token]);
-            local_commands(&machine, client);
+    let check = |kind, client, node| {
+        let machine = Machine::network(&[kind], &[node]).remove(0);
+        let [url, token] =
+            ["http", "http_token_file"].map(|it| machine.ready()[it].as_str().unwrap());
+        common_commands(&machine, client, &[]);
+        common_commands(&machine, client, &["--url", url, "--token-file", token]);
+        local_commands(&machine, client);
+    };
+    // A node without peers lets some commands wait for one, so all cases run at the same time.
+    thread::scope(|scope| {
+        for (client, node) in Version::PAIRS {
+            for kind in ["sync", "chord"] {
+                let case = thread::Builder::new().name(format!("{client:?} client, {kind} node"));
+                case.spawn_scoped(scope, move || check(kind, client, node)).unwrap();
+            }
         }
-    }
+    });
 }
 
 /// The commands that also reach a node by its URL.

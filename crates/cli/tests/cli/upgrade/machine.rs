@@ -114,9 +114,10 @@ impl Machine {
 }
 
 impl Drop for Machine {
+    #[expect(clippy::print_stdout, reason = "a failure shows the logs of all nodes")]
     fn drop(&mut self) {
         if let Some(node) = self.node.as_ref().filter(|_| std::thread::panicking()) {
-            eprintln!("log of {} ({:?}):\n{}", node.id, self.version, node.process.errors());
+            println!("log of {} ({:?}):\n{}", node.id, self.version, node.process.errors());
         }
     }
 }

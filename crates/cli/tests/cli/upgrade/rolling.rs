@@ -61,6 +61,7 @@ fn a_kademlia_network_is_upgraded_with_its_values_and_a_shared_file() {
     });
 }
 
+#[expect(clippy::print_stdout, reason = "the size of the load")]
 fn upgrade_dictionary(args: &[&str], count: usize) {
     let mut machines = Machine::network(args, &vec![Released; count]);
     let (writes, shared) = (Writes::default(), TempDir::new().unwrap());
@@ -94,6 +95,7 @@ fn upgrade_dictionary(args: &[&str], count: usize) {
 
 /// Replaces one node after another. `load` starts the workers of a machine, of which the first one
 /// writes; they pause only while that machine restarts. `check` runs in each stage, and after the load.
+#[expect(clippy::print_stdout, reason = "a failure shows its stage")]
 fn upgrade(
     machines: &mut [Machine],
     load: impl Fn(usize, &Machine) -> Vec<Worker>,
