@@ -4,8 +4,8 @@ use std::net::{SocketAddr, SocketAddrV4};
 
 use rs2p::mesh::{MeshSocket, PortMapping};
 
-use crate::router::{IP, PCP, Port, Router, State, isolated};
-use crate::within;
+use crate::port_mapping::router::{IP, PCP, Port, Router, State, isolated};
+use crate::port_mapping::within;
 
 const EXTERNAL: SocketAddr = SocketAddr::V4(SocketAddrV4::new(IP, 40_000));
 const LOCAL: &str = "10.9.0.1:4444";
@@ -52,7 +52,7 @@ mod long {
     use std::time::Duration;
 
     use super::*;
-    use crate::router::NAT_PMP;
+    use crate::port_mapping::router::NAT_PMP;
 
     /// Waits until a node advertises this address, which no event reports.
     async fn advertises(node: &MeshSocket, address: impl ToString) {

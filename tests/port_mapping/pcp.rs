@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rs2p::bytestag::{DhtNode, PortMapping, PortMappingConfig, PortMappingError, PortMappingState};
 
-use crate::router::{IP, NAT_PMP, PCP, Port, Router, State, isolated};
-use crate::within;
+use crate::port_mapping::router::{IP, NAT_PMP, PCP, Port, Router, State, isolated};
+use crate::port_mapping::within;
 
 fn config() -> PortMappingConfig {
     let short = Duration::from_millis(200);

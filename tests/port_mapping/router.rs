@@ -8,7 +8,7 @@ use rs2p_testkit::Namespace;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 
-use crate::within;
+use crate::port_mapping::within;
 
 /// The router's external address.
 pub(crate) const IP: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 7);

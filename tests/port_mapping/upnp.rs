@@ -8,8 +8,10 @@ use std::time::Duration;
 use rs2p::bytestag::{DhtNode, PortMapping, PortMappingConfig, PortMappingError, PortMappingState};
 use tokio::net::UdpSocket;
 
-use crate::gateway::{Gateway, config, description, http, refusal, searched, willing};
-use crate::within;
+use crate::port_mapping::gateway::{
+    Gateway, config, description, http, refusal, searched, willing,
+};
+use crate::port_mapping::within;
 
 const LOCAL: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 40_000);
 

@@ -116,3 +116,16 @@ async fn clearing_leaves_a_held_lock_intact() {
     assert_eq!(node.keys().unwrap(), ["later"]);
     assert!(guard.is_held());
 }
+
+#[tokio::test]
+async fn a_file_of_another_network_names_the_option_that_opens_it() {
+    let folder = tempfile::tempdir().unwrap();
+    for leasing in [true, false] {
+        let builder = || SyncSocket::builder().store(folder.path().join(leasing.to_string()));
+        builder().leasing(leasing).start().await.unwrap().close().await.unwrap();
+        let error = builder().leasing(!leasing).start().await.unwrap_err().to_string();
+        assert!(error.ends_with(&format!("start the node with `leasing({leasing})`")), "{error}");
+        let error = builder().leasing(leasing).subnet("other").start().await.unwrap_err();
+        assert!(error.to_string().contains("`subnet`"), "{error}");
+    }
+}

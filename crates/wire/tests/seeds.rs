@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers are tests, too")]
 #![expect(clippy::print_stdout, reason = "shown on failure alone: the name of the seed at fault")]
 
-mod bodies;
+use crate::bodies;
 
 #[test]
 fn streams_of_frames_keep_every_promise() {

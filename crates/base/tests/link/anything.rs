@@ -10,7 +10,7 @@ use rs2p_base::{
 use rs2p_wire::{Compression, IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
 use crate::harness::{START, remote};
-use crate::{DIALLED, OURS, THEIRS, greeting, id, message, node_with, whisper};
+use crate::link::{DIALLED, OURS, THEIRS, greeting, id, message, node_with, whisper};
 
 /// Something that happens to a link.
 #[derive(Clone, Debug)]

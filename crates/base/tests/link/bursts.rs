@@ -5,7 +5,7 @@ use rs2p_base::{CloseReason, Fanout, Handshake, Origin};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
 use crate::harness::End;
-use crate::{OURS, at, bytes, frame, greeting, node, rs2p_greeting, whisper};
+use crate::link::{OURS, at, bytes, frame, greeting, node, rs2p_greeting, whisper};
 
 /// A link to a peer that writes ids like this, with nothing on its way. It has answered the
 /// handshake with its peers list, as the originals do.

@@ -6,8 +6,8 @@ use rs2p_base::{CloseReason, Handshake, LinkConfig, LinkOutput, Origin};
 use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag};
 
 use crate::harness::{End, Told};
-use crate::pair::{Pair, Side};
-use crate::{
+use crate::link::pair::{Pair, Side};
+use crate::link::{
     OURS, THEIRS, at, bytes, frame, greeting, id, message, node, node_with, rs2p_greeting, whisper,
 };
 

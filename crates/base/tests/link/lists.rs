@@ -9,7 +9,9 @@ use rs2p_base::{
 use rs2p_wire::{Compression, IdEncoding, SubFlag, Value};
 
 use crate::harness::{End, Told};
-use crate::{DIALLED, OURS, at, bytes, frame, greeting, handshakes, id, message, node, node_with};
+use crate::link::{
+    DIALLED, OURS, at, bytes, frame, greeting, handshakes, id, message, node, node_with,
+};
 
 #[test]
 fn the_nodes_own_order_chooses_the_method() {

@@ -4,7 +4,9 @@ use rs2p_base::{Endpoint, Handshake, Origin};
 use rs2p_wire::{IdEncoding, MainFlag, SubFlag, Value};
 
 use crate::harness::{End, Told};
-use crate::{DIALLED, OURS, at, bytes, encodings, frame, greeting, id, message, node, whisper};
+use crate::link::{
+    DIALLED, OURS, at, bytes, encodings, frame, greeting, id, message, node, whisper,
+};
 
 const BOTH: [IdEncoding; 2] = [IdEncoding::Bin, IdEncoding::Str];
 
@@ -143,7 +145,7 @@ fn a_handshake_counts_as_a_whisper_only() {
         end.receive(at(2), &frame(&greeting(IdEncoding::Bin)));
         end.receive(at(3), &bytes(&message(kind.into(), &payload)));
         assert_eq!(end.told, [Told::Established], "type {kind}");
-        assert_eq!(end.peer().unwrap().id, id(crate::THEIRS));
+        assert_eq!(end.peer().unwrap().id, id(crate::link::THEIRS));
     }
 }
 

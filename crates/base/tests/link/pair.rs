@@ -9,7 +9,7 @@ use rs2p_base::{LocalNode, Origin, Time};
 use rs2p_wire::{IdEncoding, MainFlag};
 
 use crate::harness::{End, START};
-use crate::{DIALLED, encodings};
+use crate::link::{DIALLED, encodings};
 
 /// The node that dialled and the one that accepted.
 pub(crate) struct Pair {

@@ -6,7 +6,9 @@ use rs2p_base::{CloseReason, Fanout, Handshake, LinkConfig, LinkId, Origin, Queu
 use rs2p_wire::IdEncoding;
 
 use crate::harness::End;
-use crate::{DIALLED, OURS, at, bytes, frame, greeting, node, node_with, rs2p_greeting, whisper};
+use crate::link::{
+    DIALLED, OURS, at, bytes, frame, greeting, node, node_with, rs2p_greeting, whisper,
+};
 
 #[test]
 fn a_full_queue_refuses_own_messages_and_says_how_full_it_is() {

@@ -11,7 +11,7 @@ use rs2p_wire::{
 };
 
 use crate::harness::{End, Told};
-use crate::{
+use crate::link::{
     DIALLED, OURS, at, bytes, encodings, frame, greeting, handshakes, id, message, node, node_with,
     rs2p_greeting, whisper,
 };
@@ -199,7 +199,7 @@ fn an_idle_link_is_closed_only_where_that_is_configured() {
 
 #[test]
 fn a_handshake_that_makes_no_sense_closes_the_link_and_says_why() {
-    let id = IdEncoding::Bin.value(&id(crate::THEIRS).to_string());
+    let id = IdEncoding::Bin.value(&id(crate::link::THEIRS).to_string());
     let protocol = IdEncoding::Bin.value(&greeting(IdEncoding::Bin).protocol);
     let address = Value::Array(vec!["127.0.0.1".into(), 9.into()]);
     let methods = Value::Array(vec![]);

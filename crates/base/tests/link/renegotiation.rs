@@ -5,7 +5,7 @@ use rs2p_base::{Link, Origin, OutFrame};
 use rs2p_wire::{Compression, IdEncoding, MainFlag, Message, SubFlag, Value};
 
 use crate::harness::{End, Told};
-use crate::{OURS, at, bytes, frame, greeting, message, node, whisper};
+use crate::link::{OURS, at, bytes, frame, greeting, message, node, whisper};
 
 /// A link to a peer that reads zlib and gzip.
 fn established(encoding: IdEncoding) -> End {

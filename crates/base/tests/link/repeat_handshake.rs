@@ -4,7 +4,9 @@ use rs2p_base::{CloseReason, Origin};
 use rs2p_wire::IdEncoding;
 
 use crate::harness::{End, Told};
-use crate::{DIALLED, OURS, at, encodings, frame, greeting, handshakes, id, node, rs2p_greeting};
+use crate::link::{
+    DIALLED, OURS, at, encodings, frame, greeting, handshakes, id, node, rs2p_greeting,
+};
 
 #[test]
 fn it_goes_out_in_the_peers_form_as_often_as_it_is_wanted() {

@@ -7,8 +7,8 @@ use rs2p_base::{Capability, CloseReason, Handshake, LinkConfig, LocalNode, Netwo
 use rs2p_wire::{Compression, IdEncoding, Limits};
 
 use crate::harness::{End, Told};
-use crate::pair::{Pair, Side};
-use crate::{DIALLED, OURS, THEIRS, at, frame, greeting, handshakes, id, node, node_with};
+use crate::link::pair::{Pair, Side};
+use crate::link::{DIALLED, OURS, THEIRS, at, frame, greeting, handshakes, id, node, node_with};
 
 const LATENCY: Duration = Duration::from_millis(20);
 
@@ -125,7 +125,7 @@ fn both_ends_learn_that_another_node_has_their_id() {
 #[test]
 fn an_instance_travels_in_the_list_of_methods() {
     for instance in [0, 7, u32::MAX >> 1] {
-        let handshake = Handshake { instance: Some(instance), ..crate::rs2p_greeting() };
+        let handshake = Handshake { instance: Some(instance), ..crate::link::rs2p_greeting() };
         let message = handshake.encode(at(0), &Limits::default()).unwrap();
         let payload = message.payload(&Limits::default()).unwrap();
         let codes: Vec<u64> =
@@ -180,7 +180,7 @@ fn what_the_peers_tell_alike_is_kept_once_for_all_links() {
         let methods = [32, 19, 17].into();
         end.receive(
             at(1),
-            &frame(&Handshake { id: id(number), methods, ..crate::rs2p_greeting() }),
+            &frame(&Handshake { id: id(number), methods, ..crate::link::rs2p_greeting() }),
         );
         end.link.peer().unwrap().clone()
     });

@@ -11,9 +11,9 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::talk::{Heard, Talk};
-use crate::ways::{Peer, Way};
-use crate::{LOOPBACK, Running, SOON, greeting, talk};
+use crate::net::talk::{Heard, Talk};
+use crate::net::ways::{Peer, Way};
+use crate::net::{LOOPBACK, Running, SOON, greeting, talk};
 
 async fn start(way: Way, config: NetConfig) -> Running {
     Running::start(way.transport(1), talk(1), config).await
@@ -101,7 +101,7 @@ async fn a_peer_whose_frames_decompress_to_far_more_loses_its_link() {
 #[tokio::test]
 async fn a_peer_whose_frames_compress_well_keeps_its_link() {
     let mut node = Running::tcp(1).await;
-    let mut peer = crate::stranger(&node).await;
+    let mut peer = crate::net::stranger(&node).await;
     let text = "0123456789".repeat(20_000);
     for second in 0..150 {
         let message = talk(9).message(Time::from_secs(second), &text);

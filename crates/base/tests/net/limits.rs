@@ -7,9 +7,9 @@ use rs2p_base::net::{Connection, Memory, NetConfig, Transport as _};
 use rs2p_base::{Endpoint, Time};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::talk::Heard;
-use crate::ways::{Peer, Way};
-use crate::{LOOPBACK, Running, greeting, talk};
+use crate::net::talk::Heard;
+use crate::net::ways::{Peer, Way};
+use crate::net::{LOOPBACK, Running, greeting, talk};
 
 const PROXY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 9, 0, 1)), 7);
 
@@ -57,7 +57,7 @@ async fn a_message_with_too_many_values_is_reported() {
     let mut node = Running::start(way.transport(1), talk(1), config).await;
     let mut peer = through_proxy(way, &node).await.unwrap();
     let payload = vec![Value::from(SubFlag::Whisper); 200];
-    let id = crate::talk::identity(9).id().to_string();
+    let id = crate::net::talk::identity(9).id().to_string();
     let large =
         Message::encode(MainFlag::Whisper, IdEncoding::Bin, &id, 1, &payload, &Limits::default());
     peer.send(large.unwrap().frame().plain()).await.unwrap();

@@ -7,7 +7,7 @@ use rs2p_base::Endpoint;
 use rs2p_base::net::{NetConfig, NodeBuilder, Tcp};
 use tokio::net::TcpListener;
 
-use crate::{Running, talk};
+use crate::net::{Running, talk};
 
 /// Whether this machine has IPv6 at all, which some containers do not.
 async fn has_ipv6() -> bool {

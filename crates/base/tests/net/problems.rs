@@ -10,7 +10,7 @@ use rs2p_base::Endpoint;
 use rs2p_base::net::{Connection, Incoming, Listener, Memory, NetConfig, NetFault, Transport};
 use tokio::time::{Instant, timeout};
 
-use crate::{Running, talk};
+use crate::net::{Running, talk};
 
 /// A network that fails with this error as long as there is one.
 #[derive(Clone)]

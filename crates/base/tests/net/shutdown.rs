@@ -7,8 +7,8 @@ use rs2p_base::Time;
 use rs2p_base::net::{Memory, NetConfig, StreamConfig};
 use tokio::io::AsyncWriteExt as _;
 
-use crate::talk::Heard;
-use crate::{Running, SOON, dial, greeting, talk};
+use crate::net::talk::Heard;
+use crate::net::{Running, SOON, dial, greeting, talk};
 
 /// A link's task that waits for a slow reader must notice the end at any point of its loop, so
 /// threads race here. A task that misses it spins for ever and stops its whole runtime: hence the

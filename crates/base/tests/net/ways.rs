@@ -10,7 +10,7 @@ use rs2p_base::net::{Connection, Noise, Tcp, Transport};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::Instant;
 
-use crate::talk::identity;
+use super::talk::identity;
 
 /// A stack of transports.
 #[derive(Clone, Copy, Debug)]

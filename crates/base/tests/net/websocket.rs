@@ -11,8 +11,8 @@ use tungstenite::protocol::frame::coding::{Data, OpCode};
 use tungstenite::protocol::{Role, WebSocket as Reference};
 use tungstenite::{Error, Message};
 
-use crate::ways::{Peer, Way};
-use crate::{LOOPBACK, Running, SOON, greeting, talk};
+use crate::net::ways::{Peer, Way};
+use crate::net::{LOOPBACK, Running, SOON, greeting, talk};
 
 /// A node, and a network in which streams to it are not wrapped.
 async fn start(wrap: impl FnOnce(WebSocket) -> WebSocket) -> (Running, Memory) {

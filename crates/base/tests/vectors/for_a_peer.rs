@@ -9,8 +9,8 @@ use rs2p_base::{CloseReason, DialId, Fanout, LinkConfig, LocalNode, NodeId, Orig
 use rs2p_wire::{Compression, Limits, MainFlag, Message, SubFlag, Value};
 
 use crate::harness::{End, START, Told};
-use crate::rules::Reference;
-use crate::transcript::{Transcript, plain_text};
+use crate::vectors::rules::Reference;
+use crate::vectors::transcript::{Transcript, plain_text};
 
 #[test]
 fn a_link_gets_along_with_whatever_a_reference_ever_said() {

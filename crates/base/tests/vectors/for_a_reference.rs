@@ -9,7 +9,7 @@ use rs2p_base::{CloseReason, DialId, LinkConfig, LocalNode, NodeId, Origin};
 use rs2p_wire::FrameError;
 
 use crate::harness::{End, Told};
-use crate::transcript::Transcript;
+use crate::vectors::transcript::Transcript;
 
 /// What became of the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use rs2p_base::{Endpoint, Handshake, Time};
 use rs2p_wire::{Frame, IdEncoding, Limits, Message};
 use serde_json::Value as Json;
 
-use crate::transcript::{Flavour, Item, Transcript, plain_text};
+use crate::vectors::transcript::{Flavour, Item, Transcript, plain_text};
 
 #[test]
 fn handshakes_are_written_byte_for_byte_as_by_the_references() {

@@ -2,7 +2,7 @@
 
 use rs2p_base::{NetworkId, NodeId, NodeIdError};
 
-use crate::{cases, load, text};
+use crate::vectors::{cases, load, text};
 
 #[test]
 fn a_protocol_has_the_id_that_the_references_give_it() {

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use rs2p_base::Handshake;
 use rs2p_wire::{Compression, IdEncoding, Limits, MainFlag, Message, RawFrame, SubFlag, Value};
 
-use crate::transcript::Flavour;
+use crate::vectors::transcript::Flavour;
 
 /// A reference at the other end of a link. It judges every frame, and panics where the real one
 /// would get into trouble.

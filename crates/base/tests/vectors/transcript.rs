@@ -6,7 +6,7 @@ use rs2p_base::{NetworkId, Time};
 use serde_json::Value as Json;
 
 use crate::harness::START;
-use crate::{cases, load, text};
+use crate::vectors::{cases, load, text};
 
 /// One recorded connection between two nodes, of which one may be driven by hand (`bare`).
 #[derive(Debug)]

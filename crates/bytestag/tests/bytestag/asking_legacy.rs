@@ -10,8 +10,8 @@ use rs2p_bytestag::{
 };
 use serde_json::{Value as Json, json};
 
-use crate::asking::value;
-use crate::bench::{
+use crate::bytestag::asking::value;
+use crate::bytestag::bench::{
     BEGIN, Bench, Sent, address, chunk, confirmation, end, entry, listed, number_of, peer, store,
 };
 

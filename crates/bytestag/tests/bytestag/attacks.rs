@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use rs2p_bytestag::{DhtConfig, DhtEvent, FileInfo, Key, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{
+use crate::bytestag::bench::{
     BEGIN, Bench, Held, Sent, address, call, chunk, end, entry, findval, getval, joined, number_of,
     own, pack, peer, ping, store,
 };

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use rs2p_bytestag::{Copies, Dht, DhtConfig, DhtEvent, Key, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{BEGIN, Bench};
-use crate::network::sha1;
+use crate::bytestag::bench::{BEGIN, Bench};
+use crate::bytestag::network::sha1;
 
 const OLD: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 38_664);
 

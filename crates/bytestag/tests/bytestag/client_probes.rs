@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use rs2p_bytestag::{DhtConfig, DhtEvent, Found, Key};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{Bench, Sent, address, own, peer, reply};
-use crate::recorded::{cases, is_same, list, text};
+use crate::bytestag::bench::{Bench, Sent, address, own, peer, reply};
+use crate::bytestag::recorded::{cases, is_same, list, text};
 
 /// The node that the lists of the cases name, and where it is said to be.
 const LISTED: (Key, SocketAddr) =

@@ -7,8 +7,8 @@ use rs2p_bytestag::{DhtConfig, DhtEvent, Unpublished, ValueId};
 use rs2p_simnet::{Crash, Datagrams, Network, NodeIndex};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{BEGIN, Bench, address, findval, listed, ping, store};
-use crate::network::{Net, SECOND};
+use crate::bytestag::bench::{BEGIN, Bench, address, findval, listed, ping, store};
+use crate::bytestag::network::{Net, SECOND};
 
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rs2p_bytestag::{DhtConfig, ValueId};
 use serde_json::json;
 
-use crate::bench::{BEGIN, Bench, Held, address, chunk, listed, ping, store};
+use crate::bytestag::bench::{BEGIN, Bench, Held, address, chunk, listed, ping, store};
 
 #[test]
 fn the_next_value_is_published_when_a_transfer_of_another_one_times_out() {

@@ -8,8 +8,8 @@ use rs2p_bytestag::{AskError, Contact, Copies, DhtConfig, DhtEvent, ValueId};
 use rs2p_simnet::NodeIndex;
 use serde_json::json;
 
-use crate::bench::{Bench, address, chunk, confirmation, end, listed, number_of, peer};
-use crate::network::Net;
+use crate::bytestag::bench::{Bench, address, chunk, confirmation, end, listed, number_of, peer};
+use crate::bytestag::network::Net;
 
 const DESCRIPTION: &[u8] = b"another description";
 

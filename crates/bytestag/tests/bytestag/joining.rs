@@ -8,8 +8,8 @@ use rs2p_bytestag::{Dht, DhtConfig, DhtEvent, Key};
 use rs2p_simnet::{Crash, Network, NodeIndex};
 use serde_json::json;
 
-use crate::bench::{Bench, address, listed, peer};
-use crate::network::{Net, SECOND, sha1};
+use crate::bytestag::bench::{Bench, address, listed, peer};
+use crate::bytestag::network::{Net, SECOND, sha1};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_bytestag::{DhtConfig, DhtEvent, Found, Key, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{
+use crate::bytestag::bench::{
     BEGIN, Bench, Held, address, call, entry, findval, getval, joined, listed, number_of, own,
     pack, peer, ping, reply,
 };
@@ -336,8 +336,8 @@ fn members_of_a_wrong_type_are_ignored() {
         ping(0),
         findval(0, &id),
         getval(0, &id, "t"),
-        crate::bench::store(0, &id, 900, BEGIN),
-        crate::bench::chunk("t", b"x", "q"),
+        crate::bytestag::bench::store(0, &id, 900, BEGIN),
+        crate::bytestag::bench::chunk("t", b"x", "q"),
         json!({ "reply_id": "x", "nodeid": "y" }),
     ];
     for wrong in &wrong {
@@ -418,7 +418,7 @@ fn every_question_is_answered_at_once() {
         ping(0),
         call(0, "findnode", key.clone()),
         call(0, "findval", key),
-        crate::bench::store(0, &ValueId::of(b"other"), 5, BEGIN),
+        crate::bytestag::bench::store(0, &ValueId::of(b"other"), 5, BEGIN),
     ];
     for call in calls {
         bench.say(address(0), &call);
@@ -479,7 +479,7 @@ fn others_fill_no_more_than_the_room_for_them() {
         let value = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, value);
         let members = joined(request_id, json!({ "rs2p_value": value }));
         let size = 600;
-        bench.say(address(0), &joined(crate::bench::store(0, &id, size, BEGIN), members));
+        bench.say(address(0), &joined(crate::bytestag::bench::store(0, &id, size, BEGIN), members));
     };
     let full = |config: DhtConfig| {
         let mut bench = Bench::knowing(config, 1);
@@ -497,6 +497,6 @@ fn others_fill_no_more_than_the_room_for_them() {
     // Even one of no bytes at all.
     let mut bench = Bench::knowing(DhtConfig { capacity: 0, ..DhtConfig::default() }, 1);
     let id = ValueId::of(b"");
-    bench.say(address(0), &crate::bench::store(0, &id, 0, BEGIN));
+    bench.say(address(0), &crate::bytestag::bench::store(0, &id, 0, BEGIN));
     assert!(bench.sent_one().json.get("xferid").is_none());
 }

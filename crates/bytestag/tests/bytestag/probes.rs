@@ -7,8 +7,8 @@ use rs2p_base::Time;
 use rs2p_bytestag::{DhtConfig, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{Bench, Held, address, findval, own, peer, ping};
-use crate::recorded::{bytes, cases, is_same, key, list, text};
+use crate::bytestag::bench::{Bench, Held, address, findval, own, peer, ping};
+use crate::bytestag::recorded::{bytes, cases, is_same, key, list, text};
 
 /// When the probes were made, by the clock that their time stamps speak of.
 const NOW: u64 = 5_000;
@@ -71,7 +71,7 @@ fn ours(id: &str, step: usize) -> Option<Vec<Json>> {
     let confirmed = |request_id: &str| vec![json!({ "xfer_id": "$X1", "reply_id": request_id })];
     let replied = |more: Json| {
         let reply = json!({ "netid": "BYTESTAG", "nodeid": "$NODE", "reply_id": "q1" });
-        vec![crate::bench::joined(reply, more)]
+        vec![crate::bytestag::bench::joined(reply, more)]
     };
     Some(match (id, step) {
         // It takes any values of the key for the one it named, and would not store that one here

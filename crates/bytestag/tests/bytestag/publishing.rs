@@ -6,7 +6,7 @@ use rs2p_base::Time;
 use rs2p_bytestag::{Copies, DhtConfig, DhtEvent, PutError, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{
+use crate::bytestag::bench::{
     BEGIN, Bench, Held, Sent, address, confirmation, entry, listed, number_of, peer, ping,
 };
 
@@ -38,7 +38,7 @@ impl Old {
                 true => json!({ "nodes": [listed(number)] }),
                 false => {
                     let vals = of_key.iter().map(|(id, stamp)| {
-                        crate::bench::joined(entry(id, 9), json!({ "time": stamp }))
+                        crate::bytestag::bench::joined(entry(id, 9), json!({ "time": stamp }))
                     });
                     json!({ "vals": vals.collect::<Vec<_>>() })
                 }
@@ -191,7 +191,7 @@ fn what_could_not_be_published_is_published_once_somebody_is_known() {
     assert_eq!(published(&bench), [Err(PutError::Nowhere { refused: 0, silent: 0 })]);
     bench.pass_millis(100_000);
     let mut old = Old::default();
-    bench.say(address(0), &crate::bench::ping(0));
+    bench.say(address(0), &crate::bytestag::bench::ping(0));
     talk(&mut bench, &mut old);
     assert_eq!(old.holds.len(), 1);
     assert_eq!(old.holds[0].0, id);
@@ -215,7 +215,7 @@ fn a_node_that_has_the_value_is_told_when_it_is_published_again() {
     let id = held.id;
     let mut bench = Bench::holding(DhtConfig::default(), BEGIN, vec![held]);
     let mut old = Old { holds: vec![(id, BEGIN - 80_000)], ..Old::default() };
-    bench.say(address(0), &crate::bench::ping(0));
+    bench.say(address(0), &crate::bytestag::bench::ping(0));
     talk(&mut bench, &mut old);
     // It is told of the new time stamp; what it has already is not sent.
     assert_eq!(old.stores.len(), 1);
@@ -225,7 +225,7 @@ fn a_node_that_has_the_value_is_told_when_it_is_published_again() {
     // A day later it is told again, and so on.
     bench.pass_millis(86_400_000);
     bench.sent();
-    bench.say(address(0), &crate::bench::ping(0));
+    bench.say(address(0), &crate::bytestag::bench::ping(0));
     talk(&mut bench, &mut old);
     assert_eq!(old.stores.len(), 2);
 }
@@ -238,11 +238,11 @@ fn a_value_that_is_published_again_lives_longer() {
     let id = held.id;
     let mut bench = Bench::holding(DhtConfig::default(), BEGIN, vec![held]);
     for (stamp, expected) in [(BEGIN + 50, BEGIN + 50), (BEGIN + 20, BEGIN + 50)] {
-        let store = crate::bench::store(0, &id, 900, stamp);
+        let store = crate::bytestag::bench::store(0, &id, 900, stamp);
         bench.say(address(0), &store);
         assert!(bench.sent_one().json.get("xferid").is_none());
         bench.pass_millis(20_000);
-        bench.say(address(0), &crate::bench::findval(0, &id));
+        bench.say(address(0), &crate::bytestag::bench::findval(0, &id));
         let sent = bench.sent();
         let told = sent.iter().find(|sent| sent.json.get("vals").is_some()).unwrap();
         assert_eq!(told.json["vals"][0]["time"].as_f64(), Some(expected as f64));
@@ -314,7 +314,7 @@ fn old_nodes_that_forget_a_value_within_the_hour_are_given_it_again() {
         old.holds.clear();
         bench.pass_millis(3_000_000);
         bench.sent();
-        bench.say(address(0), &crate::bench::ping(0));
+        bench.say(address(0), &crate::bytestag::bench::ping(0));
         for _ in 0..40 {
             talk(&mut bench, &mut old);
         }

@@ -6,9 +6,9 @@ use rs2p_bytestag::{Contents, ContentsError, Dht, DhtConfig, DhtEvent, Key, Reco
 use rs2p_simnet::NodeIndex;
 use serde_json::json;
 
-use crate::bench::{BEGIN, Bench, address, chunk, end, entry, joined, own, peer, store};
-use crate::network::{Net, SECOND};
-use crate::sharers::Files;
+use crate::bytestag::bench::{BEGIN, Bench, address, chunk, end, entry, joined, own, peer, store};
+use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::sharers::Files;
 
 const SHARER: NodeIndex = NodeIndex(0);
 const FETCHER: NodeIndex = NodeIndex(1);

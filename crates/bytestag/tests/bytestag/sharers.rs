@@ -11,8 +11,8 @@ use rs2p_bytestag::{
 use rs2p_simnet::{Crash, NodeIndex};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{Bench, address, call, findval, joined, listed, number_of, peer};
-use crate::network::{Net, SECOND};
+use crate::bytestag::bench::{Bench, address, call, findval, joined, listed, number_of, peer};
+use crate::bytestag::network::{Net, SECOND};
 
 /// Values that a node shares.
 pub(crate) struct Files(BTreeMap<ValueId, Bytes>);

@@ -6,8 +6,8 @@ use rs2p_base::{RequestId, Time};
 use rs2p_bytestag::{Dht, DhtConfig, DhtEvent, Read, ValueId};
 use rs2p_simnet::NodeIndex;
 
-use crate::network::{Net, SECOND};
-use crate::sharers::Files;
+use crate::bytestag::network::{Net, SECOND};
+use crate::bytestag::sharers::Files;
 
 const SHARER: NodeIndex = NodeIndex(0);
 const FETCHER: NodeIndex = NodeIndex(1);

@@ -15,8 +15,8 @@ use rs2p_base::Time;
 use rs2p_bytestag::{Copies, DhtConfig, DhtEvent, Key, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{Bench, Held, Sent, joined};
-use crate::recorded::{address_of, bytes, cases, is_same, key, list, text};
+use crate::bytestag::bench::{Bench, Held, Sent, joined};
+use crate::bytestag::recorded::{address_of, bytes, cases, is_same, key, list, text};
 
 /// The clock of all exchanges, a little after the time stamps in them.
 const NOW: u64 = 1_346_002_600;
@@ -162,7 +162,7 @@ impl<'a> Others<'a> {
             self.pieces.insert(from, pieces.map(renamed).collect());
             self.next_piece(bench, from);
         } else if sent.is_chunk() {
-            bench.say(from, &crate::bench::confirmation(sent));
+            bench.say(from, &crate::bytestag::bench::confirmation(sent));
         } else if sent.json.get("xfer_id").is_some() {
             if sent.json.get("reply_id").is_some() {
                 self.next_piece(bench, from);
@@ -440,7 +440,7 @@ fn we_do_not_go_on_when_a_piece_is_not_confirmed() {
     us.pass_millis(40);
     let first = us.sent_one();
     assert_eq!(first.json["xfer_data"], theirs[1]["json"]["xfer_data"]);
-    us.say(peer, &crate::bench::confirmation(&first));
+    us.say(peer, &crate::bytestag::bench::confirmation(&first));
     us.pass_millis(10_000);
     let rest = us.sent();
     assert_eq!(rest.len(), 3);

@@ -3,7 +3,7 @@
 use rs2p_bytestag::{DhtConfig, DhtEvent, GetError, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{
+use crate::bytestag::bench::{
     BEGIN, Bench, Held, Sent, address, chunk, confirmation, end, entry, findval, getval, joined,
     listed, number_of, ping, store,
 };

@@ -3,11 +3,11 @@
 use rs2p_bytestag::{DhtConfig, DhtEvent, PROTOCOL_VERSION, ValueId};
 use serde_json::{Value as Json, json};
 
-use crate::bench::{
+use crate::bytestag::bench::{
     BEGIN, Bench, Held, Sent, address, chunk, end, entry, findval, getval, joined, own, peer,
     store, unpack,
 };
-use crate::recorded::{bytes, cases};
+use crate::bytestag::recorded::{bytes, cases};
 
 /// The value that the recorded nodes exchange.
 fn value() -> Vec<u8> {

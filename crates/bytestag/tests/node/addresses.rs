@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use rs2p_base::Endpoint;
 use rs2p_bytestag::{DhtError, DhtNode, ReachError};
 
-use crate::within;
+use crate::node::within;
 
 async fn listening_on(host: &str) -> DhtNode {
     let endpoint = Endpoint::new(host, 0).unwrap();

@@ -2,7 +2,7 @@
 
 use rs2p_bytestag::{AskError, Contact, DhtError, DhtEvent, StoreOutcome, ValueId};
 
-use crate::{nodes, within};
+use crate::node::{nodes, within};
 
 #[tokio::test]
 async fn a_value_is_stored_on_one_node_read_from_it_and_spread_by_it() {

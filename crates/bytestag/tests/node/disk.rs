@@ -8,7 +8,7 @@ use std::process::Command;
 
 use rs2p_bytestag::DhtNode;
 
-use crate::{nodes, within};
+use crate::node::{nodes, within};
 
 /// A file system of 4 MB, if this user may have one.
 struct SmallDisk(tempfile::TempDir);

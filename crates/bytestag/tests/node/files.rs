@@ -9,7 +9,7 @@ use rs2p_bytestag::{
     DhtConfig, DhtError, DhtEvent, DhtNode, FetchError, FileInfo, Magnet, PartsIn, ValueId,
 };
 
-use crate::{nodes, within};
+use crate::node::{nodes, within};
 
 /// Bytes that no two places of a test have in common.
 fn bytes(seed: u64, length: usize) -> Vec<u8> {
@@ -76,7 +76,7 @@ async fn twenty_megabytes_go_through_twenty_nodes_without_their_publisher() {
     }
     // Copies on four nodes each are enough to show the way, and a fifth of the work.
     let config = DhtConfig { copies: 4, ..DhtConfig::default() };
-    let nodes = crate::nodes_with(20, &config).await;
+    let nodes = crate::node::nodes_with(20, &config).await;
     let link = within(nodes[7].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
     within(nodes[7].published()).await.unwrap();
     nodes[7].close().await.unwrap();
@@ -382,7 +382,7 @@ async fn a_link_to_nothing_says_so() {
 /// Nodes that keep nothing of others, so that files are sent only to those that fetch them.
 async fn sharer_and_fetcher() -> (DhtNode, DhtNode) {
     let config = DhtConfig { capacity: 0, ..DhtConfig::default() };
-    let mut nodes = crate::nodes_with(2, &config).await.into_iter();
+    let mut nodes = crate::node::nodes_with(2, &config).await.into_iter();
     (nodes.next().unwrap(), nodes.next().unwrap())
 }
 
@@ -465,7 +465,7 @@ async fn a_folder_is_fetched_from_its_sharer_although_lookups_of_its_parts_miss_
     }
     let mut config = DhtConfig { capacity: 0, copies: 8, ..DhtConfig::default() };
     config.lookup.k = 8.try_into().unwrap();
-    let nodes = crate::nodes_with(32, &config).await;
+    let nodes = crate::node::nodes_with(32, &config).await;
     let link = within(nodes[5].share(&shared, |_| ControlFlow::Continue(()))).await.unwrap();
     // The sharer announces itself in the background.
     let key = link.magnet.index().unwrap();

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use rs2p_bytestag::{DhtNode, DhtStartError, StoreError};
 use rs2p_store::Store;
 
-use crate::{nodes, within};
+use crate::node::{nodes, within};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_comes_back_with_its_id_its_values_and_what_it_shares() {

@@ -10,7 +10,7 @@ use rs2p_bytestag::{
 use rs2p_store::{Changes, Store};
 use tempfile::TempDir;
 
-use crate::within;
+use crate::node::within;
 
 /// A directory with these files, each of which contains its name, and its real path.
 fn directory(names: &[&str]) -> (TempDir, PathBuf) {

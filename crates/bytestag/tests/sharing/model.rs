@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use rs2p_bytestag::{Catalog, Known, ScanConfig, ValueId};
 
-use crate::directory::{Directory, parts_of};
+use crate::sharing::directory::{Directory, parts_of};
 
 #[derive(Clone, Debug)]
 enum Step {

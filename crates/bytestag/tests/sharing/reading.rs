@@ -4,7 +4,7 @@ use std::fs;
 
 use rs2p_bytestag::{FileInfo, ReadError, ValueId};
 
-use crate::directory::{Directory, parts_of};
+use crate::sharing::directory::{Directory, parts_of};
 
 #[test]
 fn a_changed_file_is_not_given_out_under_its_old_name() {

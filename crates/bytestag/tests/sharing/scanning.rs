@@ -8,7 +8,7 @@ use rs2p_bytestag::{
     Catalog, FileInfo, Known, PartsIn, Scan, ScanConfig, ScanRoot, SkipReason, ValueId,
 };
 
-use crate::directory::{Directory, parts_of};
+use crate::sharing::directory::{Directory, parts_of};
 
 #[test]
 fn an_empty_file_is_shared_and_an_empty_directory_is_a_note() {

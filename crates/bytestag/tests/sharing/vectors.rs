@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use rs2p_bytestag::{Catalog, Key, Known, Mark, ScanConfig, ValueId};
 use serde_json::Value;
 
-use crate::directory::{Directory, parts_of};
+use crate::sharing::directory::{Directory, parts_of};
 
 fn content(file: &Value) -> Vec<u8> {
     let bytes = |member: &Value| hex::decode(member.as_str().unwrap()).unwrap();

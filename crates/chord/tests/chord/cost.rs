@@ -2,7 +2,7 @@
 
 use rs2p_chord::ChordConfig;
 
-use crate::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND};
 
 /// The messages and bytes that arrive during an action.
 fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {

@@ -3,7 +3,7 @@
 use rs2p_chord::{Chord, ChordConfig, Refusal, Storage as _};
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 /// A ring of nodes with disks.
 fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {

@@ -4,7 +4,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordNode, ReadError, WriteError};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::Crash;
 
-use crate::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND};
 
 #[test]
 fn a_node_that_is_refused_for_its_id_answers_nothing_until_the_other_one_has_stopped() {

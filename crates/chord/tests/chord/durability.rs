@@ -8,7 +8,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 fn config() -> ChordConfig {
     ChordConfig::default()
@@ -83,7 +83,7 @@ fn leaving_ends_within_half_a_minute_when_no_member_answers() {
 
 #[test]
 fn calls_to_leave_and_to_join_that_cross_all_end() {
-    let (mut bench, _) = crate::bench::Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, _) = crate::chord::bench::Bench::in_ring(ChordConfig::default(), [101]);
     let calls = [(); 2].map(|()| bench.call(|chord, cx| chord.unjoin(cx)));
     assert_eq!(bench.chord().membership(), rs2p_chord::Membership::Leaving);
     bench.call(|chord, cx| chord.join(cx)).unwrap();

@@ -3,7 +3,7 @@
 use rs2p_chord::{ChordConfig, Membership, Table};
 use rs2p_wire::{Limits, SubFlag, Value};
 
-use crate::bench::{
+use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, binary, contact, encoded, home, id, list,
     offer, record, route,
 };

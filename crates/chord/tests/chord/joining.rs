@@ -5,7 +5,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::Network;
 use rs2p_wire::Value;
 
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 #[test]
 fn twenty_nodes_form_one_ring_and_find_all_keys() {

@@ -6,10 +6,10 @@ use rs2p_base::LinkId;
 use rs2p_chord::{ChordConfig, Lease, Partition, Table, Unavailable, WriteError};
 use rs2p_wire::Value;
 
-use crate::bench::{
+use crate::chord::bench::{
     Bench, NIL, REPLICA, binary, contact, encoded, home, id, list, offer, record, write,
 };
-use crate::network::both_modes;
+use crate::chord::network::both_modes;
 
 /// The owner of almost the whole ring, and its replicas.
 fn owner(partition: Partition) -> (Bench, [LinkId; 2]) {
@@ -35,7 +35,7 @@ fn a_repeated_acknowledgement_or_that_of_another_node_does_not_count() {
     let (client, write) = (bench.client(50), bench.set("key", 1));
     for message in bench.take(replica, REPLICA) {
         for peer in [replica, replica, client] {
-            bench.send(peer, REPLICA, crate::bench::agreement(&message).unwrap());
+            bench.send(peer, REPLICA, crate::chord::bench::agreement(&message).unwrap());
         }
     }
     assert_eq!(bench.write_of(write), None);

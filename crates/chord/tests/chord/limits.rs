@@ -8,10 +8,10 @@ use rs2p_chord::{
 };
 use rs2p_wire::Value;
 
-use crate::bench::{
+use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
 };
-use crate::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND};
 
 #[test]
 fn operations_of_the_user_are_limited() {
@@ -77,7 +77,7 @@ fn a_large_value_in_a_reply_is_not_decoded() {
 
 #[test]
 fn a_full_replica_stops_new_keys_until_deletions_make_room() {
-    let [_, without_mirrors] = crate::network::both_modes();
+    let [_, without_mirrors] = crate::chord::network::both_modes();
     let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..without_mirrors };
     for small in [
         ChordConfig { max_records: 10, ..roomy.clone() },

@@ -6,7 +6,7 @@ use rs2p_base::RequestId;
 use rs2p_chord::{ChordConfig, LockError, LockState, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 const RECORD: &str = "rs2p:lock/job";
 const LEASE: Duration = Duration::from_secs(10);

@@ -9,8 +9,8 @@ use rs2p_chord::{
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
 
-use crate::bench::{Bench, REPLICA, binary, id, list};
-use crate::network::{Net, SECOND};
+use crate::chord::bench::{Bench, REPLICA, binary, id, list};
+use crate::chord::network::{Net, SECOND};
 
 const KEYS: u64 = 20;
 

@@ -4,8 +4,8 @@ use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::bench::{Bench, NIL, REPLICA, binary, id, list};
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::bench::{Bench, NIL, REPLICA, binary, id, list};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 fn consistency() -> ChordConfig {
     ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }

@@ -7,8 +7,8 @@ use rs2p_chord::{ChordConfig, Partition};
 use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
-use crate::bench::{Bench, REPLICA, agreement, list};
-use crate::network::{Net, SECOND};
+use crate::chord::bench::{Bench, REPLICA, agreement, list};
+use crate::chord::network::{Net, SECOND};
 
 /// The owner of almost the whole ring, and its replicas.
 fn owner(config: ChordConfig) -> (Bench, [LinkId; 2]) {

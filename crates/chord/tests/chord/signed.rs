@@ -4,7 +4,9 @@ use rs2p_base::{Identity, LinkId};
 use rs2p_chord::{ChordConfig, Partition, ReadError, Signed, Table};
 use rs2p_wire::{Value, write_values};
 
-use crate::bench::{Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write};
+use crate::chord::bench::{
+    Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write,
+};
 
 const AUTHOR: u8 = 1;
 

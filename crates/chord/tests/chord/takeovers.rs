@@ -6,8 +6,8 @@ use rs2p_chord::{ChordConfig, Lease, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 
-use crate::majorities::{consistency, ring};
-use crate::network::{Net, SECOND, both_modes};
+use crate::chord::majorities::{consistency, ring};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 fn local() -> Network {
     Network { latency: Latency::uniform(SECOND / 1_000, SECOND / 200), ..Network::default() }

@@ -3,7 +3,7 @@
 use rs2p_chord::{ChordEvent, Table, WriteError};
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, KINDS, Kind};
+use crate::legacy::bench::{Bench, KINDS, Kind};
 
 #[test]
 fn all_operations_use_the_five_tables() {

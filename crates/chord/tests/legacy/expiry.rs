@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_chord::{ChordEvent, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::bench::{Bench, Kind, layouts, notify};
+use crate::legacy::bench::{Bench, Kind, layouts, notify};
 
 fn set_briefly(bench: &mut Bench, key: &str) -> Result<(), WriteError> {
     let options = WriteOptions::new().expire_after(Duration::from_secs(10));

@@ -3,7 +3,7 @@
 use rs2p_chord::ChordEvent;
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, Kind, layouts, notify};
+use crate::legacy::bench::{Bench, Kind, layouts, notify};
 
 #[test]
 fn keys_are_announced_only_while_the_network_has_legacy_peers() {

@@ -4,7 +4,7 @@ use rs2p_chord::{ChordConfig, ChordEvent, Table, between};
 use rs2p_testkit::{START, address};
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, Kind, Tables, id, key_with, notify};
+use crate::legacy::bench::{Bench, Kind, Tables, id, key_with, notify};
 
 #[test]
 fn requests_of_legacy_peers_are_limited_by_number_and_bytes() {

@@ -4,7 +4,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Table, WriteError};
 use rs2p_testkit::START;
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, KINDS, Kind, Tables, id, key_with, layouts};
+use crate::legacy::bench::{Bench, KINDS, Kind, Tables, id, key_with, layouts};
 
 #[test]
 fn a_write_costs_a_peer_no_read_and_a_read_costs_one_message() {

@@ -6,7 +6,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, Table};
 use rs2p_testkit::START;
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, Kind, id, layouts, payload};
+use crate::legacy::bench::{Bench, Kind, id, layouts, payload};
 
 fn consistent() -> Bench {
     let config = ChordConfig {

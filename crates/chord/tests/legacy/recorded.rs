@@ -9,7 +9,7 @@ use rs2p_chord::{ChordConfig, Ring};
 use rs2p_wire::{Frame, Limits, Message, SubFlag, Value, base58};
 use serde_json::Value as Json;
 
-use crate::bench::{Bench, Kind, Tables, payload};
+use crate::legacy::bench::{Bench, Kind, Tables, payload};
 
 const BEGIN: u64 = rs2p_testkit::START.as_secs();
 
@@ -93,7 +93,7 @@ fn a_member_stores_a_slot_on_the_peer_that_legacy_peers_choose() {
             continue;
         }
         let mut bench = begin(true, point(&row["own_id"]), BEGIN);
-        let writer = bench.join_as(crate::bench::id(77), Kind::Py2p);
+        let writer = bench.join_as(crate::legacy::bench::id(77), Kind::Py2p);
         let join = |peer: &Json| {
             let id = point(&peer["id"]);
             if peer["leeching"] == true {
@@ -120,7 +120,7 @@ fn a_member_stores_a_slot_on_the_peer_that_legacy_peers_choose() {
 fn a_joining_peer_receives_the_recorded_slots() {
     for row in list(&vectors("chord_hashes.json")["dump_data"]) {
         let mut bench = begin(true, point(&row["end"]), BEGIN);
-        let writer = bench.join_as(crate::bench::id(77), Kind::Py2p);
+        let writer = bench.join_as(crate::legacy::bench::id(77), Kind::Py2p);
         for key in list(&row["keys"]) {
             let number = Value::Binary(number(key).into_bytes());
             let table = Value::Binary(b"sha512".to_vec());
@@ -272,7 +272,7 @@ fn a_new_peer_receives_the_role_and_the_keys() {
         .map(|(_, message)| payload(message))
         .filter(|payload| payload[0] != SubFlag::Peers.into())
         .collect();
-    let mut bench = begin(true, crate::bench::id(100), BEGIN);
+    let mut bench = begin(true, crate::legacy::bench::id(100), BEGIN);
     bench.set("k1", 1);
     bench.set("k2", 1);
     for kind in [Kind::Py2p, Kind::Js2p] {
@@ -291,7 +291,7 @@ fn each_recorded_form_of_a_role_is_understood() {
     for reference in ["py2p", "js2p"] {
         let recorded = handshake("chord: meta values", reference);
         let metas = recorded.into_iter().filter(|(is_bare, it)| *is_bare && payload(it).len() == 2);
-        let mut bench = begin(true, crate::bench::id(100), BEGIN);
+        let mut bench = begin(true, crate::legacy::bench::id(100), BEGIN);
         let kind = if reference == "py2p" { Kind::Py2p } else { Kind::Js2p };
         let sender = |message: &Message| {
             String::from_utf8_lossy(message.sender()).parse::<NodeId>().unwrap()

@@ -8,7 +8,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use rs2p_kad::{Key, Node, RoutingTable, TableConfig};
 
-use crate::table_model::{Model, Place};
+use crate::properties::table_model::{Model, Place};
 
 /// What is done to a table. Keys are given as what makes them differ from the own one.
 #[derive(Clone, Copy, Debug)]

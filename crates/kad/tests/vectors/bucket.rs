@@ -6,7 +6,7 @@ use std::time::Duration;
 use rs2p_kad::{Bucket, Key, Node, Update};
 use serde_json::Value as Json;
 
-use crate::{cases, key, list, names, text};
+use crate::vectors::{cases, key, list, names, text};
 
 type Contact = (String, u64);
 

@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rs2p_kad::{Key, KeyError};
 use serde_json::Value as Json;
 
-use crate::{cases, key, list, text};
+use crate::vectors::{cases, key, list, text};
 
 fn of_kind(kind: &str, count: usize) -> Vec<Json> {
     let all = cases("keys", 108).into_iter();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rs2p_kad::{Bucket, Key, Node, RoutingTable, TableConfig, Update};
 use serde_json::Value as Json;
 
-use crate::{cases, key, list, names, text};
+use crate::vectors::{cases, key, list, names, text};
 
 #[test]
 fn nodes_lie_in_the_buckets_of_the_reference_and_the_closest_are_exact() {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rs2p_kad::{Key, Lookup, LookupConfig, Node};
 use serde_json::Value as Json;
 
-use crate::{cases, key, list, names, text};
+use crate::vectors::{cases, key, list, names, text};
 
 /// Names of nodes by id. A second name of one id is its second address.
 struct Names(BTreeMap<Key, Vec<String>>);

@@ -8,8 +8,8 @@ use rs2p_base::LinkConfig;
 use rs2p_mesh::MeshConfig;
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::harness::{Net, Who, address, id};
-use crate::seeded;
+use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::seeded;
 
 const NODES: std::ops::RangeInclusive<u8> = 1..=4;
 /// One of them writes ids as bin, the other as str.

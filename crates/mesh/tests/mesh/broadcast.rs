@@ -11,8 +11,8 @@ use rs2p_wire::{
     EncodeError, Frame, IdEncoding, Limits, MainFlag, Message, MessageError, SubFlag, Value,
 };
 
-use crate::harness::{Net, START, Who, address, at, id};
-use crate::{passive, with_old_peers};
+use crate::mesh::harness::{Net, START, Who, address, at, id};
+use crate::mesh::{passive, with_old_peers};
 
 fn net_of(count: u8, edges: impl IntoIterator<Item = (u8, u8)>) -> Net {
     let mut net = Net::new();
@@ -300,7 +300,7 @@ fn a_payload_that_cannot_be_read_goes_nowhere_and_costs_no_link() {
 #[test]
 fn a_handshake_that_comes_as_a_broadcast_is_neither_passed_on_nor_believed() {
     let mut net = with_old_peers([(2, IdEncoding::Bin), (3, IdEncoding::Bin)]);
-    let mut forger = crate::harness::OldPeer::new(99, IdEncoding::Bin);
+    let mut forger = crate::mesh::harness::OldPeer::new(99, IdEncoding::Bin);
     forger.handshake.methods = [0x13].into();
     let payload = forger.greeting(net.now).payload(&Limits::default()).unwrap();
     let forged = broadcast(net.now.as_secs(), &payload);

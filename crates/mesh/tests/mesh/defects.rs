@@ -7,8 +7,8 @@ use rs2p_base::CloseReason;
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
-use crate::harness::{Net, OldPeer, Who, address, at, id};
-use crate::{passive, with_old_peers};
+use crate::mesh::harness::{Net, OldPeer, Who, address, at, id};
+use crate::mesh::{passive, with_old_peers};
 
 const BOTH: [IdEncoding; 2] = [IdEncoding::Bin, IdEncoding::Str];
 

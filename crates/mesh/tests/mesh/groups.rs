@@ -2,8 +2,8 @@
 
 use rs2p_mesh::MeshConfig;
 
-use crate::harness::{Net, Who, address};
-use crate::{dialled_by, passive, seeded};
+use crate::mesh::harness::{Net, Who, address};
+use crate::mesh::{dialled_by, passive, seeded};
 
 /// Node 1 opens one link, to node 2, which is the only connection to the nodes `outside`. Nodes 3 to 5 have
 /// dialled node 1. Each of them has a peer of its own, and is linked to all of nodes 9 to 14.

@@ -4,8 +4,8 @@ use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::harness::{Net, Who, address, id};
-use crate::{dialled_by, passive, seeded};
+use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::{dialled_by, passive, seeded};
 
 const HOUR: u64 = 3_600_000;
 

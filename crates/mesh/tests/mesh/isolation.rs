@@ -5,8 +5,8 @@ use std::time::Duration;
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::IdEncoding;
 
-use crate::harness::{Net, address};
-use crate::{passive, seeded};
+use crate::mesh::harness::{Net, address};
+use crate::mesh::{passive, seeded};
 
 /// What a node has reported of its isolation since it was asked last: how long it was, at its end.
 fn reported(net: &mut Net, number: u8) -> Vec<Option<Duration>> {
@@ -56,7 +56,7 @@ fn a_link_that_is_replaced_at_once_is_no_isolation() {
     let mut net = Net::nodes([1]);
     net.add(2, seeded(&[1]));
     net.run_for(100_000);
-    net.cut(net.link(crate::harness::Who::Node(2), crate::harness::Who::Node(1)));
+    net.cut(net.link(crate::mesh::harness::Who::Node(2), crate::mesh::harness::Who::Node(1)));
     net.run_for(60_000);
     assert_eq!((reported(&mut net, 1), reported(&mut net, 2)), (vec![], vec![]));
     assert_eq!(net.peers(2).len(), 1);

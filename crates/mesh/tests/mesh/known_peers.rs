@@ -3,8 +3,8 @@
 use rs2p_base::NodeId;
 use rs2p_mesh::{KnownPeer, MeshConfig};
 
-use crate::harness::{Net, Who, address, id};
-use crate::{dialled_by, passive, seeded};
+use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::{dialled_by, passive, seeded};
 
 fn known(number: u8) -> KnownPeer {
     KnownPeer { id: id(number), address: address(number) }

@@ -6,8 +6,8 @@ use rs2p_base::{CloseReason, Time};
 use rs2p_mesh::{MeshConfig, MeshEvent, SendError};
 use rs2p_wire::IdEncoding;
 
-use crate::harness::{Net, Who, address, at, id};
-use crate::{dialled_by, is_one_component, passive, seeded};
+use crate::mesh::harness::{Net, Who, address, at, id};
+use crate::mesh::{dialled_by, is_one_component, passive, seeded};
 
 /// When node 1 dialled node 2, in seconds since `since`.
 fn dials_since(net: &Net, since: Time) -> Vec<f64> {

@@ -4,8 +4,8 @@ use rs2p_base::{CloseReason, Time};
 use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, SubFlag};
 
-use crate::harness::{Net, Who, address, id};
-use crate::{dialled_by, passive, seeded};
+use crate::mesh::harness::{Net, Who, address, id};
+use crate::mesh::{dialled_by, passive, seeded};
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

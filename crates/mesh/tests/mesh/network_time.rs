@@ -4,8 +4,8 @@ use rs2p_base::Time;
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag};
 
-use crate::harness::{Net, OldPeer, Who, address, at, id};
-use crate::passive;
+use crate::mesh::harness::{Net, OldPeer, Who, address, at, id};
+use crate::mesh::passive;
 
 const HOUR: i64 = 3_600;
 const YEAR: i64 = 365 * 24 * HOUR;

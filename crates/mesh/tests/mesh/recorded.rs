@@ -7,8 +7,8 @@ use std::time::Duration;
 use rs2p_wire::{Frame, IdEncoding, Limits, MainFlag, Message};
 use serde_json::Value as Json;
 
-use crate::harness::Net;
-use crate::passive;
+use crate::mesh::harness::Net;
+use crate::mesh::passive;
 
 fn load(name: &str) -> Json {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/vectors").join(name);

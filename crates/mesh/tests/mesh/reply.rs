@@ -3,8 +3,8 @@
 use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Received, SendError};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageId, SubFlag, Value, text_bytes};
 
-use crate::harness::{Net, address, at, id};
-use crate::{dialled_by, passive, seeded, with_old_peers};
+use crate::mesh::harness::{Net, address, at, id};
+use crate::mesh::{dialled_by, passive, seeded, with_old_peers};
 
 /// How messages to one node went, since it was asked last.
 fn delivered(net: &mut Net, number: u8) -> Vec<Result<MessageId, DeliverError>> {
@@ -185,7 +185,7 @@ fn nothing_can_be_sent_to_anyone_without_peers_nor_to_what_is_no_node() {
     let refused = net.call(1, |mesh, now| mesh.reply(now, &heard, ["x".into()]));
     assert_eq!(refused, Err(SendError::NoSender));
 
-    net.cut(net.links_of(crate::harness::Who::Node(1))[0]);
+    net.cut(net.links_of(crate::mesh::harness::Who::Node(1))[0]);
     net.run_for(100);
     let refused = net.call(1, |mesh, now| mesh.send_to(now, id(2), ["x".into()]));
     assert_eq!(refused, Err(SendError::NoPeers));

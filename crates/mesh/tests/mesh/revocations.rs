@@ -42,7 +42,7 @@ fn revoked(bench: &Bench) -> Vec<u8> {
 
 #[test]
 fn no_list_readmits_a_node_and_lists_from_different_copies_of_a_key_all_spread() {
-    let mut bench = bench(Some(&list(2, &[50])), crate::passive());
+    let mut bench = bench(Some(&list(2, &[50])), crate::mesh::passive());
     let (one, two) = (bench.join(PeerKind::Rs2p), bench.join(PeerKind::Rs2p));
     let others = [list(2, &[51]), list(1, &[52]), list(3, &[53])];
     for list in others.iter().chain(&others) {
@@ -62,7 +62,7 @@ fn no_list_readmits_a_node_and_lists_from_different_copies_of_a_key_all_spread()
 
 #[test]
 fn a_list_beyond_the_limit_is_reported_until_one_list_replaces_the_others() {
-    let mut bench = bench(None, crate::passive());
+    let mut bench = bench(None, crate::mesh::passive());
     let peer = bench.join(PeerKind::Rs2p);
     let nodes: Vec<u8> = (10..).take(Revocations::MAX_LISTS + 1).collect();
     for node in &nodes {
@@ -77,7 +77,7 @@ fn a_list_beyond_the_limit_is_reported_until_one_list_replaces_the_others() {
 
 #[test]
 fn an_excluded_peer_gets_the_list_that_names_it_each_time_that_it_is_refused() {
-    let mut bench = bench(None, crate::passive());
+    let mut bench = bench(None, crate::mesh::passive());
     let (member, excluded) = (bench.join(PeerKind::Rs2p), bench.join(PeerKind::Rs2p));
     bench.whisper(member, &payload(&list(1, &[2])));
     let again = bench.join_as(id(2), PeerKind::Rs2p);
@@ -90,7 +90,7 @@ fn an_excluded_peer_gets_the_list_that_names_it_each_time_that_it_is_refused() {
 
 #[test]
 fn a_node_believes_only_the_administrator_that_it_is_excluded() {
-    let mut bench = bench(None, crate::passive());
+    let mut bench = bench(None, crate::mesh::passive());
     let (one, two) = (bench.join(PeerKind::Rs2p), bench.join(PeerKind::Rs2p));
     let forged = RevocationList::sign(&Identity::from_secret([2; 32]), 1, [id(OWN)]);
     bench.whisper(one, &payload(&forged));
@@ -106,7 +106,7 @@ fn a_node_believes_only_the_administrator_that_it_is_excluded() {
 
 #[test]
 fn the_first_connect_of_an_excluded_node_fails_with_the_reason() {
-    let mut bench = bench(None, crate::passive());
+    let mut bench = bench(None, crate::mesh::passive());
     for dials in [1, 0] {
         bench.call(|node, now| node.with_mesh(now, |mesh| mesh.connect(now, address(1))));
         assert_eq!(bench.dials().len(), dials);

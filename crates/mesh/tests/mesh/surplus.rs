@@ -3,8 +3,8 @@
 use rs2p_mesh::MeshEvent;
 use rs2p_wire::{IdEncoding, SubFlag};
 
-use crate::harness::{Net, Who, address, at, id};
-use crate::passive;
+use crate::mesh::harness::{Net, Who, address, at, id};
+use crate::mesh::passive;
 
 fn connections(net: &mut Net, number: u8) -> usize {
     let events = net.events(number);

@@ -11,8 +11,8 @@ use rs2p_simnet::{
     stream,
 };
 
-use crate::toy::{Seen, Toy, frame};
-use crate::{A, B, MICRO, MILLI, SECOND, dial, even, link, toy, toys};
+use crate::engine::toy::{Seen, Toy, frame};
+use crate::engine::{A, B, MICRO, MILLI, SECOND, dial, even, link, toy, toys};
 
 const NODES: u32 = 6;
 

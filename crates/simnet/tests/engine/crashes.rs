@@ -5,8 +5,8 @@ use std::io;
 use rs2p_base::{CloseReason, Endpoint};
 use rs2p_simnet::{Crash, Effect};
 
-use crate::toy::{Seen, Toy};
-use crate::{A, B, C, MILLI, SECOND, dial, even, link, rule, say, toy, toys};
+use crate::engine::toy::{Seen, Toy};
+use crate::engine::{A, B, C, MILLI, SECOND, dial, even, link, rule, say, toy, toys};
 
 #[test]
 fn a_process_that_ends_resets_its_links_and_refuses_dials() {

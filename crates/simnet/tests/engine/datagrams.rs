@@ -4,8 +4,8 @@ use bytes::Bytes;
 use rs2p_base::Endpoint;
 use rs2p_simnet::{Crash, Datagrams, Effect, Network, NodeIndex, Sim};
 
-use crate::toy::{Seen, Toy};
-use crate::{A, B, C, MILLI, SECOND, even, rule, toy, toys};
+use crate::engine::toy::{Seen, Toy};
+use crate::engine::{A, B, C, MILLI, SECOND, even, rule, toy, toys};
 
 fn lossy(datagrams: Datagrams) -> Sim<Toy> {
     toys(1, Network { datagrams, ..even() }, 2)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rs2p_simnet::{FaultOutcome, Outcome, Pace, Scenario, Settings, Trial as _, html_report, run};
 
-use crate::layer::Talk;
+use crate::engine::layer::Talk;
 
 fn source(fault: &str) -> String {
     format!(

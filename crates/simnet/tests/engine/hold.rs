@@ -6,8 +6,8 @@ use std::time::Duration;
 use rs2p_base::CloseReason;
 use rs2p_simnet::{Effect, Network};
 
-use crate::toy::{Seen, frame};
-use crate::{A, B, C, MILLI, SECOND, dial, even, link, rule, say, toy, toys};
+use crate::engine::toy::{Seen, frame};
+use crate::engine::{A, B, C, MILLI, SECOND, dial, even, link, rule, say, toy, toys};
 
 #[test]
 fn a_paused_node_sees_nothing_and_then_all_that_came_in_its_order() {
@@ -138,6 +138,6 @@ fn a_node_that_is_down_can_be_neither_paused_nor_slowed_down() {
     sim.pause(A);
     sim.crash(A, rs2p_simnet::Crash::Process);
     assert_eq!((sim.pause(A), sim.slow_down(A, MILLI), sim.resume(A)), (false, false, 0));
-    sim.restart(A, crate::toy::Toy::of);
+    sim.restart(A, crate::engine::toy::Toy::of);
     link(&mut sim, B, A);
 }

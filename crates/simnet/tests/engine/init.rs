@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use rs2p_simnet::{Crash, NodeIndex, Sim};
 
-use crate::toy::Toy;
-use crate::{A, B, SECOND, even, toy, toys};
+use crate::engine::toy::Toy;
+use crate::engine::{A, B, SECOND, even, toy, toys};
 
 #[test]
 fn a_node_gets_the_time_and_seeds_from_among_the_earlier_nodes() {
@@ -54,7 +54,7 @@ fn all_nodes_means_those_that_are_up() {
     let mut sim = toys(1, even(), 3);
     let is_alone = |toy: &Toy| toy.links().is_empty();
     assert!(sim.all(is_alone));
-    crate::link(&mut sim, A, B);
+    crate::engine::link(&mut sim, A, B);
     assert!(!sim.all(is_alone));
     sim.crash(A, Crash::Process);
     assert!(sim.wait_for(SECOND, |sim| sim.all(is_alone)));

@@ -6,7 +6,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{Output, Time};
 use rs2p_simnet::{Disk, Fate, NodeIndex, NodeInit, Pace, Tamper, Trial, Vocabulary, World};
 
-use crate::toy::{Seen, Toy};
+use crate::engine::toy::{Seen, Toy};
 
 /// Every node dials all those before it, and says something on one of its links now and then.
 pub(crate) struct Talk;

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use rs2p_base::CloseReason;
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeSet, Rule, RuleId, Sim};
 
-use crate::toy::{Seen, Toy, frame};
-use crate::{A, B, C, MICRO, MILLI, SECOND, dial, even, link, rule, say, set, toy, toys};
+use crate::engine::toy::{Seen, Toy, frame};
+use crate::engine::{A, B, C, MICRO, MILLI, SECOND, dial, even, link, rule, say, set, toy, toys};
 
 #[test]
 fn a_message_takes_the_latency_and_the_dialler_a_way_there_and_back() {

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use rs2p_simnet::{Crash, LossReason, NodeIndex, Payload as _, Queued, Sim};
 
-use crate::toy::{Toy, frame};
-use crate::{A, B, MILLI, SECOND, even, link, say, toy, toys};
+use crate::engine::toy::{Toy, frame};
+use crate::engine::{A, B, MILLI, SECOND, even, link, say, toy, toys};
 
 /// Sender, receiver and reason of each loss.
 fn losses(sim: &Sim<Toy>) -> Vec<(NodeIndex, NodeIndex, LossReason)> {

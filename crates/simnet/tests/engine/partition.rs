@@ -2,8 +2,8 @@
 
 use rs2p_simnet::{NodeIndex, Sim};
 
-use crate::toy::Toy;
-use crate::{A, B, C, SECOND, dial, even, toy, toys};
+use crate::engine::toy::Toy;
+use crate::engine::{A, B, C, SECOND, dial, even, toy, toys};
 
 /// Dials from each of the nodes to each other one: which of them succeed.
 fn reach(sim: &mut Sim<Toy>) -> Vec<(NodeIndex, NodeIndex)> {
@@ -43,10 +43,10 @@ fn nodes_on_both_sides_of_a_partition_can_reach_a_third_one() {
 #[test]
 fn a_one_way_partition_blocks_messages_in_one_direction() {
     let mut sim = toys(1, even(), 2);
-    let (near, far) = crate::link(&mut sim, A, B);
+    let (near, far) = crate::engine::link(&mut sim, A, B);
     let cut = sim.partition_one_way(&[A], &[B]);
-    crate::say(&mut sim, A, near, 2);
-    crate::say(&mut sim, B, far, 2);
+    crate::engine::say(&mut sim, A, near, 2);
+    crate::engine::say(&mut sim, B, far, 2);
     sim.run_for(SECOND);
     assert_eq!((toy(&sim, A).numbers(), toy(&sim, B).numbers()), (vec![0, 1], vec![]));
     assert_eq!(sim.heal(cut), 2);

@@ -3,8 +3,8 @@
 use rs2p_base::LinkId;
 use rs2p_simnet::{Crash, Effect, Network, Sim};
 
-use crate::toy::{Toy, frame};
-use crate::{A, B, SECOND, even, link, rule, say, toys};
+use crate::engine::toy::{Toy, frame};
+use crate::engine::{A, B, SECOND, even, link, rule, say, toys};
 
 /// The largest place that links take which open and end again and again in some way.
 fn largest(network: Network, mut end: impl FnMut(&mut Sim<Toy>, LinkId, LinkId)) -> u32 {

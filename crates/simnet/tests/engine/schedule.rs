@@ -10,7 +10,7 @@ use rs2p_simnet::{
     Trial as _, play,
 };
 
-use crate::layer::Talk;
+use crate::engine::layer::Talk;
 
 /// What was done, and when.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use rs2p_simnet::{
     DialId, Disconnect, Input, LinkId, Machine, Network, NodeIndex, Output, Sim, Time,
 };
 
-use crate::SECOND;
+use crate::engine::SECOND;
 
 /// Connects to a node, and collects what it receives.
 #[derive(Default)]

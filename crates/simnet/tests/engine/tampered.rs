@@ -5,8 +5,8 @@ use std::time::Duration;
 use rs2p_base::{Input, LinkId, Output, Time};
 use rs2p_simnet::{Fate, Sim, Tamper, Tampered};
 
-use crate::toy::{Seen, Toy, frame};
-use crate::{A, B, MILLI, SECOND, even};
+use crate::engine::toy::{Seen, Toy, frame};
+use crate::engine::{A, B, MILLI, SECOND, even};
 
 /// Does the same to each message, or closes its ears.
 enum Meddler {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use rand::RngExt as _;
 use rs2p_simnet::{Input, Machine, Output, Sim, Time, stream};
 
-use crate::toy::{Seen, Toy};
-use crate::{A, B, MICRO, MILLI, SECOND, even, link, say, toy, toys};
+use crate::engine::toy::{Seen, Toy};
+use crate::engine::{A, B, MICRO, MILLI, SECOND, even, link, say, toy, toys};
 
 #[test]
 fn what_is_waited_for_ends_the_waiting_and_nothing_else_does() {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rs2p_simnet::{Crash, NodeIndex, Output, Sim, Step};
 
-use crate::toy::Toy;
-use crate::{A, B, C, MILLI, SECOND, dial, even, link, say, toys};
+use crate::engine::toy::Toy;
+use crate::engine::{A, B, C, MILLI, SECOND, dial, even, link, say, toys};
 
 /// Traces nodes, and returns the lines, without their times and the events of the toys.
 fn trace(sim: &mut Sim<Toy>, nodes: &[NodeIndex], run: impl FnOnce(&mut Sim<Toy>)) -> Vec<String> {

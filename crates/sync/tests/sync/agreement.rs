@@ -3,7 +3,7 @@
 use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule};
 use rs2p_sync::SyncConfig;
 
-use crate::network::{SECOND, add, agree, call, held, network_that, networks};
+use crate::sync::network::{SECOND, add, agree, call, held, network_that, networks};
 
 #[test]
 fn what_one_sets_all_have() {

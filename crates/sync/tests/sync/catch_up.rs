@@ -5,8 +5,8 @@ use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode};
 use rs2p_wire::IdEncoding;
 
-use crate::bench::{Bench, Kind};
-use crate::network::{SECOND, call, mesh_init};
+use crate::sync::bench::{Bench, Kind};
+use crate::sync::network::{SECOND, call, mesh_init};
 
 fn sim(seed: u64) -> Sim<SyncNode> {
     Sim::new(seed, Network { encoded: true, ..Network::default() })

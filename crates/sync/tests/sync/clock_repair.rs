@@ -7,8 +7,8 @@ use rs2p_mesh::MeshConfig;
 use rs2p_simnet::NodeIndex;
 use rs2p_sync::SyncConfig;
 
-use crate::bench::{BEGIN, Bench, Kind, id, records};
-use crate::network::{SECOND, agree, call, networks};
+use crate::sync::bench::{BEGIN, Bench, Kind, id, records};
+use crate::sync::network::{SECOND, agree, call, networks};
 
 const DAY: u64 = 24 * 3_600;
 

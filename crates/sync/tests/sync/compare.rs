@@ -8,9 +8,9 @@ use rs2p_mesh::MeshConfig;
 use rs2p_sync::SyncConfig;
 use rs2p_testkit::START;
 
-use crate::bench::{Bench, Kind, RECORDS, id};
-use crate::nonsense::ask;
-use crate::two::Two;
+use crate::sync::bench::{Bench, Kind, RECORDS, id};
+use crate::sync::nonsense::ask;
+use crate::sync::two::Two;
 
 #[test]
 fn a_few_differences_in_a_large_table_cost_a_few_messages() {

@@ -7,8 +7,8 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::{IdEncoding, Value};
 
-use crate::bench::{Bench, Kind, id, records};
-use crate::network::{SECOND, agree, call, held, mesh_init, network};
+use crate::sync::bench::{Bench, Kind, id, records};
+use crate::sync::network::{SECOND, agree, call, held, mesh_init, network};
 
 fn config() -> SyncConfig {
     SyncConfig { max_tombstones: 3, compare: Duration::from_secs(5), ..SyncConfig::default() }

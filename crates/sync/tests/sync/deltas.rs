@@ -6,7 +6,9 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::network::{SECOND, add, agree, call, held, mesh_init, network_that, networks, signing};
+use crate::sync::network::{
+    SECOND, add, agree, call, held, mesh_init, network_that, networks, signing,
+};
 
 fn config() -> SyncConfig {
     SyncConfig { leasing: false, ..SyncConfig::default() }

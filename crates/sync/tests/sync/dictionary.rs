@@ -10,7 +10,7 @@ use rs2p_mesh::{Context, MeshConfig, SendError};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, WriteError, WriteOptions};
 use rs2p_wire::{EncodeError, Limits, SubFlag, Value};
 
-use crate::bench::{BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
+use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
 
 type Call = fn(&mut Replica, &mut Context<'_, Replica>) -> Result<(), WriteError>;
 

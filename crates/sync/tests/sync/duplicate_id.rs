@@ -3,7 +3,7 @@
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteError};
 
-use crate::network::{SECOND, call, mesh_init, network};
+use crate::sync::network::{SECOND, call, mesh_init, network};
 
 #[test]
 fn a_node_that_is_refused_for_its_id_reads_and_does_not_write_until_the_other_one_has_stopped() {

@@ -6,9 +6,9 @@ use rs2p_sync::{SyncConfig, WriteOptions};
 use rs2p_testkit::START;
 use rs2p_wire::{MainFlag, Message, SubFlag, Value};
 
-use crate::bench::{Bench, Kind, RECORDS, id};
-use crate::network::{SECOND, add, call, networks};
-use crate::nonsense::ask;
+use crate::sync::bench::{Bench, Kind, RECORDS, id};
+use crate::sync::network::{SECOND, add, call, networks};
+use crate::sync::nonsense::ask;
 
 const SECRET: &str = "a secret that expires";
 

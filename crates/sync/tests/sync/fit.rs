@@ -4,7 +4,7 @@ use rs2p_simnet::{Network, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::{Limits, Value};
 
-use crate::network::{SECOND, agree, call, mesh_init, signing};
+use crate::sync::network::{SECOND, agree, call, mesh_init, signing};
 
 const LIMITS: Limits = Limits { frame: 64 << 10, decompressed: 64 << 10, depth: 8, items: 2_000 };
 const FIRST: NodeIndex = NodeIndex(0);

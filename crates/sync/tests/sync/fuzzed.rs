@@ -11,7 +11,7 @@ use bytes::Bytes;
 use rs2p_sync::{SyncConfig, SyncEvent};
 use rs2p_wire::{IdEncoding, RawValue, SubFlag, Value};
 
-use crate::bench::{ASK, Bench, HASHES, Kind, RECORDS, STATE, TERM, id};
+use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, STATE, TERM, id};
 
 /// Small bounds, so that they are reached.
 const KEYS: usize = 12;

@@ -4,7 +4,7 @@ use rs2p_base::LinkId;
 use rs2p_sync::SyncConfig;
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::bench::{Bench, Kind, id};
+use crate::sync::bench::{Bench, Kind, id};
 
 /// A node between one of either kind: numbers 1 and 2.
 fn between() -> (Bench, LinkId, LinkId) {

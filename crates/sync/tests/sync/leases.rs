@@ -9,8 +9,8 @@ use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 use sha2::Digest as _;
 
-use crate::bench::{Bench, Kind, LEASES, STATE, TERM, id};
-use crate::network::{SECOND, agree, call, held, networks};
+use crate::sync::bench::{Bench, Kind, LEASES, STATE, TERM, id};
+use crate::sync::network::{SECOND, agree, call, held, networks};
 
 #[test]
 fn all_nodes_may_write_a_key_at_once_whose_lease_its_owner_has_ended() {

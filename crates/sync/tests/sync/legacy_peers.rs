@@ -5,7 +5,7 @@ use rs2p_mesh::MeshConfig;
 use rs2p_sync::SyncConfig;
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::bench::{Bench, Kind, STATE, id, leased};
+use crate::sync::bench::{Bench, Kind, STATE, id, leased};
 
 const OLD: [Kind; 2] = [Kind::Py2p, Kind::Js2p];
 

@@ -3,7 +3,7 @@
 use rs2p_sync::SyncConfig;
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{Bench, Kind};
+use crate::sync::bench::{Bench, Kind};
 
 #[test]
 fn values_take_little_more_memory_than_their_encoding_at_both_ends() {

@@ -6,7 +6,9 @@ use rs2p_base::LinkId;
 use rs2p_sync::SyncConfig;
 use rs2p_wire::{SubFlag, Value};
 
-use crate::bench::{ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TERM, id, records};
+use crate::sync::bench::{
+    ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TERM, id, records,
+};
 
 /// A node with so many keys, and a peer to which everything has been said.
 fn with_keys(count: usize) -> (Bench, LinkId) {

@@ -10,7 +10,7 @@ use rs2p_simnet::{Network, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::network::{SECOND, agree, call, mesh_init, signing};
+use crate::sync::network::{SECOND, agree, call, mesh_init, signing};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 

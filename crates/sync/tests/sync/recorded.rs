@@ -10,7 +10,7 @@ use rs2p_sync::SyncConfig;
 use rs2p_wire::{Frame, Limits, MainFlag, Message, SubFlag, text_bytes};
 use serde_json::Value as Json;
 
-use crate::bench::{Bench, Kind};
+use crate::sync::bench::{Bench, Kind};
 
 /// Which reference, the scenario, the key, its value here, and the reason.
 type Difference = (&'static str, &'static str, &'static str, Option<&'static str>, &'static str);

@@ -3,9 +3,9 @@
 use rs2p_simnet::NodeIndex;
 use rs2p_sync::{DifferenceCause, SyncConfig};
 
-use crate::bench::{Bench, Kind, TERM, records};
-use crate::network::{SECOND, agree, call, networks};
-use crate::two::Two;
+use crate::sync::bench::{Bench, Kind, TERM, records};
+use crate::sync::network::{SECOND, agree, call, networks};
+use crate::sync::two::Two;
 
 fn config() -> SyncConfig {
     SyncConfig { max_bytes: 100_000, max_keys: 100, ..SyncConfig::default() }

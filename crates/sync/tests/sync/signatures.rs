@@ -5,7 +5,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Fate, Network, NodeIndex, Sim, Tamper, Tampered};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode};
 
-use crate::network::SECOND;
+use crate::sync::network::SECOND;
 
 fn identity(number: u8) -> Identity {
     Identity::from_secret([number; 32])
@@ -76,7 +76,7 @@ fn a_newcomer_accepts_signed_records_from_others_than_their_owner() {
 fn a_delta_that_its_author_has_not_signed_is_not_merged() {
     use rs2p_wire::{SubFlag, Value};
 
-    use crate::bench::{BEGIN, Bench, Kind};
+    use crate::sync::bench::{BEGIN, Bench, Kind};
 
     let config = SyncConfig { leasing: false, ..SyncConfig::default() };
     let mesh = rs2p_mesh::MeshConfig { signer: Some(identity(1)), ..Default::default() };

@@ -8,7 +8,7 @@ use rs2p_sync::SyncConfig;
 use rs2p_testkit::START;
 use rs2p_wire::{MainFlag, Message};
 
-use crate::bench::{Bench, Kind, id};
+use crate::sync::bench::{Bench, Kind, id};
 
 pub(crate) struct Two {
     pub(crate) nodes: [Bench; 2],

@@ -5,9 +5,9 @@ use std::time::Duration;
 use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode};
 
-use crate::bench::{Bench, Kind, RECORDS, STATE};
-use crate::network::{SECOND, add, call, mesh_init, signing};
-use crate::two::Two;
+use crate::sync::bench::{Bench, Kind, RECORDS, STATE};
+use crate::sync::network::{SECOND, add, call, mesh_init, signing};
+use crate::sync::two::Two;
 
 const KEYS: usize = 100;
 
@@ -126,10 +126,10 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
     };
     let mut bench = Bench::new(config);
     let peer = bench.join(Kind::Rs2p);
-    bench.whisper(peer, &crate::nonsense::state(0, 1, true));
+    bench.whisper(peer, &crate::sync::nonsense::state(0, 1, true));
     let time = bench.time(0);
-    let numbers = [crate::bench::TERM, time, time, 0, 3_600];
-    let record = crate::bench::records("k", "x".repeat(1_000), numbers);
+    let numbers = [crate::sync::bench::TERM, time, time, 0, 3_600];
+    let record = crate::sync::bench::records("k", "x".repeat(1_000), numbers);
     let sent = (0..20).take_while(|_| {
         bench.whisper(peer, &record);
         bench.value("k").is_none()
@@ -169,7 +169,7 @@ fn a_file_with_a_part_of_the_first_fetch_opens_with_only_the_own_writes() {
     assert_eq!(file.memory.pop(), Some(0xc2));
     file.memory.push(0xc3);
     let mut init = mesh_init(rs2p_testkit::address(2), 1, true);
-    init.id = crate::bench::id(2);
+    init.id = crate::sync::bench::id(2);
     let mut node = SyncNode::new(init, Replica::new(SyncConfig::default()));
     let records = file.records.into_iter().filter_map(|(key, it)| Some((key, it?)));
     node.restore(Some(&file.memory), records).unwrap();

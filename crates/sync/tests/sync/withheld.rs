@@ -8,10 +8,10 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{DifferenceCause, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::bench::{Bench, Kind, RECORDS, TERM, records};
-use crate::network::{SECOND, add, agree, call, mesh_init, network_that, signing};
-use crate::nonsense::{ask, state};
-use crate::two::Two;
+use crate::sync::bench::{Bench, Kind, RECORDS, TERM, records};
+use crate::sync::network::{SECOND, add, agree, call, mesh_init, network_that, signing};
+use crate::sync::nonsense::{ask, state};
+use crate::sync::two::Two;
 
 const KEYS: usize = 40;
 /// It is offline while the others delete.

@@ -6,7 +6,7 @@ use rs2p_mesh::MeshConfig;
 use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{Limits, MainFlag, SubFlag, Value};
 
-use crate::bench::{ASK, BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
+use crate::sync::bench::{ASK, BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
 
 fn store(key: &str, value: impl Into<Value>) -> Vec<Value> {
     vec![SubFlag::Store.into(), Value::Binary(key.into()), value.into()]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use rs2p_wire::{Compression, Frame, Limits, Message};
 
-use crate::tagged::Expected;
-use crate::{bytes, cases, load, text};
+use crate::vectors::tagged::Expected;
+use crate::vectors::{bytes, cases, load, text};
 
 #[test]
 fn every_method_of_both_references_is_understood() {

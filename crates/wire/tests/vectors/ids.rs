@@ -3,7 +3,7 @@
 use rs2p_wire::base58::{self, Base58Error};
 use sha2::{Digest as _, Sha256};
 
-use crate::{bytes, cases, load, text};
+use crate::vectors::{bytes, cases, load, text};
 
 /// Bytes of the widest number among the vectors.
 const WIDTH: usize = 64;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use rs2p_wire::{Frame, Limits, Message};
 use serde_json::Value as Json;
 
-use crate::tagged::Expected;
-use crate::{bytes, cases, load, text};
+use crate::vectors::tagged::Expected;
+use crate::vectors::{bytes, cases, load, text};
 
 #[test]
 fn what_py2p_writes_is_written_the_same_and_read_back() {

@@ -7,8 +7,8 @@ use bytes::BytesMut;
 use rs2p_wire::{Compression, Limits, Message, RawFrame, Value};
 use serde_json::Value as Json;
 
-use crate::tagged::Expected;
-use crate::{bytes, cases, load, text};
+use crate::vectors::tagged::Expected;
+use crate::vectors::{bytes, cases, load, text};
 
 /// Who differs from us.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -2,10 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "strategies and helpers are tests, too")]
 
-#[path = "../bodies/mod.rs"]
-mod bodies;
 mod strategies;
 
+use crate::bodies;
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -14,7 +13,7 @@ use rs2p_wire::{
     Compression, FrameError, IdEncoding, Limits, Message, MessageWriter, RawFrame, Value,
 };
 
-use crate::strategies::{Parts, bytes, method, parts, writable};
+use crate::properties::strategies::{Parts, bytes, method, parts, writable};
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]

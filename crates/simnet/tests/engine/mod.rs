@@ -27,7 +27,7 @@ use std::time::Duration;
 use rs2p_base::LinkId;
 use rs2p_simnet::{Effect, Latency, Network, NodeIndex, NodeSet, Rule, Sim};
 
-use crate::toy::Toy;
+use crate::engine::toy::Toy;
 
 const MICRO: Duration = Duration::from_micros(1);
 const MILLI: Duration = Duration::from_millis(1);

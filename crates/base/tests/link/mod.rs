@@ -7,8 +7,6 @@
 
 mod anything;
 mod bursts;
-#[path = "../harness/mod.rs"]
-mod harness;
 mod keepalive;
 mod lists;
 mod old_peers;

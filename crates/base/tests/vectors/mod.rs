@@ -11,8 +11,6 @@
 mod for_a_peer;
 mod for_a_reference;
 mod golden;
-#[path = "../harness/mod.rs"]
-mod harness;
 mod ids;
 mod rules;
 mod transcript;

@@ -462,7 +462,7 @@ fn files_chaos_holds() {
 
 #[test]
 fn every_scenario_has_its_test_here() {
-    let tests = include_str!("main.rs");
+    let tests = include_str!("mod.rs");
     for scenario in CATALOG.scenarios() {
         assert!(tests.contains(&format!("assert_holds(\"{}\"", scenario.name)), "{scenario:?}");
         assert_eq!(CATALOG.check(scenario.source).unwrap().known_failure, None);

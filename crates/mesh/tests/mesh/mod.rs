@@ -35,7 +35,7 @@ use rs2p_base::Endpoint;
 use rs2p_mesh::MeshConfig;
 use rs2p_wire::IdEncoding;
 
-use crate::harness::{Net, address, at};
+use crate::mesh::harness::{Net, address, at};
 
 /// A node that opens no links by itself.
 fn passive() -> MeshConfig {

@@ -1,0 +1,11 @@
+//! The integration tests of `rs2p-chord`. They form one program, which builds faster than several.
+
+mod bootstrap;
+mod chord;
+mod dictionary;
+mod legacy;
+mod page;
+mod places;
+mod socket;
+mod vectors;
+mod watch;

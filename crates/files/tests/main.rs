@@ -1,0 +1,6 @@
+//! The integration tests of `rs2p-files`. They form one program, which builds faster than several.
+
+#[cfg(feature = "protocol")]
+mod protocol;
+#[cfg(feature = "net")]
+mod socket;

@@ -1,0 +1,8 @@
+//! The integration tests of `rs2p-mesh`. They form one program, which builds faster than several.
+
+mod builder;
+mod encryption;
+mod hostile;
+mod mesh;
+mod protocols;
+mod socket;

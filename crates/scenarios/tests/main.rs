@@ -1,0 +1,7 @@
+//! The integration tests of `rs2p-scenarios`. They form one program, which builds faster than several.
+
+mod byzantine;
+mod chaos;
+mod program;
+mod real;
+mod scenarios;

@@ -1,0 +1,5 @@
+//! The integration tests of `rs2p-simnet`. They form one program, which builds faster than several.
+
+mod engine;
+mod test_bench;
+mod trial;

@@ -1,0 +1,21 @@
+//! The integration tests of `rs2p-wire`. They form one program, which builds faster than several.
+
+mod allocations;
+mod bodies;
+#[cfg(all(
+    feature = "bz2",
+    feature = "gzip",
+    feature = "lzma",
+    feature = "snappy",
+    feature = "zlib"
+))]
+mod properties;
+mod seeds;
+#[cfg(all(
+    feature = "bz2",
+    feature = "gzip",
+    feature = "lzma",
+    feature = "snappy",
+    feature = "zlib"
+))]
+mod vectors;
