@@ -74,6 +74,7 @@ mod max_map;
 pub mod net;
 mod network_id;
 mod node_id;
+mod retry;
 mod vec_map;
 
 pub use crypto::authentication::Authentication;
@@ -111,6 +112,7 @@ pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
 pub use node_id::{NodeId, NodeIdError};
+pub use retry::{Retry, Retryable};
 pub use rs2p_machine::{
     Deadlines, DialId, IpPrefix, IpScope, LinkId, Machine, Origin, RequestId, Time,
 };

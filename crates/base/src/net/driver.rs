@@ -1,35 +1,38 @@
 //! Connects a state machine to its links: delivers its inputs and executes its outputs.
 
-use std::collections::BTreeMap;
+mod timer;
+
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::ops::{Deref, DerefMut};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::ReentrantMutexGuard;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{Instrument as _, debug, debug_span, info, warn};
+use tracing::{Instrument as _, debug, debug_span, error, info, warn};
 
 use super::clock::Clock;
 use super::config::NetConfig;
 use super::hosted::{AnyHosted, Emitted, Hosted};
 use super::limits::{self, LimitReports};
 use super::link_slots::{LinkSlots, Refused, Slot};
-use super::machine_lock::{MachineGuard, MachineLock};
+use super::machine_lock::{Guarded, MachineLock, OpenLink, State, refuse_nested_use};
 use super::observe::{self, Traffic};
 use super::problems::{NetFault, Problems};
 use super::read_link::Inbound;
 use super::receive_memory::ReceiveMemory;
 use super::send_queue::{Full, Queued, SendMemory, SendQueue};
+use super::stop::StopCause;
 use super::transport::{Connection, Transport};
 use super::udp::{Batch, Udp};
 use super::verification::Verification;
@@ -57,8 +60,8 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     /// Told when frames have left a send queue, and when a link is gone.
     pub(super) flushed: Notify,
     pub(super) stop: CancellationToken,
-    /// As `stop` tells, but without its lock.
-    stopped: AtomicBool,
+    /// Set under the lock, when the node stops.
+    cause: OnceLock<StopCause>,
     pub(super) tasks: TaskTracker,
     timer: Notify,
     pub(super) transport: Arc<dyn Transport>,
@@ -69,22 +72,7 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
     warned: Mutex<Option<Time>>,
-    state: MachineLock<State<H>>,
-}
-
-struct State<H: ?Sized = dyn AnyHosted> {
-    links: BTreeMap<LinkId, OpenLink>,
-    next_link: u64,
-    dials: BTreeMap<DialId, AbortHandle>,
-    /// What the timer task sleeps for.
-    timer_at: Option<Time>,
-    hosted: H,
-}
-
-struct OpenLink {
-    queue: Arc<SendQueue>,
-    remote: Endpoint,
-    is_dialled: bool,
+    state: MachineLock<H>,
 }
 
 /// A driver, and the type of its machine.
@@ -107,13 +95,7 @@ where
         verification: Option<Verification>,
     ) -> Self {
         let typed = Arc::new(Driver {
-            state: MachineLock::new(State {
-                hosted: Hosted::new(machine),
-                links: BTreeMap::new(),
-                next_link: 0,
-                dials: BTreeMap::new(),
-                timer_at: None,
-            }),
+            state: MachineLock::new(Guarded::new(Hosted::new(machine))),
             clock: Clock::new(),
             slots: Arc::new(LinkSlots::new(&config)),
             receive_memory: Arc::new(ReceiveMemory::new(config.receive_memory)),
@@ -125,7 +107,7 @@ where
             room: Arc::default(),
             flushed: Notify::new(),
             stop: CancellationToken::new(),
-            stopped: AtomicBool::new(false),
+            cause: OnceLock::new(),
             tasks: TaskTracker::new(),
             timer: Notify::new(),
             transport,
@@ -139,39 +121,65 @@ where
         Self { any: typed.clone(), typed }
     }
 
-    /// Runs `act` on the machine, then carries out its outputs.
-    pub(super) fn with<R>(&self, act: impl FnOnce(&mut Hosted<M>, Time) -> R) -> Option<R> {
-        let mut state = self.typed.lock()?;
-        let now = self.typed.clock.now();
-        let result = act(&mut state.hosted, now);
-        self.any.drain(&mut *state, now);
-        Some(result)
+    /// Runs `act`, which may change the machine, then carries out its outputs.
+    pub(super) fn with<R>(&self, act: impl FnOnce(&Hosted<M>, Time) -> R) -> Option<R> {
+        let (typed, mut act, mut result) = (self.typed.state.lock(), Some(act), None);
+        self.any.with(&mut |_, now| result = act.take().map(|act| act(&typed.hosted, now)));
+        result
     }
 
+    /// A panic of `look` leaves the node as it is.
     pub(super) fn read<R>(&self, look: impl FnOnce(&M) -> R) -> Option<R> {
-        self.typed.lock().map(|state| look(&state.hosted.machine))
+        let guarded = self.typed.lock()?;
+        let Ok(machine) = guarded.hosted.machine.try_borrow() else { return refuse_nested_use() };
+        Some(look(&machine))
     }
 }
 
-impl<H: AnyHosted + ?Sized> Driver<H> {
-    /// The machine, unless the node has stopped.
-    fn lock(&self) -> Option<Locked<'_, H>> {
-        let is_unwinding = std::thread::panicking();
-        // A panic in the machine poisons the lock and stops the node.
-        let state = self.state.lock()?;
-        (!self.is_stopped()).then(|| Locked { driver: self, state, is_unwinding })
+impl<H: ?Sized> Driver<H> {
+    /// Keeps other threads out of the node; `None` if it has stopped.
+    pub(super) fn lock(&self) -> Option<ReentrantMutexGuard<'_, Guarded<H>>> {
+        let guarded = self.state.lock();
+        self.cause.get().map(StopCause::publish).is_none().then_some(guarded)
+    }
+
+    pub(super) fn stop_cause(&self) -> Option<&StopCause> {
+        self.cause.get()
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        self.stopped.load(Ordering::Relaxed)
+        self.cause.get().is_some()
+    }
+}
+
+impl Driver {
+    /// Runs `act`, which may change the machine. A panic stops the node, so that nobody waits for a machine that is
+    /// in pieces.
+    fn change<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
+        let guarded = self.lock()?;
+        let Some(mut state) = guarded.exclusive() else { return refuse_nested_use() };
+        Some(catch_unwind(AssertUnwindSafe(|| act(&mut state))).unwrap_or_else(|panic| {
+            let cause = StopCause::of_panic(&*panic);
+            error!("a node has stopped: {cause}");
+            self.end(&mut state, cause);
+            resume_unwind(panic)
+        }))
+    }
+
+    /// Runs `act` at once, or in a task if this thread is within the node.
+    pub(super) fn now_or_later(&self, act: Box<dyn FnOnce() + Send>) {
+        if self.lock().is_none_or(|guarded| guarded.exclusive().is_some()) {
+            return act();
+        }
+        self.runtime.spawn(async { act() });
     }
 
     /// Stops the node: nothing more reaches the machine, and everything that waits for it wakes.
     ///
     /// The flags that a task may loop on change under the lock alone, so they keep the values that
     /// they get here.
-    fn end(&self, state: &mut State<H>) {
-        self.stopped.store(true, Ordering::Relaxed);
+    fn end(&self, state: &mut State, cause: StopCause) {
+        self.cause.get_or_init(|| cause).publish();
         self.congested.store(false, Ordering::Relaxed);
         self.stop.cancel();
         state.links.values().for_each(|link| link.queue.close());
@@ -181,19 +189,30 @@ impl<H: AnyHosted + ?Sized> Driver<H> {
         self.flushed.notify_waiters();
         self.room.notify_waiters();
     }
-}
 
-impl Driver {
     /// Runs `act` under the lock, then carries out the outputs of the machine.
-    fn with(self: &Arc<Self>, act: impl FnOnce(&mut State, Time)) {
-        let Some(mut state) = self.lock() else { return };
-        let now = self.clock.now();
-        act(&mut state, now);
-        self.drain(&mut state, now);
+    fn with(self: &Arc<Self>, act: &mut dyn FnMut(&mut State, Time)) {
+        self.change(|state| {
+            let now = self.clock.now();
+            act(state, now);
+            self.drain(state, now);
+        });
+    }
+
+    /// Runs `act`, which passes inputs or the time to the machine, and then what has to follow those.
+    fn feed<R>(&self, act: impl FnOnce(&mut State) -> R) -> Option<R> {
+        let guarded = self.lock()?;
+        let result = self.change(act);
+        guarded.after_inputs.get().inspect(|follow| follow());
+        result
     }
 
     pub(super) fn input(self: &Arc<Self>, input: Input) {
-        self.with(|state, now| state.hosted.handle_input(now, input));
+        self.feed(|state| {
+            let now = self.clock.now();
+            state.hosted.handle_input(now, input);
+            self.drain(state, now);
+        });
     }
 
     /// Hands over what arrived on a link, and returns how much is left: at most as much work is done at
@@ -205,41 +224,50 @@ impl Driver {
     ) -> usize {
         /// Inputs and outputs together, a few hundred microseconds.
         const MAX_WORK: usize = 512;
-        let Some(mut state) = self.lock() else { return 0 };
-        let now = self.clock.now();
+        let Some(guarded) = self.lock() else { return 0 };
+        let is_single = guarded.after_inputs.get().is_some();
         let mut work = 0;
-        while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
-            let Some(input) = inputs.next() else { return 0 };
-            if let Input::Malformed { error, .. } = &input
-                && let (Some(limit), Some(open)) =
-                    (limits::of_message(error), state.links.get(&link))
-            {
-                self.limits.note(now, limit, open.remote.clone());
+        let mut hand_over = |state: &mut State| {
+            let now = self.clock.now();
+            while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
+                let Some(input) = inputs.next() else { break };
+                if let Input::Malformed { error, .. } = &input
+                    && let (Some(limit), Some(open)) =
+                        (limits::of_message(error), state.links.get(&link))
+                {
+                    self.limits.note(now, limit, open.remote.clone());
+                }
+                state.hosted.handle_input(now, input);
+                work += 1 + self.drain(state, now);
+                if is_single {
+                    return None;
+                }
             }
-            state.hosted.handle_input(now, input);
-            work += 1 + self.drain(&mut state, now);
+            Some(if state.links.contains_key(&link) { inputs.len() } else { 0 })
+        };
+        loop {
+            if let Some(left) = self.feed(&mut hand_over).unwrap_or(Some(0)) {
+                return left;
+            }
         }
-        if state.links.contains_key(&link) { inputs.len() } else { 0 }
     }
 
     /// Drops frames whose message is known, and returns how many.
     pub(super) fn drop_duplicates(&self, frames: &mut Vec<RawFrame>) -> usize {
         let before = frames.len();
-        if let Some(state) = self.lock() {
-            state.hosted.drop_duplicates(frames);
-        }
+        self.change(|state| state.hosted.drop_duplicates(frames));
         before - frames.len()
     }
 
     /// Whether the peer on a link has completed its handshake.
     pub(super) fn is_established(&self, link: LinkId) -> bool {
-        self.lock().is_some_and(|state| state.hosted.is_established(link))
+        self.change(|state| state.hosted.is_established(link)) == Some(true)
     }
 
     /// Hands over datagrams of one sender.
     pub(super) fn datagrams(self: &Arc<Self>, from: SocketAddr, datagrams: Bytes, length: usize) {
-        self.with(|state, now| {
-            let mut rest = datagrams;
+        let mut rest = datagrams;
+        self.with(&mut |state, now| {
             while !rest.is_empty() {
                 let data = rest.split_to(length.clamp(1, rest.len()));
                 state.hosted.handle_input(now, Input::Datagram { from, data });
@@ -388,7 +416,11 @@ impl Driver {
 
     /// A link's task has found the end of it.
     pub(super) fn lost(self: &Arc<Self>, link: LinkId, reason: CloseReason) {
-        self.with(|state, now| self.close(state, now, link, reason));
+        self.feed(|state| {
+            let now = self.clock.now();
+            self.close(state, now, link, reason);
+            self.drain(state, now);
+        });
     }
 
     fn dial(self: &Arc<Self>, state: &mut State, dial: DialId, to: Endpoint) {
@@ -427,12 +459,11 @@ impl Driver {
             Some(fault) => self.failed(fault, &error),
             None => {}
         }
-        let error = DialError::new(to, &error);
-        self.with(|state, now| {
-            if state.dials.remove(&dial).is_some() {
-                state.hosted.handle_input(now, Input::DialFailed { dial, error });
-            }
-        });
+        // Held, so that the machine cannot cancel the dial in between.
+        let _guarded = self.lock();
+        if self.change(|state| state.dials.remove(&dial).is_some()) == Some(true) {
+            self.input(Input::DialFailed { dial, error: DialError::new(to, &error) });
+        }
     }
 
     /// A byte stream is open: makes it a link.
@@ -442,7 +473,16 @@ impl Driver {
         connection: Connection,
         slot: Option<Slot>,
     ) {
-        let Some(mut state) = self.lock() else { return };
+        self.feed(|state| self.add_link(state, origin, connection, slot));
+    }
+
+    fn add_link(
+        self: &Arc<Self>,
+        state: &mut State,
+        origin: Origin,
+        connection: Connection,
+        slot: Option<Slot>,
+    ) {
         if let Origin::Dialled(dial) = origin
             && state.dials.remove(&dial).is_none()
         {
@@ -469,12 +509,12 @@ impl Driver {
         self.spawn(write.run().instrument(span));
         let now = self.clock.now();
         state.hosted.handle_input(now, Input::Opened { link, origin, remote });
-        self.drain(&mut state, now);
+        self.drain(state, now);
     }
 
     /// How many links there are.
     pub(super) fn links(&self) -> usize {
-        self.lock().map_or(0, |state| state.links.len())
+        self.lock().map_or(0, |guarded| guarded.links())
     }
 
     /// Gives a peer that has opened a socket its place.
@@ -501,87 +541,17 @@ impl Driver {
         }
     }
 
-    /// Sleeps from deadline to deadline.
-    pub(super) async fn run_timer(self: Arc<Self>) {
-        while let Some(deadline) = self.handle_due() {
-            let changed = self.timer.notified();
-            let due = async {
-                match deadline {
-                    // A machine that breaks its contract must not spin.
-                    Some(deadline) => {
-                        let wait = deadline.since(self.clock.now()).max(Duration::from_millis(1));
-                        tokio::time::sleep(wait).await;
-                    }
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                () = due => {}
-                () = changed => {}
-                () = self.stop.cancelled() => return,
-            }
-            // Timers emit events too. They wait only once, so that busy links cannot starve them.
-            if self.is_congested() {
-                self.stop.run_until_cancelled(self.wait_for_readers()).await;
-            }
-        }
-    }
-
-    /// Lets the machine act on what is due, and tells its next deadline; nothing once stopped.
-    fn handle_due(self: &Arc<Self>) -> Option<Option<Time>> {
-        let mut state = self.lock()?;
-        let now = self.clock.now();
-        state.timer_at = Some(Time::from_millis(0));
-        if state.hosted.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            state.hosted.handle_timeout(now);
-            debug_assert!(state.hosted.poll_timeout().is_none_or(|next| next > now));
-            self.drain(&mut state, now);
-        }
-        state.timer_at = state.hosted.poll_timeout();
-        Some(state.timer_at)
-    }
-
     /// Ends all links, each after what waits in its queue is written, and all streams of events.
     pub(super) fn shut_down(self: &Arc<Self>) {
-        let Some(mut state) = self.lock() else { return };
-        let now = self.clock.now();
-        let links: Vec<LinkId> = state.links.keys().copied().collect();
-        for link in links {
-            self.close(&mut state, now, link, CloseReason::Shutdown);
-        }
-        self.drain(&mut state, now);
-        self.end(&mut state);
-    }
-}
-
-/// The machine, locked. A panic meanwhile stops the node, so that nobody waits for a machine that
-/// is in pieces.
-struct Locked<'a, H: AnyHosted + ?Sized> {
-    driver: &'a Driver<H>,
-    state: MachineGuard<'a, State<H>>,
-    /// Whether the thread was panicking before, for a reason of its own.
-    is_unwinding: bool,
-}
-
-impl<H: AnyHosted + ?Sized> Deref for Locked<'_, H> {
-    type Target = State<H>;
-
-    fn deref(&self) -> &State<H> {
-        &self.state
-    }
-}
-
-impl<H: AnyHosted + ?Sized> DerefMut for Locked<'_, H> {
-    fn deref_mut(&mut self) -> &mut State<H> {
-        &mut self.state
-    }
-}
-
-impl<H: AnyHosted + ?Sized> Drop for Locked<'_, H> {
-    fn drop(&mut self) {
-        if std::thread::panicking() && !self.is_unwinding {
-            self.driver.end(&mut self.state);
-        }
+        self.change(|state| {
+            let now = self.clock.now();
+            let links: Vec<LinkId> = state.links.keys().copied().collect();
+            for link in links {
+                self.close(state, now, link, CloseReason::Shutdown);
+            }
+            self.drain(state, now);
+            self.end(state, StopCause::Closed);
+        });
     }
 }
 

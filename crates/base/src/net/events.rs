@@ -1,8 +1,10 @@
 //! Bounded event streams from a node to its users.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
@@ -10,6 +12,8 @@ use std::task::{Context, Poll, Waker, ready};
 use futures_core::Stream;
 use thiserror::Error;
 use tokio::sync::Notify;
+
+use super::stop::Stopped;
 
 /// The capacity of an event stream, and its behaviour when full.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +63,8 @@ struct Queue<T> {
     /// The node has waited long enough; until the reader takes something, it does not again.
     given_up: bool,
     closed: bool,
+    /// The panic of a closure of the subscriber, which has ended the stream.
+    panic: Option<Box<dyn Any + Send>>,
 }
 
 /// Why a stream returned no event.
@@ -69,7 +75,7 @@ pub enum RecvError {
     #[error("{0} events were dropped because they were not read in time")]
     Lagged(u64),
     /// The node has stopped, and the reader has received all events.
-    #[error("the node has stopped")]
+    #[error("{}", Stopped)]
     Closed,
 }
 
@@ -123,10 +129,13 @@ impl<T> EventStream<T> {
         if queue.missed > 0 {
             return Some(Err(RecvError::Lagged(std::mem::take(&mut queue.missed))));
         }
-        match self.take(queue) {
-            Some(event) => Some(Ok(event)),
-            None => queue.closed.then_some(Err(RecvError::Closed)),
+        if let Some(event) = self.take(queue) {
+            return Some(Ok(event));
         }
+        if let Some(panic) = queue.panic.take() {
+            resume_unwind(panic);
+        }
+        queue.closed.then_some(Err(RecvError::Closed))
     }
 
     fn take(&self, queue: &mut Queue<T>) -> Option<T> {
@@ -174,6 +183,16 @@ impl<T> Drop for EventStream<T> {
 impl<T> Shared<T> {
     fn lock(&self) -> MutexGuard<'_, Queue<T>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn close(&self) {
+        let mut queue = self.lock();
+        queue.closed = true;
+        let waker = queue.waker.take();
+        drop(queue);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 
     /// Room enough to go on after having been full: half of all there is.
@@ -239,6 +258,7 @@ where
         missed: 0,
         given_up: false,
         closed: false,
+        panic: None,
     };
     let shared = Arc::new(Shared { queue: Mutex::new(queue) });
     let subscriber = Mapped { shared: shared.clone(), map, weigh };
@@ -253,11 +273,11 @@ where
     W: Fn(&T) -> usize + Send,
 {
     fn offer(&self, event: &E) -> Offered {
-        self.push((self.map)(Cow::Borrowed(event)))
+        self.push(|| (self.map)(Cow::Borrowed(event)))
     }
 
     fn offer_owned(&self, event: E) -> Offered {
-        self.push((self.map)(Cow::Owned(event)))
+        self.push(|| (self.map)(Cow::Owned(event)))
     }
 
     fn is_congested(&self) -> bool {
@@ -274,19 +294,18 @@ where
     }
 
     fn close(&self) {
-        let mut queue = self.shared.lock();
-        queue.closed = true;
-        let waker = queue.waker.take();
-        drop(queue);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        self.shared.close();
     }
 }
 
 impl<T, F, W: Fn(&T) -> usize> Mapped<T, F, W> {
-    fn push(&self, event: Option<T>) -> Offered {
-        let event = event.map(|event| ((self.weigh)(&event), event));
+    fn push(&self, map: impl FnOnce() -> Option<T>) -> Offered {
+        let weighed = || map().map(|event| ((self.weigh)(&event), event));
+        let event = catch_unwind(AssertUnwindSafe(weighed)).unwrap_or_else(|panic| {
+            self.shared.lock().panic = Some(panic);
+            self.shared.close();
+            None
+        });
         let mut queue = self.shared.lock();
         if queue.closed {
             return Offered::Gone;

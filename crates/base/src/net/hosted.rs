@@ -3,6 +3,7 @@
 //! The driver and its tasks use only this trait, so they are compiled once, in this crate, and not for each
 //! machine in each crate that starts one.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use rs2p_machine::{LinkId, Machine, RequestId, Time};
@@ -15,12 +16,12 @@ use crate::machine::{Input, Output};
 
 /// What the driver needs from a [`Hosted`] machine.
 pub(super) trait AnyHosted: Send + 'static {
-    fn handle_input(&mut self, now: Time, input: Input);
+    fn handle_input(&self, now: Time, input: Input);
 
-    fn handle_timeout(&mut self, now: Time);
+    fn handle_timeout(&self, now: Time);
 
     /// The next output of the machine. An event goes to its readers first.
-    fn poll_output(&mut self) -> Option<Output<Emitted>>;
+    fn poll_output(&self) -> Option<Output<Emitted>>;
 
     fn poll_timeout(&self) -> Option<Time>;
 
@@ -36,8 +37,11 @@ pub(super) trait AnyHosted: Send + 'static {
     /// Ends the wait for the readers of full streams.
     fn give_up(&self);
 
+    /// Whether a caller on this thread uses the machine.
+    fn is_borrowed(&self) -> bool;
+
     /// Ends all streams of events, and all waits for a request.
-    fn close(&mut self);
+    fn close(&self);
 }
 
 /// An event that its readers have received.
@@ -46,34 +50,40 @@ pub(super) struct Emitted {
     pub(super) is_congested: bool,
 }
 
-/// A machine, and the readers of its events.
+/// A machine, and the readers of its events. The machine is free while they run, so that they can read it.
 pub(super) struct Hosted<M: Machine> {
-    pub(super) machine: M,
-    subscribers: Vec<Box<dyn Subscriber<M::Event>>>,
-    waiting: BTreeMap<RequestId, oneshot::Sender<M::Event>>,
+    pub(super) machine: RefCell<M>,
+    subscribers: RefCell<Vec<Box<dyn Subscriber<M::Event>>>>,
+    waiting: RefCell<BTreeMap<RequestId, oneshot::Sender<M::Event>>>,
 }
 
 impl<M: Machine<Event: Clone>> Hosted<M> {
     pub(super) fn new(machine: M) -> Self {
-        Self { machine, subscribers: Vec::new(), waiting: BTreeMap::new() }
+        Self {
+            machine: machine.into(),
+            subscribers: RefCell::default(),
+            waiting: RefCell::default(),
+        }
     }
 
-    pub(super) fn subscribe(&mut self, subscriber: Box<dyn Subscriber<M::Event>>) {
-        self.subscribers.push(subscriber);
+    pub(super) fn subscribe(&self, subscriber: Box<dyn Subscriber<M::Event>>) {
+        self.subscribers.borrow_mut().push(subscriber);
     }
 
-    pub(super) fn wait_for(&mut self, request: RequestId) -> oneshot::Receiver<M::Event> {
+    pub(super) fn wait_for(&self, request: RequestId) -> oneshot::Receiver<M::Event> {
         let (sender, receiver) = oneshot::channel();
-        self.waiting.insert(request, sender);
+        self.waiting.borrow_mut().insert(request, sender);
         receiver
     }
 
-    pub(super) fn forget(&mut self, request: RequestId) {
-        self.waiting.remove(&request);
+    pub(super) fn forget(&self, request: RequestId) {
+        self.waiting.borrow_mut().remove(&request);
     }
 
-    fn emit(&mut self, event: M::Event) -> Emitted {
-        if let Some(waiting) = M::completes(&event).and_then(|id| self.waiting.remove(&id)) {
+    fn emit(&self, event: M::Event) -> Emitted {
+        if let Some(waiting) =
+            M::completes(&event).and_then(|id| self.waiting.borrow_mut().remove(&id))
+        {
             // The caller may have stopped waiting. The streams receive the event in any case.
             let _ = waiting.send(event.clone());
         }
@@ -86,9 +96,10 @@ impl<M: Machine<Event: Clone>> Hosted<M> {
             }
         };
         // The last one gets the event itself, and often it is the only one.
-        let last = self.subscribers.pop();
-        self.subscribers.retain(|subscriber| is_there(subscriber.offer(&event)));
-        self.subscribers.extend(last.filter(|last| is_there(last.offer_owned(event))));
+        let mut subscribers = self.subscribers.borrow_mut();
+        let last = subscribers.pop();
+        subscribers.retain(|subscriber| is_there(subscriber.offer(&event)));
+        subscribers.extend(last.filter(|last| is_there(last.offer_owned(event))));
         Emitted { is_congested }
     }
 }
@@ -98,16 +109,17 @@ where
     M: Machine<Payload = OutFrame> + Send + 'static,
     M::Event: Clone + Send + 'static,
 {
-    fn handle_input(&mut self, now: Time, input: Input) {
-        self.machine.handle_input(now, input);
+    fn handle_input(&self, now: Time, input: Input) {
+        self.machine.borrow_mut().handle_input(now, input);
     }
 
-    fn handle_timeout(&mut self, now: Time) {
-        self.machine.handle_timeout(now);
+    fn handle_timeout(&self, now: Time) {
+        self.machine.borrow_mut().handle_timeout(now);
     }
 
-    fn poll_output(&mut self) -> Option<Output<Emitted>> {
-        Some(match self.machine.poll_output()? {
+    fn poll_output(&self) -> Option<Output<Emitted>> {
+        let output = self.machine.borrow_mut().poll_output()?;
+        Some(match output {
             Output::Dial { dial, to } => Output::Dial { dial, to },
             Output::CancelDial { dial } => Output::CancelDial { dial },
             Output::Send { link, frame, gather } => Output::Send { link, frame, gather },
@@ -118,30 +130,35 @@ where
     }
 
     fn poll_timeout(&self) -> Option<Time> {
-        self.machine.poll_timeout()
+        self.machine.borrow().poll_timeout()
     }
 
     fn is_established(&self, link: LinkId) -> bool {
-        self.machine.is_established(link)
+        self.machine.borrow().is_established(link)
     }
 
     fn drop_duplicates(&self, frames: &mut Vec<RawFrame>) {
-        let is_known = |id| self.machine.is_duplicate(&id);
+        let machine = self.machine.borrow();
+        let is_known = |id| machine.is_duplicate(&id);
         frames.retain(|frame| {
             !is_known(frame.claimed_id()) && !frame.claimed_snappy_id().is_some_and(is_known)
         });
     }
 
     fn is_congested(&self) -> bool {
-        self.subscribers.iter().any(|subscriber| subscriber.is_congested())
+        self.subscribers.borrow().iter().any(|subscriber| subscriber.is_congested())
     }
 
     fn give_up(&self) {
-        self.subscribers.iter().for_each(|subscriber| subscriber.give_up());
+        self.subscribers.borrow().iter().for_each(|subscriber| subscriber.give_up());
     }
 
-    fn close(&mut self) {
-        self.subscribers.iter().for_each(|subscriber| subscriber.close());
-        self.waiting.clear();
+    fn is_borrowed(&self) -> bool {
+        self.machine.try_borrow_mut().is_err()
+    }
+
+    fn close(&self) {
+        self.subscribers.take().iter().for_each(|subscriber| subscriber.close());
+        self.waiting.take();
     }
 }

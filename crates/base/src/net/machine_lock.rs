@@ -1,72 +1,90 @@
-//! The lock around a state machine. Locking it twice on one thread panics.
+//! The lock around a state machine. The thread that holds it can take it again, so a user's closure can read the node.
 
-use std::cell::Cell;
+use std::cell::{OnceCell, RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
-use std::ptr;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Arc;
 
-thread_local! {
-    /// Its address identifies the thread.
-    static THREAD: Cell<u8> = const { Cell::new(0) };
+use parking_lot::ReentrantMutex;
+use rs2p_machine::{DialId, LinkId, Time};
+use tokio::task::AbortHandle;
+
+use super::hosted::AnyHosted;
+use super::send_queue::SendQueue;
+use crate::endpoint::Endpoint;
+
+pub(super) type MachineLock<H> = ReentrantMutex<Guarded<H>>;
+
+/// What the lock guards.
+pub(super) struct Guarded<H: ?Sized = dyn AnyHosted> {
+    wiring: RefCell<Wiring>,
+    /// See [`Node::after_inputs`](super::Node::after_inputs).
+    pub(super) after_inputs: OnceCell<Box<dyn Fn() + Send>>,
+    pub(super) hosted: H,
 }
 
-pub(super) struct MachineLock<T: ?Sized> {
-    /// The thread that holds the lock, or 0. A thread only ever compares it with itself, so it needs
-    /// no ordering.
-    holder: AtomicUsize,
-    value: Mutex<T>,
+/// What connects a machine to the outside.
+#[derive(Default)]
+pub(super) struct Wiring {
+    pub(super) links: BTreeMap<LinkId, OpenLink>,
+    pub(super) next_link: u64,
+    pub(super) dials: BTreeMap<DialId, AbortHandle>,
+    /// What the timer task sleeps for.
+    pub(super) timer_at: Option<Time>,
 }
 
-impl<T> MachineLock<T> {
-    pub(super) fn new(value: T) -> Self {
-        Self { value: Mutex::new(value), holder: AtomicUsize::new(0) }
+pub(super) struct OpenLink {
+    pub(super) queue: Arc<SendQueue>,
+    pub(super) remote: Endpoint,
+    pub(super) is_dialled: bool,
+}
+
+impl<H> Guarded<H> {
+    pub(super) fn new(hosted: H) -> Self {
+        Self { wiring: RefCell::default(), after_inputs: OnceCell::new(), hosted }
     }
 }
 
-impl<T: ?Sized> MachineLock<T> {
-    /// Waits for other threads. `None` if a thread panicked while it held the lock.
-    ///
-    /// # Panics
-    /// This thread holds the lock already.
-    pub(super) fn lock(&self) -> Option<MachineGuard<'_, T>> {
-        let thread = THREAD.with(|thread| ptr::from_ref(thread).addr());
-        if self.holder.load(Ordering::Relaxed) == thread {
-            // A second panic would abort the process.
-            assert!(
-                std::thread::panicking(),
-                "a closure that runs within a node used the same node, which would wait for ever: \
-                 use the node after the closure has returned"
-            );
-            return None;
-        }
-        let value = self.value.lock().ok()?;
-        self.holder.store(thread, Ordering::Relaxed);
-        Some(MachineGuard { holder: &self.holder, value })
+impl Guarded {
+    /// The right to change the node; `None` while a caller on this thread reads or changes it.
+    pub(super) fn exclusive(&self) -> Option<State<'_>> {
+        let wiring = self.wiring.try_borrow_mut().ok().filter(|_| !self.hosted.is_borrowed())?;
+        Some(State { wiring, hosted: &self.hosted })
+    }
+
+    pub(super) fn links(&self) -> usize {
+        self.wiring.try_borrow().map_or(0, |wiring| wiring.links.len())
     }
 }
 
-pub(super) struct MachineGuard<'a, T: ?Sized> {
-    holder: &'a AtomicUsize,
-    value: MutexGuard<'a, T>,
+/// A node that is being changed.
+pub(super) struct State<'a> {
+    wiring: RefMut<'a, Wiring>,
+    pub(super) hosted: &'a dyn AnyHosted,
 }
 
-impl<T: ?Sized> Drop for MachineGuard<'_, T> {
-    fn drop(&mut self) {
-        self.holder.store(0, Ordering::Relaxed);
+impl Deref for State<'_> {
+    type Target = Wiring;
+
+    fn deref(&self) -> &Wiring {
+        &self.wiring
     }
 }
 
-impl<T: ?Sized> Deref for MachineGuard<'_, T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        &self.value
+impl DerefMut for State<'_> {
+    fn deref_mut(&mut self) -> &mut Wiring {
+        &mut self.wiring
     }
 }
 
-impl<T: ?Sized> DerefMut for MachineGuard<'_, T> {
-    fn deref_mut(&mut self) -> &mut T {
-        &mut self.value
-    }
+/// Panics, because a closure uses its node in a way that the call around it excludes.
+#[track_caller]
+pub(super) fn refuse_nested_use<T>() -> Option<T> {
+    // A second panic would abort the process.
+    assert!(
+        std::thread::panicking(),
+        "a closure that runs within a node used the same node in a way that it cannot: one that reads the node \
+         can only read it, and one that changes it has to use its arguments"
+    );
+    None
 }

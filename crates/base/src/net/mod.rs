@@ -52,7 +52,9 @@ mod read_link;
 mod receive;
 mod receive_memory;
 mod resolve;
+mod runtime;
 mod send_queue;
+mod stop;
 mod tcp;
 #[cfg(feature = "tls")]
 mod tls;
@@ -67,12 +69,15 @@ pub use config::NetConfig;
 pub use events::{EventStream, RecvError, StreamConfig};
 pub use listen::ListenError;
 pub use memory::Memory;
-pub use node::{Completion, Node, NodeBuilder, Stopped, WeakNode};
+pub use node::{Completion, Node, NodeBuilder, WeakNode};
 #[cfg(feature = "noise")]
 pub use noise::Noise;
 pub use observe::TrafficCount;
 pub use problems::{NetFault, NetProblem};
 pub use resolve::resolve;
+#[doc(hidden)]
+pub use runtime::on_runtime;
+pub use stop::{StopCause, Stopped};
 pub use tcp::Tcp;
 #[cfg(feature = "tls")]
 pub use tls::Tls;

@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use thiserror::Error;
 use tokio::sync::{oneshot, watch};
 use tracing::{Instrument as _, info, info_span};
 
@@ -20,6 +20,8 @@ use super::listen::{self, ListenError};
 use super::observe::TrafficCount;
 use super::problems::NetProblem;
 use super::receive;
+use super::runtime::on_runtime;
+use super::stop::{StopCause, Stopped};
 use super::transport::{Connection, Incoming, Listener, Transport};
 use super::udp::Udp;
 use super::verification::Verification;
@@ -215,7 +217,8 @@ where
     M::Event: Clone + Send + 'static,
 {
     fn drop(&mut self) {
-        self.driver.any.shut_down();
+        let driver = self.driver.any.clone();
+        self.driver.any.now_or_later(Box::new(move || driver.shut_down()));
     }
 }
 
@@ -279,13 +282,18 @@ where
     /// The node has stopped.
     ///
     /// # Panics
-    /// `act` uses this node through a handle. This also stops the node.
+    /// `act` uses this node through a handle. Any panic of `act` also stops the node, because the machine can be
+    /// half changed.
     pub fn call<R>(&self, act: impl FnOnce(&mut M, Time) -> R) -> Result<R, Stopped> {
-        self.handle.driver.with(|hosted, now| act(&mut hosted.machine, now)).ok_or(Stopped)
+        self.handle
+            .driver
+            .with(|hosted, now| act(&mut hosted.machine.borrow_mut(), now))
+            .ok_or(Stopped)
     }
 
     /// Calls `look` with a shared reference to the machine. It is faster than [`call`](Self::call),
-    /// because it reads no clock and polls no output.
+    /// because it reads no clock and polls no output. `look` can read the node through a handle, too, and its panic
+    /// leaves the node running.
     ///
     /// # Errors
     /// The node has stopped.
@@ -302,7 +310,7 @@ where
         start: impl FnOnce(&mut M, Time) -> Result<RequestId, E>,
     ) -> Result<Result<Completion<M>, E>, Stopped> {
         let begun = self.handle.driver.with(|hosted, now| {
-            let request = start(&mut hosted.machine, now)?;
+            let request = start(&mut hosted.machine.borrow_mut(), now)?;
             Ok((request, hosted.wait_for(request)))
         });
         let node = self.clone();
@@ -329,7 +337,8 @@ where
     }
 
     /// Subscribes to the future events for which `map` returns a value. `weigh` returns the size of
-    /// a value in bytes, for [`StreamConfig::bytes`]. Both run while the machine is locked.
+    /// a value in bytes, for [`StreamConfig::bytes`]. Both run while the machine is locked, and can
+    /// [read](Self::read) it. If one panics, the stream ends, and passes the panic on to its reader.
     ///
     /// # Errors
     /// The node has stopped.
@@ -369,14 +378,26 @@ where
         &self,
         mut attempt: impl FnMut(&mut M, Time) -> Option<R>,
     ) -> Result<R, Stopped> {
-        if let Some(result) = self.call(&mut attempt)? {
+        self.repeat_when_flushed(|| self.call(&mut attempt)).await
+    }
+
+    /// As [`retry_when_flushed`](Self::retry_when_flushed), for an attempt that makes its own calls. No other thread
+    /// uses the node between them.
+    #[doc(hidden)]
+    pub async fn repeat_when_flushed<R>(
+        &self,
+        mut attempt: impl FnMut() -> Result<Option<R>, Stopped>,
+    ) -> Result<R, Stopped> {
+        let mut attempt =
+            || self.handle.driver.any.lock().ok_or(Stopped).and_then(|_held| attempt());
+        if let Some(result) = attempt()? {
             return Ok(result);
         }
         loop {
             let flushed = self.handle.driver.any.flushed.notified();
             tokio::pin!(flushed);
             flushed.as_mut().enable();
-            if let Some(result) = self.call(&mut attempt)? {
+            if let Some(result) = attempt()? {
                 return Ok(result);
             }
             flushed.await;
@@ -392,16 +413,53 @@ where
         &self,
         mut look: impl FnMut(&mut M, Time) -> Option<R>,
     ) -> Result<R, Stopped> {
+        self.repeat_after_events(|| self.call(&mut look)).await
+    }
+
+    /// As [`wait_for`](Self::wait_for), for a `look` that makes its own calls.
+    #[doc(hidden)]
+    pub async fn repeat_after_events<R>(
+        &self,
+        mut look: impl FnMut() -> Result<Option<R>, Stopped>,
+    ) -> Result<R, Stopped> {
         let latest = StreamConfig { events: 1, ..StreamConfig::default() };
         let mut events = self.subscribe(latest, |_| Some(()), |()| 0)?;
         loop {
-            if let Some(result) = self.call(&mut look)? {
+            if let Some(result) = look()? {
                 return Ok(result);
             }
             if events.recv().await == Err(RecvError::Closed) {
                 return Err(Stopped);
             }
         }
+    }
+
+    /// Sets, once, what runs after each input and each timeout, before anything else reaches the machine. It can use
+    /// the node through a handle.
+    #[doc(hidden)]
+    pub fn after_inputs(&self, follow: Box<dyn Fn() + Send>) {
+        if let Some(guarded) = self.handle.driver.any.lock() {
+            guarded.after_inputs.get_or_init(|| follow);
+        }
+    }
+
+    /// Runs `act`, which changes the node. If a closure within the node has dropped something, that happens later.
+    #[doc(hidden)]
+    pub fn on_drop(&self, act: impl FnOnce() + Send + 'static) {
+        self.handle.driver.any.now_or_later(Box::new(act));
+    }
+
+    /// The time of the node's clock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn now(&self) -> Time {
+        self.handle.driver.any.clock.now()
+    }
+
+    /// Awaits a future for at most `limit`, also outside of tokio.
+    #[doc(hidden)]
+    pub async fn within<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
+        on_runtime(self.runtime(), async { tokio::time::timeout(limit, future).await.ok() }).await
     }
 
     /// The traffic counters of all links since the node started.
@@ -442,12 +500,26 @@ where
         self.handle.driver.any.stop.cancelled().await;
     }
 
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stop_cause(&self) -> StopCause {
+        self.stopped().await;
+        self.handle.driver.any.stop_cause().cloned().unwrap_or(StopCause::Closed)
+    }
+
+    /// As [`shutdown`](Self::shutdown), but fails if the node had stopped for another cause.
+    #[doc(hidden)]
+    pub async fn close(&self) -> Result<(), Stopped> {
+        self.shutdown().await;
+        (self.stop_cause().await == StopCause::Closed).then_some(()).ok_or(Stopped)
+    }
+
     /// Stops the node. It accepts and dials no more links, and writes its queued frames within
     /// [`NetConfig::flush_timeout`] and [`NetConfig::linger_timeout`]. Event streams end after
     /// their last queued event. If the future is dropped, the shutdown continues in the background.
     pub async fn shutdown(&self) {
         let driver = &self.handle.driver.any;
-        driver.shut_down();
+        let owned = driver.clone();
+        driver.now_or_later(Box::new(move || owned.shut_down()));
         driver.tasks.wait().await;
     }
 }
@@ -481,12 +553,9 @@ where
     M::Event: Clone + Send + 'static,
 {
     fn drop(&mut self) {
-        let request = self.request;
-        self.node.handle.driver.with(|hosted, _| hosted.forget(request));
+        let (node, request) = (self.node.clone(), self.request);
+        self.node.on_drop(move || {
+            node.handle.driver.with(|hosted, _| hosted.forget(request));
+        });
     }
 }
-
-/// The node has stopped: it was shut down, or its machine panicked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("the node has stopped")]
-pub struct Stopped;
