@@ -1,13 +1,12 @@
-//! Which nodes may become peers, and which messages are relayed: bans, an allow list, scores and hooks.
+//! Which nodes may become peers: bans, an allow list and scores.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, IpPrefix, IpScope, NodeId, Time, VecMap};
 
-use crate::event::{PeerInfo, Received};
+use crate::event::PeerInfo;
 
 /// Nodes that a ban or an allow list applies to.
 ///
@@ -70,25 +69,13 @@ struct Ban {
     may_connect: bool,
 }
 
-type LinkHook = Box<dyn FnMut(&PeerInfo) -> bool + Send>;
-type MessageHook = Box<dyn FnMut(&Received) -> Verdict + Send>;
-
 /// The rules of a node.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Gate {
     bans: VecMap<PeerMatch, Ban>,
     allowed: Option<Vec<PeerMatch>>,
     /// Nodes that are never accepted again, neither as peers nor as authors.
     revoked: BTreeSet<NodeId>,
-    link_hook: Option<LinkHook>,
-    message_hook: Option<MessageHook>,
-}
-
-impl fmt::Debug for Gate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { bans, allowed, .. } = self;
-        f.debug_struct("Gate").field("bans", bans).field("allowed", allowed).finish_non_exhaustive()
-    }
 }
 
 impl Gate {
@@ -140,20 +127,6 @@ impl Gate {
         bans.map(|(target, ban)| (*target, ban.until))
     }
 
-    pub(crate) fn accept_links_if(
-        &mut self,
-        accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
-    ) {
-        self.link_hook = Some(Box::new(accept));
-    }
-
-    pub(crate) fn classify_messages(
-        &mut self,
-        classify: impl FnMut(&Received) -> Verdict + Send + 'static,
-    ) {
-        self.message_hook = Some(Box::new(classify));
-    }
-
     pub(crate) fn revoked(&self) -> &BTreeSet<NodeId> {
         &self.revoked
     }
@@ -188,14 +161,7 @@ impl Gate {
             .allowed
             .as_ref()
             .is_none_or(|allowed| targets.clone().any(|target| allowed.contains(&target)));
-        is_allowed
-            && !targets.any(|target| self.is_banned(now, target))
-            && self.link_hook.as_mut().is_none_or(|accept| accept(info))
-    }
-
-    /// The application's decision about a message.
-    pub(crate) fn classify(&mut self, received: &Received) -> Verdict {
-        self.message_hook.as_mut().map_or(Verdict::Accept, |classify| classify(received))
+        is_allowed && !targets.any(|target| self.is_banned(now, target))
     }
 }
 

@@ -65,6 +65,7 @@ mod network_time;
 mod node;
 mod protocol;
 mod protocols;
+mod retry;
 mod revocations;
 mod scope;
 mod status;
@@ -117,8 +118,11 @@ pub use scope::Scope;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
+#[doc(hidden)]
+pub use typed::from_unsorted_packet;
+#[cfg(feature = "serde")]
 pub use typed::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
     from_packet, to_packet, to_positional_packet,
 };
 pub use versions::IncompatibleNode;
@@ -127,13 +131,13 @@ pub use versions::IncompatibleNode;
 pub use bytes::Bytes;
 #[cfg(feature = "plain")]
 pub use rs2p_base::net::{
-    Connection, EventStream, NetConfig, Node, RecvError, Stopped, StreamConfig, TrafficCount,
-    Transport,
+    Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,
+    TrafficCount, Transport,
 };
 pub use rs2p_base::{
     Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, IntoEndpoint,
     IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap, NetworkId, NodeId, NodeIdError,
-    ProtocolVersion, RequestId, Time, VersionMismatch,
+    ProtocolVersion, RequestId, Retry, Retryable, Time, VersionMismatch,
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};

@@ -4,7 +4,7 @@
 //! [`Unicast`] those for one node. Each owns its state, and receives the shared [`Cx`]. This file
 //! routes inputs, timers and messages to them, and its submodules contain the public operations.
 
-mod handlers;
+mod hooks;
 mod peers;
 mod sending;
 
@@ -18,12 +18,12 @@ use rs2p_base::{
 };
 use rs2p_wire::{MainFlag, Message, MessageId, SubFlag};
 
-use self::handlers::Handler;
+use self::hooks::Hooks;
 use crate::broadcast::{Broadcast, SeenCache, is_expected, on_stalled_due, relay};
 use crate::config::{Bounds, MeshConfig};
 use crate::context::{Cx, Timer};
 use crate::event::{MeshEvent, Received};
-use crate::gate::Gate;
+use crate::gate::{Gate, Verdict};
 use crate::membership::Membership;
 use crate::messages::{DUPLICATE, check, is_about_the_mesh};
 use crate::status::MeshStatus;
@@ -39,9 +39,7 @@ pub struct Mesh {
     membership: Membership,
     broadcast: Broadcast,
     unicast: Unicast,
-    handlers: Vec<Handler>,
-    /// Whether a handler runs, which may call this node's operations.
-    in_handler: bool,
+    hooks: Hooks,
     started: Option<Time>,
 }
 
@@ -92,8 +90,7 @@ impl Mesh {
             membership: Membership::new(config.max_addresses, config.seeds, gate),
             broadcast: Broadcast::new(seen, config.signer, config.relayed_above),
             unicast: Unicast::new(secret),
-            handlers: Vec::new(),
-            in_handler: false,
+            hooks: Hooks::default(),
             started: None,
         }
     }
@@ -153,11 +150,9 @@ impl Mesh {
 
     /// Handles the events of the links, and passes their other outputs on.
     fn drain(&mut self, now: Time) {
-        // Later events wait until the handler has returned.
-        if self.in_handler {
-            return;
-        }
-        while let Some(output) = self.cx.links.poll_output() {
+        while !self.hooks.is_busy()
+            && let Some(output) = self.cx.links.poll_output()
+        {
             match output.into_event() {
                 Ok(event) => self.on_link_event(now, event),
                 Err(output) => {
@@ -174,14 +169,9 @@ impl Mesh {
     }
 
     fn on_link_event(&mut self, now: Time, event: LinkEvent) {
-        let Self { cx, membership, unicast, .. } = self;
+        let Self { cx, membership, .. } = self;
         match event {
-            LinkEvent::Established { link } => {
-                if let Some(peer) = membership.admit(cx, now, link) {
-                    unicast.send_deferred(cx, membership.peers(), now, peer);
-                    membership.on_admitted(cx, now, link);
-                }
-            }
+            LinkEvent::Established { link } => self.ask_about_link(now, link),
             LinkEvent::Message { link, message } => self.on_message_in(now, link, message),
             LinkEvent::Malformed { link, error } => {
                 cx.problems.note(now, format_args!("{link}: {error}"));
@@ -191,14 +181,33 @@ impl Mesh {
         }
     }
 
-    /// The path of a received message: it is checked, relayed, and passed to its receiver.
+    fn admit(&mut self, now: Time, link: LinkId) {
+        let Self { cx, membership, unicast, .. } = self;
+        if let Some(peer) = membership.admit(cx, now, link) {
+            unicast.send_deferred(cx, membership.peers(), now, peer);
+            membership.on_admitted(cx, now, link);
+        }
+    }
+
+    /// The path of a received message: the mesh checks it, then the application, and then it is passed on.
     fn on_message_in(&mut self, now: Time, link: LinkId, message: Message) {
         let Some(received) = self.accept(now, link, message) else { return };
+        if is_about_the_mesh(received.sub_flag()) {
+            self.pass_on(now, received, None);
+        } else if self.membership.is_from_revoked(&received) {
+            self.membership.on_dropped(&mut self.cx, now, link, Verdict::Ignore);
+        } else {
+            self.ask_about_message(now, received);
+        }
+    }
+
+    /// Relays a message, and passes it to its receiver: the mesh, the `handler` that has taken it, or the events.
+    fn pass_on(&mut self, now: Time, received: Received, handler: Option<usize>) {
         if received.kind() == MainFlag::Broadcast {
             self.relay(now, &received);
         }
         let Self { cx, membership, broadcast, unicast, .. } = self;
-        let message = received.message();
+        let (message, link) = (received.message(), received.link());
         match message.sub_flag() {
             Some(SubFlag::Peers) => membership.on_peers(cx, now, link, message),
             Some(SubFlag::Request) if message.payload_len() == 2 => {
@@ -210,13 +219,13 @@ impl Mesh {
             Some(SubFlag::Response) => unicast.on_response(cx, membership, now, link, message),
             Some(DUPLICATE) => membership.on_notified(cx, now, link, message),
             Some(SubFlag::Broadcast | SubFlag::Whisper) => {
-                self.deliver(now, received, MeshEvent::Message)
+                self.deliver(now, received, handler, MeshEvent::Message)
             }
-            _ => self.deliver(now, received, MeshEvent::Custom),
+            _ => self.deliver(now, received, handler, MeshEvent::Custom),
         }
     }
 
-    /// Drops a message that is expired, malformed, a duplicate, or rejected by the application.
+    /// Drops a message that is expired, malformed, or a duplicate.
     fn accept(&mut self, now: Time, link: LinkId, message: Message) -> Option<Received> {
         let Self { cx, membership, broadcast, .. } = self;
         let limits = cx.local().config().limits;
@@ -241,9 +250,7 @@ impl Mesh {
         {
             return None;
         }
-        let received = Received { message, link, neighbour, limits };
-        (is_about_the_mesh(received.sub_flag()) || membership.is_accepted(cx, now, &received))
-            .then_some(received)
+        Some(Received { message, link, neighbour, limits })
     }
 
     /// Passes a new broadcast on: to all other peers, or back to the node that requested it.
@@ -260,11 +267,17 @@ impl Mesh {
         }
     }
 
-    /// Passes a message to the first handler that takes it, or emits it as an event.
-    fn deliver(&mut self, now: Time, received: Received, event: impl Fn(Received) -> MeshEvent) {
+    fn deliver(
+        &mut self,
+        now: Time,
+        received: Received,
+        handler: Option<usize>,
+        event: impl Fn(Received) -> MeshEvent,
+    ) {
         self.cx.counts.delivered += 1;
-        if let Some(received) = self.run_handlers(now, received) {
-            self.cx.emit(event(received));
+        match handler {
+            Some(handler) => self.run_handler(now, handler, received),
+            None => self.cx.emit(event(received)),
         }
     }
 

@@ -4,6 +4,7 @@ mod reader;
 #[cfg(test)]
 mod tests;
 mod view;
+mod watch;
 
 use std::fmt::Display;
 
@@ -12,8 +13,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use self::reader::Reader;
-pub use self::view::{KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch};
+use self::reader::{Order, Reader};
+pub use self::view::{KeyValueStore, LiveStore, Typed, TypedItems};
+pub use self::watch::{TypedChange, TypedEvent, TypedWatch};
 
 /// A value cannot be converted to or from a message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -79,20 +81,31 @@ fn not_sendable(reason: impl Display) -> ConvertError {
 
 /// Deserializes a packet that [`to_packet`] or [`to_positional_packet`] has created.
 ///
+/// A struct can be read as a tuple. If its fields are sorted by name, as a dictionary stores them, they have to differ
+/// in kind, such as one text and one number.
+///
 /// # Errors
 /// The packet does not match the type.
 pub fn from_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError> {
-    parse(packet, "the value has another form than expected")
+    parse(Reader(packet, Order::PerhapsSorted), OTHER_FORM)
 }
 
-fn parse<T: DeserializeOwned>(packet: Value, context: &'static str) -> Result<T, ConvertError> {
-    T::deserialize(Reader(packet))
+/// As [`from_packet`], for a packet whose fields are in the order in which they were written.
+#[doc(hidden)]
+pub fn from_unsorted_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError> {
+    parse(Reader(packet, Order::Declared), OTHER_FORM)
+}
+
+const OTHER_FORM: &str = "the value has another form than expected";
+
+fn parse<T: DeserializeOwned>(packet: Reader, context: &'static str) -> Result<T, ConvertError> {
+    T::deserialize(packet)
         .map_err(|rmpv::ext::Error::Syntax(reason)| ConvertError::new(context, reason))
 }
 
 /// Deserializes the first packet of a message.
 pub(crate) fn from_first<T: DeserializeOwned>(packets: Vec<Value>) -> Result<T, ConvertError> {
     let context = "the message has another form than expected";
-    let packet = packets.into_iter().next();
+    let packet = packets.into_iter().next().map(|it| Reader(it, Order::Declared));
     parse(packet.ok_or_else(|| ConvertError::new(context, "it is empty"))?, context)
 }

@@ -12,8 +12,8 @@ use rs2p_wire::Value;
 
 use super::Mesh;
 use crate::error::{DuplicateId, SeedRefusal};
-use crate::event::{PeerInfo, Received};
-use crate::gate::{PeerMatch, Verdict};
+use crate::event::PeerInfo;
+use crate::gate::PeerMatch;
 use crate::known_peers::KnownPeer;
 use crate::status::Condition;
 use crate::versions::IncompatibleNode;
@@ -206,21 +206,6 @@ impl Mesh {
     /// The bans, and when each ends.
     pub fn bans(&self, now: Time) -> impl Iterator<Item = (PeerMatch, Time)> {
         self.membership.gate().bans(now)
-    }
-
-    /// Sets a hook that runs after each handshake, before the other node becomes a peer. If it
-    /// returns `false`, the link is closed.
-    pub fn accept_links_if(&mut self, accept: impl FnMut(&PeerInfo) -> bool + Send + 'static) {
-        self.membership.gate_mut().accept_links_if(accept);
-    }
-
-    /// Sets a hook that classifies each received message before it is relayed and delivered. It
-    /// does not see the mesh's own control messages.
-    pub fn classify_messages(
-        &mut self,
-        classify: impl FnMut(&Received) -> Verdict + Send + 'static,
-    ) {
-        self.membership.gate_mut().classify_messages(classify);
     }
 
     /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay

@@ -108,7 +108,7 @@ impl Membership {
     }
 
     /// Closes the link of a node that must not be a peer.
-    pub(super) fn refuse(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
+    pub(crate) fn refuse(&mut self, cx: &mut Cx, now: Time, link: LinkId) {
         cx.counts.refused += 1;
         if let Some(id) = cx.links.get(link).and_then(|link| Some(link.peer()?.id)) {
             self.lose_peer(cx, now, id, link, &CloseReason::Refused);
@@ -125,35 +125,38 @@ impl Membership {
         }
     }
 
-    /// Whether the node at the other end of a link may become a peer.
-    pub(super) fn may_be_peer(&mut self, cx: &Cx, now: Time, link: LinkId) -> bool {
-        let Some(via) = cx.links.get(link) else { return false };
-        let is_requested = matches!(via.origin(), Origin::Dialled(dial)
+    /// Closes an established link if the rules of the mesh refuse the node at its other end. Otherwise returns it.
+    pub(crate) fn screen(&mut self, cx: &mut Cx, now: Time, link: LinkId) -> Option<PeerInfo> {
+        let via = cx.links.get(link).filter(|link| !link.is_closing())?;
+        let (info, origin, remote) = (PeerInfo::of(via)?, via.origin(), via.remote().clone());
+        let is_other =
+            matches!(origin, Origin::Dialled(dial) if self.is_other_node(cx, now, link, dial));
+        if is_other || self.close_if_excluded(cx, now, link) {
+            return None;
+        }
+        let is_requested = matches!(origin, Origin::Dialled(dial)
             if self.opening.get(&dial).is_some_and(|opening| !opening.calls.is_empty()));
-        PeerInfo::of(via)
-            .is_some_and(|info| self.gate.admits(now, &info, via.remote(), is_requested))
+        if !self.gate.admits(now, &info, &remote, is_requested) {
+            self.refuse(cx, now, link);
+            return None;
+        }
+        Some(info)
     }
 
-    /// Whether a message is to be relayed and delivered.
-    pub(crate) fn is_accepted(&mut self, cx: &mut Cx, now: Time, received: &Received) -> bool {
+    /// Whether a message comes from or through a revoked node.
+    pub(crate) fn is_from_revoked(&self, received: &Received) -> bool {
         // A refused link can still deliver what came before its handshake, in any name.
         let has_any = !self.gate.revoked().is_empty() || self.lists().next().is_some();
         let is_revoked = |id| self.is_revoked(id);
-        if has_any
+        has_any
             && (is_revoked(received.neighbour()) || received.sender_id().is_some_and(is_revoked))
-        {
-            cx.counts.rejected += 1;
-            return false;
-        }
-        match self.gate.classify(received) {
-            Verdict::Accept => true,
-            verdict => {
-                cx.counts.rejected += 1;
-                if verdict == Verdict::Reject {
-                    self.penalize_link(cx, now, received.link(), REJECTED);
-                }
-                false
-            }
+    }
+
+    /// Counts a message that is neither relayed nor delivered.
+    pub(crate) fn on_dropped(&mut self, cx: &mut Cx, now: Time, link: LinkId, verdict: Verdict) {
+        cx.counts.rejected += 1;
+        if verdict == Verdict::Reject {
+            self.penalize_link(cx, now, link, REJECTED);
         }
     }
 }

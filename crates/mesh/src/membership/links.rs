@@ -33,19 +33,9 @@ impl Membership {
     /// caller has to call [`on_admitted`](Self::on_admitted) then. Returns `None` if the node is
     /// refused, or the link is a second one that waits or closes.
     pub(crate) fn admit(&mut self, cx: &mut Cx, now: Time, link: LinkId) -> Option<NodeId> {
-        let via = cx.links.get(link).filter(|link| !link.is_closing())?;
-        let handshake = via.peer().cloned()?;
-        let (origin, kind) = (via.origin(), PeerKind::of(via));
-        let id = handshake.id;
-        let is_other =
-            matches!(origin, Origin::Dialled(dial) if self.is_other_node(cx, now, link, dial));
-        if is_other || self.close_if_excluded(cx, now, link) {
-            return None;
-        }
-        if !self.may_be_peer(cx, now, link) {
-            self.refuse(cx, now, link);
-            return None;
-        }
+        let id = self.screen(cx, now, link)?.id;
+        let via = cx.links.get(link)?;
+        let (handshake, origin, kind) = (via.peer().cloned()?, via.origin(), PeerKind::of(via));
         if self.is_second_link(cx, now, id, link) {
             return None;
         }

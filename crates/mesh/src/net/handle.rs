@@ -23,7 +23,7 @@ impl MeshSocket {
     /// The handle to a protocol of this node, if the node runs it.
     #[must_use]
     pub fn protocol<P: Protocol>(&self) -> Option<Handle<P>> {
-        let is_here = self.node().call(|node, _| node.get::<P>().is_some());
+        let is_here = self.node().read(|node| node.get::<P>().is_some());
         (is_here == Ok(true)).then(|| Handle::new(self.clone()))
     }
 }
@@ -48,7 +48,8 @@ impl<P: Protocol> Handle<P> {
     /// The node has stopped.
     ///
     /// # Panics
-    /// `act` uses this node through a handle. This also stops the node.
+    /// `act` uses this node through a handle. Any panic of `act` also [stops the node](MeshSocket::stopped), because
+    /// the protocol can be half changed.
     pub fn with<R>(
         &self,
         act: impl FnOnce(&mut P, &mut Context<'_, P>) -> R,
@@ -59,7 +60,15 @@ impl<P: Protocol> Handle<P> {
         self.mesh.node().call(act)?.ok_or(Stopped)
     }
 
-    /// Calls `look` with a shared reference to the protocol, on this thread.
+    /// As [`with`](Self::with), for a value that is dropped. If that happens within the node, `act` runs later.
+    #[doc(hidden)]
+    pub fn on_drop(&self, act: impl FnOnce(&mut P, &mut Context<'_, P>) + Send + 'static) {
+        let handle = self.clone();
+        self.mesh.node().on_drop(move || _ = handle.with(act));
+    }
+
+    /// Calls `look` with a shared reference to the protocol, on this thread. `look` can read the node through a handle,
+    /// too, and its panic leaves the node running.
     ///
     /// # Errors
     /// The node has stopped.
@@ -84,12 +93,12 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// Calls `look` until it returns a value: once immediately, and again after the node has
-    /// emitted events. Cancel safe.
+    /// emitted events. `look` runs as in [`read`](Self::read). Cancel safe.
     ///
     /// # Errors
     /// The node has stopped.
     pub async fn wait_for<R>(&self, mut look: impl FnMut(&P) -> Option<R>) -> Result<R, Stopped> {
-        self.mesh.node().wait_for(|node, _| look(node.get::<P>()?)).await
+        self.mesh.node().repeat_after_events(|| self.read(&mut look)).await
     }
 
     /// Like [`wait_for`](Self::wait_for), for conditions that need peers: it fails if the node
@@ -137,7 +146,7 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
-    /// of an event in bytes, and runs while the node is locked.
+    /// of an event in bytes, and runs like the closure of [`read`](Self::read).
     ///
     /// # Errors
     /// The node has stopped.

@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use bytes::Bytes;
+use rs2p_base::net::on_runtime;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout_at;
 
@@ -26,6 +28,7 @@ pub struct LockGuard {
     key: Bytes,
     token: u64,
     deadline: watch::Receiver<Instant>,
+    runtime: Handle,
     /// `None` once it is released or abandoned.
     lock: Option<Box<dyn HeldLock>>,
 }
@@ -37,9 +40,10 @@ impl LockGuard {
         key: Bytes,
         token: u64,
         deadline: watch::Receiver<Instant>,
+        runtime: Handle,
         lock: impl HeldLock,
     ) -> Self {
-        Self { key, token, deadline, lock: Some(Box::new(lock)) }
+        Self { key, token, deadline, runtime, lock: Some(Box::new(lock)) }
     }
 
     /// The key.
@@ -76,7 +80,9 @@ impl LockGuard {
     pub async fn deadline_changed(&self, known: Instant) -> Option<Instant> {
         let mut deadline = self.deadline.clone();
         // The node may not run, so this task keeps the time itself.
-        let _ = timeout_at(known.into(), deadline.wait_for(|it| *it != known)).await;
+        let changed =
+            async { timeout_at(known.into(), deadline.wait_for(|it| *it != known)).await.is_ok() };
+        on_runtime(&self.runtime, changed).await;
         self.deadline()
     }
 

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use rs2p_base::net::Stopped;
 use rs2p_base::{RequestId, Time};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::net::handle::Handle;
 use crate::net::lock_guard::{HeldLock, LockGuard};
@@ -18,7 +17,7 @@ pub trait LockProtocol: Protocol {
     /// Why a lock was not taken.
     type Error: From<Stopped> + Send;
 
-    /// How long [`LockGuard::release`] waits for nodes that do not answer.
+    /// How long [`LockGuard::release`] waits for nodes that do not answer, and again for the disk.
     const RELEASE_TIMEOUT: Duration;
 
     /// The state of a request.
@@ -83,8 +82,9 @@ impl<P: LockProtocol> Handle<P> {
             if let Some((phase, deadline)) = self.lock_deadline(id) {
                 P::leases_saved(self).await?;
                 let (sender, deadline) = watch::channel(deadline);
-                self.mesh().node().runtime().spawn(self.clone().follow_lock(id, phase, sender));
-                let guard = LockGuard::new(Bytes::copy_from_slice(key), token, deadline, request);
+                let (key, runtime) = (Bytes::copy_from_slice(key), self.mesh().node().runtime());
+                runtime.spawn(self.clone().follow_lock(id, phase, sender));
+                let guard = LockGuard::new(key, token, deadline, runtime.clone(), request);
                 if guard.is_held() {
                     return Ok(Some(guard));
                 }
@@ -119,7 +119,8 @@ impl<P: LockProtocol> Handle<P> {
     fn lock_deadline(&self, id: RequestId) -> Option<(LockPhase, Instant)> {
         // Read before the node's clock, so that a pause in between makes the deadline earlier.
         let before = monotonic_now();
-        let (phase, now) = self.with(|protocol, cx| (protocol.lock_phase(id), cx.now())).ok()?;
+        let now = || self.mesh().node().now();
+        let (phase, now) = self.read(|protocol| (protocol.lock_phase(id), now())).ok()?;
         let Ok(phase @ LockPhase::Held { until, .. }) = phase else { return None };
         (now < until).then(|| (phase, before + until.since(now)))
     }
@@ -141,20 +142,23 @@ impl<P: LockProtocol> HeldLock for Request<P> {
         drop(self);
         Box::pin(async move {
             // If the release does not reach the other nodes or the disk, the lease runs out.
-            let _ = timeout(P::RELEASE_TIMEOUT, node.next_phase(id, LockPhase::Releasing)).await;
-            let _ = P::leases_saved(&node).await;
+            let driver = node.mesh().node();
+            driver.within(P::RELEASE_TIMEOUT, node.next_phase(id, LockPhase::Releasing)).await;
+            driver.within(P::RELEASE_TIMEOUT, P::leases_saved(&node)).await;
         })
     }
 
     fn abandon(self: Box<Self>) {
-        let _ = self.node.with(|protocol, cx| protocol.abandon_request(cx, self.id));
+        let id = self.id;
+        self.node.on_drop(move |protocol, cx| protocol.abandon_request(cx, id));
     }
 }
 
 impl<P: LockProtocol> Drop for Request<P> {
     fn drop(&mut self) {
         // A node that has stopped keeps the lock until its lease ends.
-        let _ = self.node.with(|protocol, cx| protocol.release_request(cx, self.id));
+        let id = self.id;
+        self.node.on_drop(move |protocol, cx| protocol.release_request(cx, id));
     }
 }
 

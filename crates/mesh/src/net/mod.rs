@@ -7,6 +7,7 @@ pub(crate) mod builder_options;
 #[cfg(feature = "store")]
 pub(crate) mod file;
 pub(crate) mod handle;
+mod hooks;
 pub(crate) mod inbox;
 #[cfg(feature = "lan")]
 pub(crate) mod lan;

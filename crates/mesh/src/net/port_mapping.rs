@@ -56,9 +56,9 @@ impl PortMapping {
         let (sender, status) = watch::channel(Status::Searching);
         let (running, stopped) = oneshot::channel();
         let local = mappable_address(node);
-        let node = node.node().downgrade();
+        let (runtime, node) = (node.node().runtime(), node.node().downgrade());
         let mut advertiser = Advertiser { node, status: sender, earlier: None };
-        let task = tokio::spawn(async move {
+        let task = runtime.spawn(async move {
             let Some(local) = local else {
                 return warn!(
                     "no port is forwarded, because the node listens on no TCP port that a router can \

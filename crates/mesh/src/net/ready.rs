@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rs2p_base::{CloseReason, Time};
-use tokio::time::timeout;
 
 use crate::error::{ConnectError, MeshError};
 use crate::machine::Mesh;
@@ -36,7 +35,7 @@ impl MeshSocket {
     /// # Errors
     /// As [`ready`](Self::ready), but also if the node cannot join and has no address left to dial.
     pub fn is_ready(&self) -> Result<bool, MeshError> {
-        self.node().call(|node, now| check(node.mesh(), now).map(|()| is_ready(node.mesh())))?
+        self.read(|mesh, now| check(mesh, now).map(|()| is_ready(mesh)))?
     }
 
     /// Waits until `look` returns a value, or the node cannot join.
@@ -44,17 +43,16 @@ impl MeshSocket {
         &self,
         mut look: impl FnMut(&Hosting) -> Option<R>,
     ) -> Result<R, MeshError> {
-        let mut look = |node: &mut Hosting, now| match look(node) {
-            Some(found) => Some(Ok(found)),
-            None => check(node.mesh(), now).err().map(Err),
+        let node = self.node();
+        let mut look = || {
+            node.read(|hosting| match look(hosting) {
+                Some(found) => Some(Ok(found)),
+                None => check(hosting.mesh(), node.now()).err().map(Err),
+            })
         };
         loop {
-            let wait = {
-                // The caller can run on another executor.
-                let _timers = self.node().runtime().enter();
-                timeout(LOOK_EVERY, self.node().wait_for(&mut look))
-            };
-            if let Ok(found) = wait.await {
+            if let Some(found) = node.within(LOOK_EVERY, node.repeat_after_events(&mut look)).await
+            {
                 return found?;
             }
         }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use rs2p_base::net::Stopped;
 #[cfg(feature = "store")]
+use rs2p_base::net::on_runtime;
+#[cfg(feature = "store")]
 use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
 #[cfg(feature = "store")]
@@ -28,6 +30,7 @@ impl MeshSocket {
         if let Some(file) = self.file() {
             return Ok(file.follower.save().await?);
         }
+        self.node().read(|_| ())?;
         Err(SaveError::NoStore)
     }
 
@@ -35,7 +38,8 @@ impl MeshSocket {
     /// recover.
     ///
     /// # Errors
-    /// Some changes are not in the file. The node has stopped nevertheless.
+    /// Some changes are not in the file; or the node [had stopped](Self::stopped) before, for another cause than a
+    /// close. It has stopped in any case.
     pub async fn try_close(&self) -> Result<(), SaveError> {
         #[cfg(feature = "store")]
         if let Some(file) = self.file() {
@@ -45,12 +49,11 @@ impl MeshSocket {
                 let _ = closing.close().await;
                 node.shutdown().await;
             });
-            let saved = file.close().await;
-            self.node().shutdown().await;
+            let saved = on_runtime(self.node().runtime(), file.close()).await;
+            self.node().close().await?;
             return Ok(saved?);
         }
-        self.node().shutdown().await;
-        Ok(())
+        Ok(self.node().close().await?)
     }
 }
 
@@ -63,7 +66,8 @@ impl MeshSocket {
     /// # Errors
     /// The node has no file, or has stopped; `path` exists, or cannot be written.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SaveError> {
-        Ok(self.file().ok_or(SaveError::NoStore)?.follower.backup(path).await?)
+        let backup = self.file().ok_or(SaveError::NoStore)?.follower.backup(path);
+        Ok(on_runtime(self.node().runtime(), backup).await?)
     }
 
     /// The size of the node's file in bytes; `None` without a file.
@@ -99,7 +103,7 @@ impl<P: Protocol> Handle<P> {
     /// keep running.
     ///
     /// # Errors
-    /// Some changes are not in the node's file.
+    /// As [`MeshSocket::try_close`].
     pub async fn close(&self) -> Result<(), SaveError> {
         let mesh = self.mesh();
         if !mesh.common.shares.close(P::NAME) {

@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::{
-    Connection, EventStream, Node, RecvError, Stopped, StreamConfig, TrafficCount,
+    Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
 };
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
 use rs2p_wire::{MainFlag, MessageId, SubFlag, Value};
 
 use crate::error::{MeshError, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
-use crate::gate::{PeerMatch, Verdict};
+use crate::gate::PeerMatch;
 use crate::known_peers::KnownPeer;
 use crate::machine::Mesh;
 use crate::messages::payload;
 use crate::net::Hosting;
 use crate::net::batch::Batch;
-use crate::net::inbox::{Inbox, mesh_event, weight};
+use crate::net::inbox::{Inbox, mesh_event};
 use crate::net::share::{Common, Share};
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
@@ -83,8 +83,26 @@ impl MeshSocket {
     }
 
     /// Calls an operation of the mesh.
-    fn call<R>(&self, act: impl FnOnce(&mut Mesh, Time) -> R) -> Result<R, Stopped> {
+    pub(super) fn call<R>(&self, act: impl FnOnce(&mut Mesh, Time) -> R) -> Result<R, Stopped> {
         self.node.call(|machine, now| machine.with_mesh(now, |mesh| act(mesh, now)))
+    }
+
+    /// Reads the mesh, also from within a closure that the node runs.
+    pub(super) fn read<R>(&self, look: impl FnOnce(&Mesh, Time) -> R) -> Result<R, Stopped> {
+        self.node.read(|node| look(node.mesh(), self.node.now()))
+    }
+
+    /// Makes handles for as long as the node has others, without keeping it running.
+    pub(super) fn downgrade(&self) -> impl Fn() -> Option<Self> + Send + use<> {
+        let Self { node, inbox, is_anyone_behind, id, address, addresses, common, .. } =
+            self.clone();
+        let (node, common) = (node.downgrade(), Arc::downgrade(&common));
+        move || {
+            let (node, common) = node.upgrade().zip(common.upgrade())?;
+            let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
+            let (addresses, share) = (addresses.clone(), None);
+            Some(Self { node, inbox, is_anyone_behind, id, address, addresses, common, share })
+        }
     }
 
     /// Calls an operation of the mesh whose result comes as an event, and waits for that.
@@ -125,7 +143,7 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn advertised(&self) -> Result<Option<Endpoint>, Stopped> {
-        self.node.call(|node, _| node.mesh().local().advertised().cloned())
+        self.read(|mesh, _| mesh.local().advertised().cloned())
     }
 
     /// All listening addresses: those of [`MeshBuilder::listen`](crate::MeshBuilder::listen), then one for each
@@ -215,6 +233,7 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn ban(&self, target: impl Into<PeerMatch>, duration: Duration) -> Result<(), MeshError> {
+        let target = target.into();
         Ok(self.call(|mesh, now| mesh.ban(now, target, duration))?)
     }
 
@@ -223,31 +242,8 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn unban(&self, target: impl Into<PeerMatch>) -> Result<bool, MeshError> {
+        let target = target.into();
         Ok(self.call(|mesh, now| mesh.unban(now, target))?)
-    }
-
-    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. `accept` runs within the node,
-    /// so it must not use the node: that panics, and stops the node.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn accept_links_if(
-        &self,
-        accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
-    ) -> Result<(), MeshError> {
-        Ok(self.call(|mesh, _| mesh.accept_links_if(accept))?)
-    }
-
-    /// Decides which messages are relayed and delivered: see [`Mesh::classify_messages`]. `classify`
-    /// runs within the node, so it must not use the node: that panics, and stops the node.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn classify_messages(
-        &self,
-        classify: impl FnMut(&Received) -> Verdict + Send + 'static,
-    ) -> Result<(), MeshError> {
-        Ok(self.call(|mesh, _| mesh.classify_messages(classify))?)
     }
 
     /// Sends a message to every node of the network. It waits while the send queues of most peers
@@ -259,11 +255,10 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        let send = |mesh: &mut Mesh, now, packets| {
-            let payload = payload(SubFlag::Broadcast, packets);
+        let send = |mesh: &mut Mesh, now, payload: Vec<Value>| {
             mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload)
         };
-        self.when_there_is_room(packets, send).await
+        self.when_there_is_room(payload(SubFlag::Broadcast, packets), send).await
     }
 
     /// Broadcasts many messages in order, and waits like [`send`](Self::send). It locks the node
@@ -330,6 +325,7 @@ impl MeshSocket {
     /// # Errors
     /// As [`send`](Self::send); or the send queues of most peers are full, and nothing was sent.
     pub fn try_send(&self, packets: impl IntoIterator<Item = Value>) -> Result<Receipt, MeshError> {
+        let packets = Vec::from_iter(packets);
         Ok(self.call(|mesh, now| mesh.broadcast(now, packets))??)
     }
 
@@ -342,7 +338,7 @@ impl MeshSocket {
         &self,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<Receipt, MeshError> {
-        self.when_there_is_room(packets, |mesh, now, packets| mesh.whisper(now, packets)).await
+        self.when_there_is_room(Vec::from_iter(packets), Mesh::whisper).await
     }
 
     /// A node does not wait for a few slow peers. But a task that sends without a pause can keep the tasks
@@ -353,10 +349,11 @@ impl MeshSocket {
         }
     }
 
-    async fn when_there_is_room<P: IntoIterator<Item = Value>>(
+    /// The packets are collected, because a caller's iterator must not run within the node.
+    async fn when_there_is_room(
         &self,
-        packets: P,
-        send: impl Fn(&mut Mesh, Time, P) -> Result<Receipt, SendError>,
+        packets: Vec<Value>,
+        send: fn(&mut Mesh, Time, Vec<Value>) -> Result<Receipt, SendError>,
     ) -> Result<Receipt, MeshError> {
         self.let_others_run().await;
         let mut packets = Some(packets);
@@ -399,7 +396,7 @@ impl MeshSocket {
         to: NodeId,
         packets: impl IntoIterator<Item = Value>,
     ) -> Result<MessageId, MeshError> {
-        let mut packets = Some(packets);
+        let mut packets = Some(Vec::from_iter(packets));
         loop {
             let room = |machine: &mut Hosting, _| machine.mesh().has_room_for(to).then_some(());
             self.node.retry_when_flushed(room).await?;
@@ -461,62 +458,12 @@ impl MeshSocket {
         Ok(self.node.subscribe(StreamConfig::default(), known, weigh)?)
     }
 
-    /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
-    /// several handlers, the first that accepts a message gets it.
-    ///
-    /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
-    /// it falls behind, peers wait, as for [`recv`](Self::recv). `takes` runs within the node, so
-    /// it should be short, and must not use the node: that panics, and stops the node.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn on_message<F>(
-        &self,
-        takes: impl Fn(&Received) -> bool + Send + 'static,
-        mut act: impl FnMut(Self, Received) -> F + Send + 'static,
-    ) -> Result<(), MeshError>
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        let handler = self.call(|mesh, _| mesh.request_id())?;
-        let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
-            Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
-                Some(message.clone())
-            }
-            _ => None,
-        };
-        let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
-        let mut messages = self.node.subscribe(config, taken, weight)?;
-        self.call(|mesh, _| mesh.forward_messages(handler, takes))?;
-        let Self { node, inbox, is_anyone_behind, id, address, addresses, .. } = self.clone();
-        let (node, common) = (node.downgrade(), Arc::downgrade(&self.common));
-        self.node.runtime().spawn(async move {
-            loop {
-                let message = match messages.recv().await {
-                    Ok(message) => message,
-                    Err(RecvError::Lagged(missed)) => {
-                        tracing::warn!(missed, "a handler was too slow for its messages");
-                        continue;
-                    }
-                    Err(RecvError::Closed) => return,
-                };
-                let Some((node, common)) = node.upgrade().zip(common.upgrade()) else { return };
-                let (inbox, is_anyone_behind) = (inbox.clone(), is_anyone_behind.clone());
-                let (addresses, share) = (addresses.clone(), None);
-                let socket =
-                    Self { node, inbox, is_anyone_behind, id, address, addresses, common, share };
-                act(socket, message).await;
-            }
-        });
-        Ok(())
-    }
-
     /// The peers, ordered by id.
     ///
     /// # Errors
     /// The node has stopped.
     pub fn peers(&self) -> Result<Vec<PeerInfo>, MeshError> {
-        Ok(self.call(|mesh, _| mesh.peers().collect())?)
+        Ok(self.read(|mesh, _| mesh.peers().collect())?)
     }
 
     /// Requests the peers list from all peers.
@@ -532,7 +479,7 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped.
     pub fn status(&self) -> Result<(MeshStatus, TrafficCount), MeshError> {
-        let mut status = self.call(|mesh, now| mesh.status(now))?;
+        let mut status = self.read(Mesh::status)?;
         status.limits.extend(self.node.limits());
         Ok((status, self.node.traffic()))
     }
@@ -544,13 +491,18 @@ impl MeshSocket {
         &self.node
     }
 
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stopped(&self) -> StopCause {
+        self.node.stop_cause().await
+    }
+
     /// Closes the node's file, and stops the node with all its protocols after it has written its queued
     /// messages, within [`NetConfig::flush_timeout`]. If the future is dropped, the shutdown continues in the
-    /// background.
+    /// background. [`try_close`](Self::try_close) also reports failures.
     ///
     /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
     pub async fn close(&self) {
-        // The store has logged what it lacks.
+        // The store has logged what it lacks, and the driver why it has stopped.
         let _ = self.try_close().await;
     }
 }

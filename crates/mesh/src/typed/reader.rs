@@ -10,6 +10,8 @@
 //! | newtype variant | `{"Up": 80}` | `[1, [80]]` |
 //! | struct variant | `{"Moved": {"port": 80}}` | `[2, [80]]` |
 
+mod fields;
+
 use rmpv::ext::Error;
 use rs2p_wire::{Value, text_bytes};
 use serde::de::value::{MapDeserializer, SeqDeserializer};
@@ -19,7 +21,17 @@ use serde::de::{
 };
 use serde::{Deserializer, forward_to_deserialize_any};
 
-pub(super) struct Reader(pub(super) Value);
+use self::fields::Fields;
+
+pub(super) struct Reader(pub(super) Value, pub(super) Order);
+
+/// In which order the fields of a struct are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Declared,
+    /// A dictionary sorts them by name.
+    PerhapsSorted,
+}
 
 type Names = &'static [&'static str];
 
@@ -27,12 +39,13 @@ impl<'de> Deserializer<'de> for Reader {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let part = |value| Self(value, self.1);
         match self.0 {
             Value::Array(items) => {
-                SeqDeserializer::new(items.into_iter().map(Self)).deserialize_any(visitor)
+                SeqDeserializer::new(items.into_iter().map(part)).deserialize_any(visitor)
             }
             Value::Map(entries) => {
-                let entries = entries.into_iter().map(|(key, value)| (Self(key), Self(value)));
+                let entries = entries.into_iter().map(|(key, value)| (part(key), part(value)));
                 MapDeserializer::new(entries).deserialize_any(visitor)
             }
             scalar => scalar.deserialize_any(visitor),
@@ -53,11 +66,29 @@ impl<'de> Deserializer<'de> for Reader {
             // Fields were added since. Only a map can lack optional fields, and serde takes
             // positions as its keys.
             Value::Array(items) if items.len() < fields.len() => {
-                let entries = (0_u64..).zip(items.into_iter().map(Self));
+                let entries = (0_u64..).zip(items.into_iter().map(|it| Self(it, self.1)));
                 MapDeserializer::new(entries).deserialize_any(visitor)
             }
-            value => Self(value).deserialize_any(visitor),
+            value => Self(value, self.1).deserialize_any(visitor),
         }
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Value::Map(fields) if fields.len() == len => {
+                visitor.visit_seq(Fields::new(fields, self.1))
+            }
+            value => Self(value, self.1).deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.deserialize_tuple(len, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -66,7 +97,7 @@ impl<'de> Deserializer<'de> for Reader {
         _: Names,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let variant = Variant::of(self.0);
+        let variant = Variant::of(self.0, self.1);
         visitor.visit_enum(variant.ok_or_else(|| Error::custom(format!("expected enum {name}")))?)
     }
 
@@ -114,8 +145,8 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     forward_to_deserialize_any! {
-        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char str string bytes byte_buf unit seq tuple
-        tuple_struct map ignored_any
+        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char str string bytes byte_buf unit seq map
+        ignored_any
     }
 }
 
@@ -140,20 +171,25 @@ struct Variant {
     /// Its name or its position.
     tag: Value,
     content: Option<Value>,
+    order: Order,
 }
 
 impl Variant {
-    fn of(value: Value) -> Option<Self> {
+    fn of(value: Value, order: Order) -> Option<Self> {
         match value {
             Value::Map(entries) => {
                 let [(tag, content)] = entries.try_into().ok()?;
-                text_bytes(&tag).is_some().then_some(Self { tag, content: Some(content) })
+                text_bytes(&tag).is_some().then_some(Self { tag, content: Some(content), order })
             }
             Value::Array(items) if items.len() <= 2 => {
                 let mut items = items.into_iter();
-                Some(Self { tag: items.next().filter(Value::is_u64)?, content: items.next() })
+                Some(Self {
+                    tag: items.next().filter(Value::is_u64)?,
+                    content: items.next(),
+                    order,
+                })
             }
-            tag => text_bytes(&tag).is_some().then_some(Self { tag, content: None }),
+            tag => text_bytes(&tag).is_some().then_some(Self { tag, content: None, order }),
         }
     }
 
@@ -162,7 +198,9 @@ impl Variant {
     }
 
     fn content(self) -> Result<Reader, Error> {
-        self.content.map(Reader).ok_or_else(|| Error::custom("the variant lacks its fields"))
+        self.content
+            .map(|it| Reader(it, self.order))
+            .ok_or_else(|| Error::custom("the variant lacks its fields"))
     }
 }
 
@@ -189,15 +227,16 @@ impl<'de> VariantAccess<'de> for Variant {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
-        let is_positional = self.is_positional();
-        seed.deserialize(Reader(match self.content()?.0 {
+        let (is_positional, order) = (self.is_positional(), self.order);
+        let content = match self.content()?.0 {
             Value::Array(mut fields) if is_positional && fields.len() == 1 => fields.remove(0),
             content => content,
-        }))
+        };
+        seed.deserialize(Reader(content, order))
     }
 
-    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.content()?.deserialize_any(visitor)
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        self.content()?.deserialize_tuple(len, visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Error> {
@@ -212,6 +251,14 @@ pub(super) fn fields_of<T: DeserializeOwned>() -> Option<Names> {
     // The probe has no value to give.
     let _ = T::deserialize(FieldProbe(&mut fields));
     fields
+}
+
+/// Whether the name of an entry and `other` are names of one field of a struct. serde lists aliases without their
+/// fields, so this asks the struct to read both.
+pub(super) fn are_one_field<T: DeserializeOwned>(entry: &(Value, Value), other: &Value) -> bool {
+    let both = Value::Map(vec![entry.clone(), (other.clone(), entry.1.clone())]);
+    let result = T::deserialize(Reader(both, Order::Declared));
+    matches!(result, Err(Error::Syntax(reason)) if reason.starts_with("duplicate field"))
 }
 
 struct FieldProbe<'a>(&'a mut Option<Names>);

@@ -1,7 +1,6 @@
 //! One typed view for all key-value stores on a mesh.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
@@ -14,8 +13,10 @@ use rs2p_wire::{Value, text_bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::reader::fields_of;
-use super::{ConvertError, from_packet, to_packet};
+use super::reader::{are_one_field, fields_of};
+use super::watch::TypedWatch;
+use super::{ConvertError, from_packet, from_unsorted_packet, to_packet};
+use crate::change::{Change, WatchEvent};
 
 /// The keys of a dictionary or a DHT that begin with a prefix, with values of the type `T`. The method
 /// `typed` of their sockets returns it.
@@ -42,7 +43,7 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<T>, S::Error> {
         let key = self.key(key);
         let value = self.store.read_value(&key).await?;
-        Ok(value.map(|value| decode(&key, value)).transpose()?)
+        Ok(value.map(|value| decode::<S, T>(&key, value)).transpose()?)
     }
 
     /// Sets a key.
@@ -58,7 +59,7 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     /// these fields. The others stay, also those that `T` lacks. An absent key counts as a value
     /// without fields.
     ///
-    /// A value in the positional form is first written again, by name.
+    /// A value in the positional form, or with a field of the delta under another of its names, is first written again.
     ///
     /// # Errors
     /// `T` lacks a field of the delta, or the result would not be a `T`: nothing is written then. The
@@ -70,17 +71,49 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     ) -> Result<T, S::Error> {
         let key = self.key(key);
         let delta = entries_of::<T>(to_packet(delta)).map_err(|error| error.at(&key))?;
-        let (positional, named) = match self.store.read_value(&key).await? {
-            None => (None, Value::Map(Vec::new())),
-            Some(named @ Value::Map(_)) => (None, named),
-            Some(held) => (Some(held.clone()), encode(&key, &decode::<T>(&key, held)?)?),
+        let held = self.store.read_value(&key).await?;
+        let named = match held.clone() {
+            None => Value::Map(Vec::new()),
+            Some(Value::Map(entries)) => Value::Map(renamed::<T>(&entries, &delta)),
+            Some(positional) => encode(&key, &decode::<S, T>(&key, positional)?)?,
         };
-        decode::<T>(&key, merged(&named, &delta).map_err(|error| error.at(&key))?)?;
-        if let Some(positional) = positional {
-            self.store.swap_value(&key, positional, named).await?;
+        decode::<S, T>(&key, merged(&named, &delta).map_err(|error| error.at(&key))?)?;
+        if let Some(held) = held.filter(|held| *held != named) {
+            self.store.swap_value(&key, held, named).await?;
         }
         let value = self.store.merge_value(&key, delta).await?;
-        Ok(decode(&key, value)?)
+        Ok(decode::<S, T>(&key, value)?)
+    }
+
+    /// Replaces the value of a key if it equals `expected`, and returns whether it has. In both arguments, `None` stands
+    /// for an absent key. An expiry restarts in a dictionary, and stays in a DHT.
+    ///
+    /// It compares values as `T`, so it also matches those that another version of `T` has written. In a DHT, only one
+    /// of concurrent calls succeeds. In a dictionary, that holds for the calls of one node.
+    ///
+    /// # Errors
+    /// The stored value is not a `T`; or as [`set`](Self::set).
+    pub async fn compare_and_set(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<&T>,
+        value: Option<&T>,
+    ) -> Result<bool, S::Error>
+    where
+        T: PartialEq,
+    {
+        let key = self.key(key);
+        let value = value.map(|value| encode(&key, value)).transpose()?;
+        loop {
+            let held = self.store.read_value(&key).await?;
+            if held.clone().map(|held| decode::<S, T>(&key, held)).transpose()?.as_ref() != expected
+            {
+                return Ok(false);
+            }
+            if self.store.replace_value(&key, held, value.clone()).await? {
+                return Ok(true);
+            }
+        }
     }
 
     /// Deletes a key, whatever the type of its value. Returns whether there was such a key.
@@ -126,7 +159,7 @@ impl<S: LiveStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     /// The node has stopped.
     pub fn watch(&self) -> Result<TypedWatch<S, T>, S::Error> {
         let changes = self.store.watch_values(&self.prefix)?;
-        Ok(TypedWatch { changes, prefix: self.prefix.len(), values: PhantomData })
+        Ok(TypedWatch::new(changes, self.prefix.len()))
     }
 }
 
@@ -164,7 +197,7 @@ impl<S: KeyValueStore, T: DeserializeOwned> Stream for TypedItems<S, T> {
         let prefix = self.prefix;
         let convert = |item: Result<(Bytes, Value), S::Error>| {
             let (key, value) = item?;
-            Ok((key.slice(prefix..), decode(&key, value)?))
+            Ok((key.slice(prefix..), decode::<S, T>(&key, value)?))
         };
         S::poll_item(&mut self.items, cx).map(|item| item.map(convert))
     }
@@ -176,57 +209,15 @@ impl<S: KeyValueStore, T> fmt::Debug for TypedItems<S, T> {
     }
 }
 
-/// The current value of a key that has changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TypedChange<T> {
-    /// The key, without the prefix.
-    pub key: Bytes,
-    /// Its value; `None` if it was deleted or has expired.
-    pub value: Option<T>,
-}
-
-/// A stream of keys, and then of their changes: see [`Typed::watch`].
-pub struct TypedWatch<S: LiveStore, T> {
-    changes: S::Changes,
-    prefix: usize,
-    values: PhantomData<fn() -> T>,
-}
-
-impl<S: LiveStore, T: DeserializeOwned> TypedWatch<S, T> {
-    /// The next change; `None` once the node has stopped. A value of another type is an error, and
-    /// changes can follow it. Cancel safe.
-    pub async fn recv(&mut self) -> Option<Result<TypedChange<T>, ConvertError>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
-}
-
-impl<S: LiveStore, T: DeserializeOwned> Stream for TypedWatch<S, T> {
-    type Item = Result<TypedChange<T>, ConvertError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let prefix = self.prefix;
-        let convert = |(key, value): (Bytes, Option<Value>)| {
-            let value = value.map(|value| decode(&key, value)).transpose()?;
-            Ok(TypedChange { key: key.slice(prefix..), value })
-        };
-        S::poll_change(&mut self.changes, cx).map(|change| change.map(convert))
-    }
-}
-
-impl<S: LiveStore, T> fmt::Debug for TypedWatch<S, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TypedWatch").field(&self.changes).finish()
-    }
-}
-
 /// A store that has a [`Typed`] view: a dictionary or a DHT. Name it in functions that take both. Only
 /// the crates of rs2p implement it.
 pub trait KeyValueStore: Clone + Send + Sync + 'static {
     /// Why an operation failed.
-    type Error: Error + From<ConvertError> + Send + Sync + 'static;
+    type Error: std::error::Error + From<ConvertError> + Send + Sync + 'static;
     #[doc(hidden)]
     type Items: fmt::Debug + Send + Unpin;
+    #[doc(hidden)]
+    const SORTS_FIELDS: bool = true;
 
     #[doc(hidden)]
     fn read_value(
@@ -241,14 +232,28 @@ pub trait KeyValueStore: Clone + Send + Sync + 'static {
         value: Value,
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Replaces the value if it is `expected`, and keeps its expiry.
+    /// Replaces the value if it is `expected`. A value that expires still does. Returns whether it has.
+    #[doc(hidden)]
+    fn replace_value(
+        &self,
+        _key: &[u8],
+        _expected: Option<Value>,
+        _value: Option<Value>,
+    ) -> impl Future<Output = Result<bool, Self::Error>> + Send {
+        async {
+            Err(ConvertError::new("the value cannot be compared", "the store lacks that").into())
+        }
+    }
+
     #[doc(hidden)]
     fn swap_value(
         &self,
         key: &[u8],
         expected: Value,
         value: Value,
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
+    ) -> impl Future<Output = Result<(), Self::Error>> + Send {
+        async { self.replace_value(key, Some(expected), Some(value)).await.map(drop) }
+    }
 
     #[doc(hidden)]
     fn merge_value(
@@ -292,6 +297,13 @@ pub trait LiveStore: KeyValueStore {
         changes: &mut Self::Changes,
         cx: &mut Context<'_>,
     ) -> Poll<Option<(Bytes, Option<Value>)>>;
+
+    /// After the last change, it returns the `Missed` that has ended the watch, if any.
+    #[doc(hidden)]
+    fn poll_event(changes: &mut Self::Changes, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        let event = |(key, value)| WatchEvent::Changed(Change::new(key, value), None);
+        Self::poll_change(changes, cx).map(|change| change.map(event))
+    }
 }
 
 fn encode<T: Serialize>(key: &[u8], value: &T) -> Result<Value, ConvertError> {
@@ -306,8 +318,12 @@ fn encode<T: Serialize>(key: &[u8], value: &T) -> Result<Value, ConvertError> {
     .map_err(|error| error.at(key))
 }
 
-fn decode<T: DeserializeOwned>(key: &[u8], value: Value) -> Result<T, ConvertError> {
-    from_packet(value).map_err(|error| error.at(key))
+pub(super) fn decode<S: KeyValueStore, T: DeserializeOwned>(
+    key: &[u8],
+    value: Value,
+) -> Result<T, ConvertError> {
+    if S::SORTS_FIELDS { from_packet(value) } else { from_unsorted_packet(value) }
+        .map_err(|error| error.at(key))
 }
 
 /// The entries of a delta. A field that `T` lacks would be stored and never read.
@@ -326,6 +342,20 @@ fn entries_of<T: DeserializeOwned>(
         ));
     }
     Ok(entries)
+}
+
+/// The entries of a value, with the names that a delta uses for their fields. A field under two of its names is no `T`.
+fn renamed<T: DeserializeOwned>(
+    entries: &[(Value, Value)],
+    delta: &[(Value, Value)],
+) -> Vec<(Value, Value)> {
+    let rename = |entry: &(Value, Value)| {
+        let is_alias = |new: &&(Value, Value)| {
+            text_bytes(&new.0) != text_bytes(&entry.0) && are_one_field::<T>(new, &entry.0)
+        };
+        (delta.iter().find(is_alias).unwrap_or(entry).0.clone(), entry.1.clone())
+    };
+    entries.iter().map(rename).collect()
 }
 
 /// The value that the store will hold after a delta. Text and bytes are the same key.

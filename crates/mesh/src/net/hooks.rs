@@ -1,0 +1,125 @@
+//! The application's closures for links and messages. They can use the node, and their panics do not reach it.
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::task::Poll;
+
+use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig};
+
+use crate::error::MeshError;
+use crate::event::{MeshEvent, PeerInfo, Received};
+use crate::gate::Verdict;
+use crate::machine::Mesh;
+use crate::net::Hosting;
+use crate::net::inbox::{mesh_event, weight};
+use crate::net::socket::MeshSocket;
+use crate::node::NodeEvent;
+use crate::protocols::AnyEvent;
+
+impl MeshSocket {
+    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. If `accept` panics, the link is refused.
+    ///
+    /// The node waits for the closure, so it should be short. It can use the node. A handle that it owns keeps the node
+    /// running until it is closed.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn accept_links_if(
+        &self,
+        mut accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
+    ) -> Result<(), MeshError> {
+        self.hook(|mesh| mesh.accept_links_if(move |peer| contain(|| accept(peer)) == Some(true)))
+    }
+
+    /// Decides which messages are relayed and delivered: see [`Mesh::classify_messages`]. `classify` runs like the
+    /// closure of [`accept_links_if`](Self::accept_links_if). If it panics, the message is [ignored](Verdict::Ignore).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn classify_messages(
+        &self,
+        mut classify: impl FnMut(&Received) -> Verdict + Send + 'static,
+    ) -> Result<(), MeshError> {
+        let classify = move |it: &Received| contain(|| classify(it)).unwrap_or(Verdict::Ignore);
+        self.hook(|mesh| mesh.classify_messages(classify))
+    }
+
+    /// Calls `act` for each message that `takes` accepts; [`recv`](Self::recv) does not return it. Of
+    /// several handlers, the first that accepts a message gets it.
+    ///
+    /// `act` runs in its own task, for one message at a time, and receives a handle to the node. If
+    /// it falls behind, peers wait, as for [`recv`](Self::recv). If it panics, the handler continues with the next
+    /// message. `takes` runs like the closure of [`accept_links_if`](Self::accept_links_if). If it panics, the handler
+    /// does not take the message.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn on_message<F>(
+        &self,
+        takes: impl Fn(&Received) -> bool + Send + 'static,
+        mut act: impl FnMut(Self, Received) -> F + Send + 'static,
+    ) -> Result<(), MeshError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let handler = self.call(|mesh, _| mesh.request_id())?;
+        let taken = move |event: &NodeEvent<AnyEvent>| match mesh_event(event) {
+            Some(MeshEvent::Taken { handler: by, message }) if *by == handler => {
+                Some(message.clone())
+            }
+            _ => None,
+        };
+        let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
+        let mut messages = self.node().subscribe(config, taken, weight)?;
+        let takes = move |it: &Received| contain(|| takes(it)) == Some(true);
+        self.hook(|mesh| mesh.forward_messages(handler, takes))?;
+        let upgrade = self.downgrade();
+        self.node().runtime().spawn(async move {
+            loop {
+                let message = match messages.recv().await {
+                    Ok(message) => message,
+                    Err(RecvError::Lagged(missed)) => {
+                        tracing::warn!(missed, "a handler was too slow for its messages");
+                        continue;
+                    }
+                    Err(RecvError::Closed) => return,
+                };
+                let Some(socket) = upgrade() else { return };
+                let mut acting = pin!(async { act(socket, message).await });
+                poll_fn(|cx| contain(|| acting.as_mut().poll(cx)).unwrap_or(Poll::Ready(()))).await;
+            }
+        });
+        Ok(())
+    }
+
+    fn hook(&self, install: impl FnOnce(&mut Mesh)) -> Result<(), MeshError> {
+        let node = self.node().downgrade();
+        self.node().after_inputs(Box::new(move || {
+            // A node that stops needs no answers.
+            let _ = node.upgrade().map(|node| answer_questions(&node));
+        }));
+        self.call(|mesh, _| {
+            let replaced = mesh.defer_questions();
+            install(mesh);
+            replaced
+        })?;
+        Ok(())
+    }
+}
+
+fn answer_questions(node: &Node<Hosting>) -> Result<(), Stopped> {
+    while node.read(|node| node.mesh().has_question())?
+        && let Some(question) = node.call(|node, now| node.with_mesh(now, Mesh::take_question))?
+    {
+        let answer = question.decide();
+        node.call(|node, now| node.with_mesh(now, |mesh| mesh.answer(now, answer)))?;
+    }
+    Ok(())
+}
+
+/// `None` if the closure panics. The panic hook has printed the message by then.
+fn contain<R>(closure: impl FnOnce() -> R) -> Option<R> {
+    let result = catch_unwind(AssertUnwindSafe(closure));
+    result.map_err(|_| tracing::error!("a closure of the application has panicked")).ok()
+}

@@ -1,0 +1,85 @@
+//! Which errors of a mesh allow a retry.
+
+use rs2p_base::{CloseReason, Retry, Retryable};
+
+#[cfg(feature = "plain")]
+use crate::error::MeshError;
+use crate::error::{ConnectError, DeliverError, SendError};
+#[cfg(feature = "plain")]
+use crate::net::saving::SaveError;
+
+impl Retryable for SendError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::NoPeers | Self::QueueFull(_) | Self::TooManyDeferred { .. } => Retry::Safe,
+            Self::Message(_)
+            | Self::BroadcastTooLarge { .. }
+            | Self::Unreadable(_)
+            | Self::NoSender => Retry::Never,
+        }
+    }
+}
+
+impl Retryable for ConnectError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Closed(
+                CloseReason::OtherTransport { .. }
+                | CloseReason::OtherNetwork { .. }
+                | CloseReason::OtherKeyKind { .. }
+                | CloseReason::OtherVersion(_)
+                | CloseReason::Handshake(_)
+                | CloseReason::Itself
+                | CloseReason::DuplicateId { .. }
+                | CloseReason::Impersonation
+                | CloseReason::Revoked
+                | CloseReason::PeerRevoked,
+            ) => Retry::Never,
+            // A transport reports a wrong key or certificate so.
+            Self::Dial(error) if error.kind == std::io::ErrorKind::InvalidData => Retry::Never,
+            Self::Dial(_) | Self::Closed(_) => Retry::Safe,
+        }
+    }
+}
+
+impl Retryable for DeliverError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::NotFound { .. } => Retry::Safe,
+            Self::Send(error) => error.retry(),
+        }
+    }
+}
+
+#[cfg(feature = "serde")]
+impl Retryable for crate::typed::ConvertError {
+    fn retry(&self) -> Retry {
+        Retry::Never
+    }
+}
+
+#[cfg(feature = "plain")]
+impl Retryable for MeshError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Send(error) => error.retry(),
+            Self::Connect(error) => error.retry(),
+            Self::Deliver(error) => error.retry(),
+            Self::Refused(refusal) => refusal.error.as_ref().map_or(Retry::Safe, Retryable::retry),
+            #[cfg(feature = "serde")]
+            Self::Convert(_) => Retry::Never,
+            Self::Address(_) | Self::DuplicateId(_) | Self::Stopped(_) => Retry::Never,
+        }
+    }
+}
+
+#[cfg(feature = "plain")]
+impl Retryable for SaveError {
+    fn retry(&self) -> Retry {
+        match self {
+            #[cfg(feature = "store")]
+            Self::Store(error) => error.retry(),
+            Self::NoStore | Self::NotDurable { .. } | Self::Stopped(_) => Retry::Never,
+        }
+    }
+}
