@@ -49,6 +49,14 @@ pub enum SyncEvent {
     },
 }
 
+#[cfg(feature = "plain")]
+impl SyncEvent {
+    /// Whether it is about a key that exists only for its lock.
+    pub(crate) fn is_of_lock(&self) -> bool {
+        matches!(self, Self::Update { meta, .. } | Self::Delete { meta, .. } if meta.is_lock)
+    }
+}
+
 /// Who wrote a value, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -63,6 +71,8 @@ pub struct Meta {
     pub lease_end: Option<Time>,
     /// When the value expires; `None`: never.
     pub expiry: Option<Time>,
+    /// Whether the key exists only for its lock, or did so until this deletion: see `SyncSocket::hide_locks`.
+    pub is_lock: bool,
 }
 
 /// The value of a key, with who wrote it and when.

@@ -25,7 +25,8 @@ pub(crate) fn renew(
 ) -> Result<(), WriteError> {
     let (held, time) = leasable(writer, cx, key)?;
     let (me, ttl) = (writer.store.me(cx), restarted(cx, held.stamp.ttl));
-    let write = Write { owner: &me, time, lease: writer.lease(Some(lease)), ttl };
+    let write =
+        Write { owner: &me, time, lease: writer.lease_of(key, Some(lease), clock(cx)), ttl };
     let stamp = writer.same_rank(key, &held, &write, clock(cx));
     let mut record = with_stamp(&held, stamp);
     if record.size(&[]) <= SMALL_VALUE {

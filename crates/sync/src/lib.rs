@@ -84,10 +84,12 @@ mod migration;
 mod options;
 mod order;
 mod owner;
+mod placeholder;
 mod proof;
 mod record;
 mod remote;
 mod replica;
+mod retry;
 mod slots;
 #[cfg(feature = "plain")]
 mod socket;
@@ -133,17 +135,17 @@ pub use watch::Watch;
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
     Author, Change, EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig,
-    RecvError, StartError, Stopped, StreamConfig, Transport, WatchEvent,
+    RecvError, StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,
 };
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
     IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
-    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
-    SeedRefusal, SendError, Time, Value, VersionMismatch,
+    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, Retry,
+    Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
     from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "net")]

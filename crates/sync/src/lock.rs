@@ -9,15 +9,16 @@ use thiserror::Error;
 
 use crate::lock_state::{LockRefusal, LockState};
 use crate::replica::Replica;
-use crate::socket::{Saved, SyncError, SyncSocket};
+use crate::socket::{JOINING, Saved, SyncError, SyncSocket};
 
 impl SyncSocket {
     /// Waits until this node has the lock of a key, and holds it until the guard is dropped. The lock is granted when
     /// the other nodes have agreed. Waiters are served in the order of their calls, on this node and across nodes.
     ///
     /// The holder has the lease of the key, and renews it in the background. If its node crashes or stops, the lock
-    /// ends after `lease`, which counts in whole seconds from one second to one day. A key that does not exist is created for
-    /// the lock, and deleted afterwards.
+    /// ends after `lease`, which counts in whole seconds from one second to one day. The holder can set and
+    /// delete the key, and what it leaves there stays. While the key has no value, it exists only for the lock: see
+    /// [`hide_locks`](Self::hide_locks).
     ///
     /// ```
     /// # use std::time::Duration;
@@ -54,7 +55,7 @@ impl SyncSocket {
     /// for the answers of the other nodes.
     ///
     /// # Errors
-    /// As [`lock`](Self::lock).
+    /// As [`lock_within`](Self::lock_within).
     pub async fn try_lock(
         &self,
         key: impl AsRef<[u8]>,
@@ -67,14 +68,23 @@ impl SyncSocket {
     /// agree does not count, so a free lock is granted over any link.
     ///
     /// # Errors
-    /// As [`lock`](Self::lock).
+    /// As [`lock`](Self::lock). The node has no peer after `wait`, or after five seconds if that is longer. Whatever
+    /// else it waits for, the call ends 35 s after `wait`.
     pub async fn lock_within(
         &self,
         key: impl AsRef<[u8]>,
         lease: Duration,
         wait: Duration,
     ) -> Result<Option<LockGuard>, LockError> {
-        self.acquire(key.as_ref(), lease, Some(wait)).await
+        self.sync.read(Replica::check_leases)??;
+        let (node, joining) = (self.mesh().node(), wait.max(JOINING));
+        let acquire = async {
+            let joined = node.within(joining, self.mesh().ready()).await;
+            joined.ok_or(LockError::NoPeers { after: joining })?.map_err(not_joined)?;
+            self.acquire(key.as_ref(), lease, Some(wait)).await
+        };
+        let after = wait.saturating_add(AGREEMENT);
+        node.within(after, acquire).await.unwrap_or(Err(LockError::TimedOut { after }))
     }
 
     async fn acquire(
@@ -85,11 +95,18 @@ impl SyncSocket {
     ) -> Result<Option<LockGuard>, LockError> {
         self.sync.read(Replica::check_leases)??;
         // A joining node has not received the leases of other nodes yet.
-        self.ready().await.map_err(|error| match error {
-            MeshError::Stopped(stopped) => LockError::Stopped(stopped),
-            error => LockError::NotJoined(error),
-        })?;
+        self.ready().await.map_err(not_joined)?;
         self.sync.acquire_lock(key, |sync, cx| Ok(sync.lock(cx, key, lease, wait)?)).await
+    }
+}
+
+/// A little more than a peer that does not answer can delay a lock.
+const AGREEMENT: Duration = Duration::from_secs(35);
+
+fn not_joined(error: MeshError) -> LockError {
+    match error {
+        MeshError::Stopped(stopped) => LockError::Stopped(stopped),
+        error => LockError::NotJoined(error),
     }
 }
 
@@ -145,6 +162,20 @@ pub enum LockError {
     /// The lease ends before peers can confirm it.
     #[error("{}", LockRefusal::LeaseTooShort)]
     LeaseTooShort,
+    /// The node has reached none of its seeds, so it does not know the leases of other nodes.
+    #[error("this node has reached no peer within {} s: check that its seeds run, and try again", .after.as_secs_f64())]
+    #[non_exhaustive]
+    NoPeers {
+        /// How long the call has waited.
+        after: Duration,
+    },
+    /// The node has not caught up, its peers have not agreed, or its disk has not saved the lease in time.
+    #[error("the lock was not decided within {} s: check the peers and the disk of this node, and try again", .after.as_secs_f64())]
+    #[non_exhaustive]
+    TimedOut {
+        /// How long the call has waited.
+        after: Duration,
+    },
 }
 
 impl From<LockRefusal> for LockError {

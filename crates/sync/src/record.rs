@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use rs2p_base::Signature;
 use rs2p_wire::{RawValue, Sha256};
 
+use crate::placeholder;
 use crate::source::Source;
 use crate::stamp::{RELEASED, Stamp};
 
@@ -47,6 +48,11 @@ impl Record {
     /// The value, unless it is deleted or has expired.
     pub(crate) fn live(&self) -> Option<&RawValue> {
         self.value.as_ref()
+    }
+
+    /// Whether it exists only for a lock.
+    pub(crate) fn is_placeholder(&self) -> bool {
+        self.live().is_some_and(placeholder::is)
     }
 
     pub(crate) fn is_expired(&self) -> bool {

@@ -4,7 +4,7 @@
 pub(crate) mod export;
 mod locks;
 pub(crate) mod persist;
-mod read;
+pub(crate) mod read;
 mod withheld;
 mod write;
 

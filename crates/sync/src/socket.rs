@@ -5,6 +5,7 @@ mod conditional;
 mod error;
 mod leases;
 mod ready;
+mod saved;
 mod scan;
 mod transfer;
 mod withheld;
@@ -16,25 +17,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
-use rs2p_mesh::{Context, Handle, MeshError, MeshSocket, SaveError, SendError};
+use rs2p_mesh::{
+    AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError, SendError,
+};
 #[cfg(feature = "net")]
 use rs2p_store::StoreError;
-use rs2p_wire::Value;
+use rs2p_wire::{RawValue, Value};
 #[cfg(feature = "net")]
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::builder::SyncBuilder;
 use crate::error::WriteError;
 use crate::event::{Entry, SyncEvent};
 use crate::options::WriteOptions;
 use crate::replica::Replica;
+use crate::replica::read::View;
 use crate::status::SyncStatus;
 use crate::write::Edit;
 
 pub use self::error::SyncError;
+pub use self::saved::Saved;
 pub use self::scan::{Items, Keys};
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
@@ -64,6 +68,8 @@ pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,
     /// Whether writes override leases of other nodes.
     pub(crate) forces: bool,
+    /// Whether keys that exist only for a lock are absent.
+    pub(crate) hides_locks: bool,
 }
 
 impl SyncSocket {
@@ -92,7 +98,7 @@ impl SyncSocket {
     /// ```
     #[must_use]
     pub fn new(sync: Handle<Replica>) -> Self {
-        Self { sync, forces: false }
+        Self { sync, forces: false, hides_locks: false }
     }
 
     /// The node's id: the owner of what it writes.
@@ -129,7 +135,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Stopped> {
-        self.sync.read(|sync| sync.get(key))
+        self.view(|view| view.get(key.as_ref()).map(RawValue::to_value))
     }
 
     /// The value of a key, or `default` when there is none.
@@ -144,7 +150,8 @@ impl SyncSocket {
         Ok(self.get(key)?.unwrap_or_else(|| default.into()))
     }
 
-    /// The value of a key, with who wrote it and when, and until when it is leased.
+    /// The value of a key, with who wrote it and when, and until when it is leased. The owner of a locked key is the
+    /// holder of the lock, so this also reports keys that [`hide_locks`](Self::hide_locks) hides.
     ///
     /// # Errors
     /// The node has stopped.
@@ -157,7 +164,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Stopped> {
-        self.sync.read(|sync| sync.contains(key))
+        self.view(|view| view.get(key.as_ref()).is_some())
     }
 
     /// How many keys there are.
@@ -165,7 +172,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn len(&self) -> Result<usize, Stopped> {
-        self.sync.read(Replica::len)
+        self.view(|view| view.len())
     }
 
     /// Whether there are none.
@@ -173,7 +180,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn is_empty(&self) -> Result<bool, Stopped> {
-        self.sync.read(Replica::is_empty)
+        Ok(self.len()? == 0)
     }
 
     /// A copy of all keys, in the order of their bytes. [`keys_with`](Self::keys_with) iterates instead.
@@ -181,7 +188,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn keys(&self) -> Result<Vec<Bytes>, Stopped> {
-        self.sync.read(Replica::keys)
+        self.keys_from(&[], None, usize::MAX)
     }
 
     /// All values, in the order of their keys.
@@ -189,7 +196,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn values(&self) -> Result<Vec<Value>, Stopped> {
-        self.sync.read(Replica::values)
+        self.view(|view| view.values())
     }
 
     /// All keys and values as they are at this moment, in the order of the keys: a snapshot.
@@ -198,7 +205,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn items(&self) -> Result<Vec<(Bytes, Value)>, Stopped> {
-        self.sync.read(Replica::items)
+        self.view(|view| view.items())
     }
 
     /// A handle to the same node whose writes override the leases of other nodes.
@@ -213,6 +220,14 @@ impl SyncSocket {
     #[must_use]
     pub fn force(&self) -> Self {
         Self { forces: true, ..self.clone() }
+    }
+
+    /// A handle to the same node whose reads, listings, watches and events leave out the keys that exist only for a
+    /// [lock](Self::lock). Other handles show them with the value `true`. Typed reads, pages, deltas and conditional
+    /// writes always take them for absent.
+    #[must_use]
+    pub fn hide_locks(&self) -> Self {
+        Self { hides_locks: true, ..self.clone() }
     }
 
     /// Sets a key here and on all other nodes: see [`Replica::set`]. Waits while the send queues of peers are
@@ -368,7 +383,7 @@ impl SyncSocket {
     pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         self.write(|sync, cx| {
-            let value = sync.get(key);
+            let value = sync.view(self.hides_locks).get(key).map(RawValue::to_value);
             if value.is_some() {
                 sync.writer().write(cx, key, &Edit::Delete, &options)?;
             }
@@ -384,6 +399,10 @@ impl SyncSocket {
     /// As [`Replica::popitem`].
     pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, SyncError> {
         self.write(|sync, cx| sync.popitem(cx)).await
+    }
+
+    fn view<R>(&self, look: impl FnOnce(View<'_>) -> R) -> Result<R, Stopped> {
+        self.sync.read(|sync| look(sync.view(self.hides_locks)))
     }
 
     fn options(&self, options: WriteOptions) -> WriteOptions {
@@ -409,11 +428,19 @@ impl SyncSocket {
             | SyncEvent::Released { key } => key.len(),
             SyncEvent::CaughtUp | SyncEvent::Lock { .. } | SyncEvent::Withheld { .. } => 0,
         };
-        self.sync.subscribe(config, weigh)
+        let hides_locks = self.hides_locks;
+        let select = move |event: &NodeEvent<AnyEvent>| {
+            let NodeEvent::Protocol(event) = event else { return None };
+            event.of::<Replica>().filter(|it| !(hides_locks && it.is_of_lock())).cloned()
+        };
+        self.mesh().node().subscribe(config, select, weigh)
     }
 
     /// Waits until the dictionary has what is asked for. `look` is called first, and again whenever
     /// something has changed, until it gives something. Cancel safe as far as `look` is.
+    ///
+    /// The node is locked while `look` runs. It can read the node through a handle. Any other call, such as a write or a
+    /// new watch, panics. A panic reaches only the caller.
     ///
     /// # Errors
     /// The node has stopped.
@@ -427,7 +454,8 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn network_time(&self) -> Result<Time, Stopped> {
-        self.sync.with(|_, cx| cx.network_time())
+        let node = self.mesh().node();
+        node.read(|it| it.mesh().network_time(node.now()))
     }
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
@@ -446,6 +474,11 @@ impl SyncSocket {
         self.sync.read(Replica::status)
     }
 
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stopped(&self) -> StopCause {
+        self.mesh().stopped().await
+    }
+
     /// Stops the node: see [`MeshSocket::close`]. Its leases end, so that others may write its keys at
     /// once; the values stay. If the node has a file, what it holds is on the disk by then, and the
     /// file is closed. A disk that fails gets some seconds to recover.
@@ -457,7 +490,8 @@ impl SyncSocket {
     /// keeps running: see [`Handle::close`].
     ///
     /// # Errors
-    /// [`SyncError::Unsaved`]: some changes are not in the file.
+    /// [`SyncError::Unsaved`]: some changes are not in the file. [`SyncError::Stopped`]: the node
+    /// [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), SyncError> {
         self.release_all().await;
         // A node that has stopped announces nothing.
@@ -505,57 +539,39 @@ impl SyncSocket {
         &self,
         mut act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
     ) -> Result<(R, u64), SyncError> {
+        self.make_by(|| self.attempt(&mut act)).await
+    }
+
+    /// Repeats an [attempt](Self::attempt) until the send queues have room. No other call comes between its steps.
+    async fn make_by<R>(
+        &self,
+        attempt: impl FnMut() -> Result<Attempt<R>, Stopped>,
+    ) -> Result<(R, u64), SyncError> {
+        let node = self.mesh().node();
         // A write without knowledge of leases could take them over.
         if self.sync.read(Replica::is_joining)? {
             let has_joined = |sync: &Replica| (!sync.is_joining()).then_some(());
-            if let Ok(stopped) = timeout(JOINING, self.wait_for(has_joined)).await {
-                stopped?;
-            }
+            node.within(JOINING, self.wait_for(has_joined)).await.transpose()?;
         }
-        let attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match act(sync, cx) {
+        Ok(node.repeat_when_flushed(attempt).await??)
+    }
+
+    fn attempt<R>(
+        &self,
+        act: impl FnOnce(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
+    ) -> Result<Attempt<R>, Stopped> {
+        self.sync.with(|sync, cx| match act(sync, cx) {
             Err(WriteError::Send(SendError::QueueFull(_))) => None,
             result => Some(result.map(|done| (done, sync.change_count()))),
-        };
-        Ok(self.sync.retry_when_flushed(attempt).await??)
+        })
     }
 }
+
+/// The result of a write, and the number of changes by then; `None` while the send queues are full.
+type Attempt<R> = Option<Result<(R, u64), WriteError>>;
 
 /// How long the first write waits for what other nodes hold.
-const JOINING: Duration = Duration::from_secs(5);
-
-/// A write that was made, and is on its way to the disk: see [`SyncSocket::set_later`].
-#[derive(Debug)]
-#[must_use = "the write is on the disk once `wait` returns"]
-pub struct Saved {
-    #[cfg(feature = "net")]
-    file: Option<rs2p_mesh::ProtocolFile>,
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a store waits"))]
-    count: u64,
-}
-
-impl Saved {
-    #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "only a store waits"))]
-    pub(crate) fn new(node: &Handle<Replica>, count: u64) -> Self {
-        Self {
-            #[cfg(feature = "net")]
-            file: node.file(),
-            count,
-        }
-    }
-
-    /// Waits until the write is on the disk; a node without a file has nothing to wait for. Cancel
-    /// safe: the write is saved nevertheless.
-    ///
-    /// # Errors
-    /// The disk fails at the moment, or the node has stopped before.
-    pub async fn wait(self) -> Result<(), SyncError> {
-        #[cfg(feature = "net")]
-        if let Some(file) = &self.file {
-            file.saved(self.count).await?;
-        }
-        Ok(())
-    }
-}
+pub(crate) const JOINING: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for SyncSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

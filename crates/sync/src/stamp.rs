@@ -10,7 +10,8 @@
 //! Of two writes in the same term, which only happen if neither author knew of the other one, these win, in
 //! this order: the owner that started earlier, the smaller owner, the later time, and the higher `seq`.
 //!
-//! A change of a lease keeps the term, so that it loses against the writes that have replaced the value.
+//! A change of a lease keeps the term, so that it loses against the writes that have replaced the value. So does the
+//! placeholder of a lock.
 
 use std::cmp::Ordering;
 
@@ -160,6 +161,14 @@ impl Write<'_> {
         self.stamp(first_term(self.time, self.lease > 0), self.time, self.time, 0)
     }
 
+    /// The stamp of a write to a key of which nothing is known, which loses against every other write. It only beats
+    /// the deletions that are `forgotten`, up to that term: its start is older than theirs.
+    pub(crate) fn lowest(&self, forgotten: u64) -> Stamp {
+        const DECADE: u64 = 3_650 * 24 * 3_600;
+        let term = forgotten.min(first_term(self.time, self.lease > 0).saturating_add(TERMS));
+        self.stamp(term, self.time - DECADE.min(self.time / 2), self.time, 0)
+    }
+
     /// The stamp of a write that replaces another one, and so wins over it. `is_free`: the lease of that one
     /// has ended.
     pub(crate) fn over(&self, held: &Stamp, is_free: bool) -> Stamp {
@@ -197,10 +206,17 @@ impl Write<'_> {
                 None => self.stamp(held.term, held.start, time + 1, kind),
             };
         }
+        Stamp { seq: kind | BORROWED, ..self.just_over(held, true) }
+    }
+
+    /// The stamp of a write that wins over `held` within its term. A placeholder must not count as borrowed, because
+    /// rs2p 0.1.0 would then repeat the deletion that it replaces.
+    pub(crate) fn just_over(&self, held: &Stamp, is_borrowed: bool) -> Stamp {
+        let (time, seq) = (self.time.max(held.time), if is_borrowed { BORROWED } else { 0 });
         match held.start.checked_sub(1) {
-            Some(start) => self.stamp(held.term, start, time, kind | BORROWED),
-            // Only a faulty author starts in 1970.
-            None => self.stamp(held.term.saturating_add(1), time, time, kind | BORROWED),
+            Some(start) => self.stamp(held.term, start, time, seq),
+            // After a billion of these, or from a faulty author.
+            None => self.stamp(held.term.saturating_add(1), time, time, seq),
         }
     }
 

@@ -19,6 +19,7 @@ use crate::journal::Journal;
 use crate::key::{Key, position, to_bytes};
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
+use crate::placeholder;
 use crate::proof::is_signed;
 use crate::record::Record;
 use crate::source::Source;
@@ -303,19 +304,26 @@ impl Store {
 
     /// This node may have written or deleted a key without knowing of an earlier write, because it had just joined or
     /// was cut off. If that one left the key free, the later write counts: this node makes it again. So it does if
-    /// another node has leased a value that this one had replaced within the same term.
+    /// another node has leased a value that this one had replaced within the same term. A placeholder is only
+    /// repeated over a deletion.
     fn plan_repetition(&mut self, key: &[u8], new: &Record) {
         // Repeated writes have no such date, and are not repeated again.
         let Some(held) = self.table.get(key).filter(|held| held.chosen > 0) else { return };
         let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
         let is_earlier = new.stamp.time < held.chosen && new.is_free(held.chosen);
         let has_rewritten = held.stamp.seq > 0 || held.chosen > held.stamp.start;
-        let is_replaced = new.stamp.is_borrowed()
-            && new.stamp.term == held.stamp.term
-            && has_rewritten
-            && new.live().is_some_and(|value| held.live() != Some(value));
-        let are_gone = held.live().is_none() && new.live().is_none();
-        if is_own && !are_gone && (is_earlier || is_replaced) {
+        let [own, theirs] = [&held, new].map(|it| it.live().filter(|it| !placeholder::is(it)));
+        // A lock's placeholder or its deletion can stand for a value that has expired only on the other node.
+        let outlives = held.stamp.expiry().is_none_or(|expiry| expiry > new.stamp.time);
+        let differs = if theirs.is_some() { has_rewritten && own != theirs } else { outlives };
+        let is_leased = new.stamp.is_borrowed() || new.is_placeholder();
+        let is_replaced = is_leased && new.stamp.term == held.stamp.term && differs;
+        let is_repeated = if held.is_placeholder() {
+            is_earlier && new.live().is_none()
+        } else {
+            (own.is_some() || theirs.is_some()) && (is_earlier || is_replaced)
+        };
+        if is_own && is_repeated {
             let (key, over) = (self.table.own_key(key), new.stamp.clone());
             self.repetitions.push(Repetition { key, record: held, over });
         }
@@ -343,14 +351,18 @@ impl Store {
             }
             Some(value) => (!(is_same_value && is_same_write)).then(|| SyncEvent::Update {
                 key: to_bytes(&key),
-                value: value.clone(),
+                value: placeholder::shown(value).clone(),
                 meta: self.meta(&record),
             }),
             None if had_value => {
-                Some(SyncEvent::Delete { key: to_bytes(&key), meta: self.meta(&record) })
+                Some(self.deletion(&key, &record, held.is_some_and(Record::is_placeholder)))
             }
             None => None,
         };
+        if record.is_placeholder() && had_value && !is_same_value {
+            // This node has missed the deletion in between, which readers that hide locks need.
+            cx.emit(self.deletion(&key, &record, false));
+        }
         let is_deferred = self.defers_events && matches!(event, Some(SyncEvent::Update { .. }));
         if let Some(event) = event.filter(|_| !is_deferred) {
             cx.emit(event);
@@ -383,7 +395,7 @@ impl Store {
     pub(crate) fn report_more(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..EVENTS_AT_ONCE {
             let Some((key, record)) = self.table.pop_unreported() else { return };
-            if let Some(value) = record.live().cloned() {
+            if let Some(value) = record.live().map(placeholder::shown).cloned() {
                 cx.emit(SyncEvent::Update { key: to_bytes(&key), value, meta: self.meta(&record) });
             }
         }
@@ -399,12 +411,12 @@ impl Store {
                 cx.set_timer(Timer::Expire, wait);
                 return;
             }
+            let is_lock = self.table.live(&key).is_some_and(placeholder::is);
             self.table.expire(&key);
             self.stop_withholding(&key);
             self.journal.note(&key);
             if let Some(record) = self.table.get(&key) {
-                let meta = self.meta(&record);
-                cx.emit(SyncEvent::Delete { key: to_bytes(&key), meta });
+                cx.emit(self.deletion(&key, &record, is_lock));
             }
             self.forget_deletions();
         }
@@ -514,6 +526,11 @@ impl Store {
             term: stamp.term,
             lease_end: self.config.leasing.then(|| Time::from_secs(stamp.lease_end())),
             expiry: stamp.expiry().map(Time::from_secs),
+            is_lock: record.is_placeholder(),
         }
+    }
+
+    fn deletion(&self, key: &Key, record: &Record, is_lock: bool) -> SyncEvent {
+        SyncEvent::Delete { key: to_bytes(key), meta: Meta { is_lock, ..self.meta(record) } }
     }
 }

@@ -25,6 +25,8 @@ pub(crate) struct Table {
     /// Records with a value, by key.
     live: Order,
     live_bytes: usize,
+    /// How many of those exist only for a lock.
+    placeholders: usize,
     deleted: Graves,
     expired: Graves,
     /// Records with a value that will expire, by that second.
@@ -61,6 +63,7 @@ impl Table {
             hasher: hasher(seed),
             live: Order::default(),
             live_bytes: 0,
+            placeholders: 0,
             deleted: Graves::default(),
             expired: Graves::default(),
             expiring: Order::default(),
@@ -93,6 +96,10 @@ impl Table {
     /// How many keys have a value.
     pub(crate) fn len(&self) -> usize {
         self.live.len()
+    }
+
+    pub(crate) fn placeholders(&self) -> usize {
+        self.placeholders
     }
 
     /// How many deleted keys and expired values there are.
@@ -268,6 +275,7 @@ impl Table {
             State::Expired => &mut self.expired,
             State::Live { expires } => {
                 self.live_bytes += listing.size;
+                self.placeholders += usize::from(listing.is_placeholder);
                 if !was_live {
                     self.live.insert(id, by_key(slots, slots.key(id)));
                 }
@@ -289,6 +297,7 @@ impl Table {
             State::Expired => &mut self.expired,
             State::Live { expires } => {
                 self.live_bytes -= listing.size;
+                self.placeholders -= usize::from(listing.is_placeholder);
                 if !stays_live {
                     self.live.remove(by_key(slots, slots.key(id)));
                 }
@@ -307,6 +316,7 @@ impl Table {
 struct Listing {
     state: State,
     size: usize,
+    is_placeholder: bool,
 }
 
 enum State {
@@ -322,7 +332,7 @@ impl Listing {
             None if record.is_expired() => State::Expired,
             None => State::Deleted,
         };
-        Self { state, size: record.size(key) }
+        Self { state, size: record.size(key), is_placeholder: record.is_placeholder() }
     }
 
     fn is_live(&self) -> bool {

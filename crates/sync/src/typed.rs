@@ -6,8 +6,10 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_core::Stream as _;
 use rs2p_base::net::Stopped;
-use rs2p_mesh::{ConvertError, KeyValueStore, LiveStore, Typed, from_packet, to_packet};
-use rs2p_wire::Value;
+use rs2p_mesh::{
+    ConvertError, KeyValueStore, LiveStore, Typed, WatchEvent, from_packet, to_packet,
+};
+use rs2p_wire::{Value, write_values};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -46,10 +48,11 @@ impl SyncSocket {
         &self,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<T>, TypedError> {
-        Ok(self.get(key)?.map(from_packet).transpose()?)
+        Ok(self.hide_locks().get(key)?.map(from_packet).transpose()?)
     }
 
-    /// Sets a key to a value of any type that `serde` can serialize. Needs the feature `serde`.
+    /// Sets a key to a value of any type that `serde` can serialize. `None` and `()` are nil, and so delete the key.
+    /// Needs the feature `serde`.
     ///
     /// # Errors
     /// The type cannot be represented in MessagePack; or as [`set`](Self::set).
@@ -67,26 +70,33 @@ impl KeyValueStore for SyncSocket {
     type Items = Items;
 
     async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, TypedError> {
-        Ok(self.get(key)?)
+        Ok(self.sync.read(|sync| sync.value(key))?)
     }
 
     async fn write_value(&self, key: &[u8], value: Value) -> Result<(), TypedError> {
         Ok(self.set(key, value).await?)
     }
 
-    async fn swap_value(
+    async fn replace_value(
         &self,
         key: &[u8],
-        expected: Value,
-        value: Value,
-    ) -> Result<(), TypedError> {
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> Result<bool, TypedError> {
+        // Encodings, because a NaN does not equal itself.
+        let encoded = |value: Option<Value>| write_values(value.as_slice());
+        let (expected, value) = (encoded(expected), value.unwrap_or(Value::Nil));
         let swap = self.write(|sync, cx| {
-            let Some(held) = sync.entry(key).filter(|held| held.value == expected) else {
-                return Ok(());
-            };
-            let expiry = held.meta.expiry.map(|_| Expiry::Restarted);
-            let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
-            sync.writer().write_value(cx, key, &value, &options)
+            let held = sync.entry(key).filter(|held| !held.meta.is_lock);
+            let expiry = held.as_ref().and_then(|held| held.meta.expiry);
+            let (is_absent, is_expected) =
+                (held.is_none(), encoded(held.map(|it| it.value)) == expected);
+            if is_expected && !(is_absent && value.is_nil()) {
+                let expiry = expiry.map(|_| Expiry::Restarted);
+                let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
+                sync.writer().write_value(cx, key, &value, &options)?;
+            }
+            Ok(is_expected)
         });
         Ok(swap.await?)
     }
@@ -100,11 +110,11 @@ impl KeyValueStore for SyncSocket {
     }
 
     async fn delete_value(&self, key: &[u8]) -> Result<bool, TypedError> {
-        Ok(self.pop(key).await?.is_some())
+        Ok(self.hide_locks().pop(key).await?.is_some())
     }
 
     fn scan_values(&self, prefix: &[u8]) -> Items {
-        self.scan(prefix)
+        self.hide_locks().scan(prefix)
     }
 
     fn poll_item(
@@ -129,7 +139,7 @@ impl LiveStore for SyncSocket {
     }
 
     fn watch_values(&self, prefix: &[u8]) -> Result<Watch, TypedError> {
-        Ok(self.watch(prefix)?)
+        Ok(self.hide_locks().watch(prefix)?)
     }
 
     fn poll_change(
@@ -139,6 +149,10 @@ impl LiveStore for SyncSocket {
         Pin::new(changes)
             .poll_next(cx)
             .map(|change| change.map(|change| (change.key, change.value)))
+    }
+
+    fn poll_event(changes: &mut Watch, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        changes.poll_event(cx)
     }
 }
 

@@ -21,10 +21,12 @@ use crate::socket::SyncSocket;
 /// The keys that begin with a prefix, and then their changes: see [`SyncSocket::watch`].
 ///
 /// It holds each of these keys with a digest, and a few megabytes of changes. The node never waits for its reader.
+/// Like a socket, it keeps the node running.
 #[derive(Debug)]
 pub struct Watch {
     replica: Handle<Replica>,
     prefix: Bytes,
+    hides_locks: bool,
     events: EventStream<SyncEvent>,
     /// What was reported: a digest of each value.
     known: BTreeMap<Bytes, u64>,
@@ -84,13 +86,13 @@ impl SyncSocket {
     /// The node has stopped.
     pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Stopped> {
         let prefix = Bytes::copy_from_slice(prefix.as_ref());
-        let watched = prefix.clone();
+        let (watched, hides_locks) = (prefix.clone(), self.hides_locks);
         let select = move |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
             let event = event.of::<Replica>()?;
             let is_wanted = match event {
                 SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. } => {
-                    key.starts_with(&watched)
+                    key.starts_with(&watched) && !(hides_locks && event.is_of_lock())
                 }
                 _ => matches!(event, SyncEvent::CaughtUp),
             };
@@ -105,6 +107,7 @@ impl SyncSocket {
         let mut watch = Watch {
             replica: self.sync.clone(),
             prefix,
+            hides_locks,
             events: self.sync.mesh().node().subscribe(config, select, weigh)?,
             known: BTreeMap::new(),
             ready: VecDeque::new(),
@@ -124,9 +127,13 @@ impl Watch {
     }
 
     /// As [`recv`](Self::recv), but distinguishes the first values from changes, names their authors, and reports
-    /// when they are complete. It includes writes that repeat a value, and never returns [`WatchEvent::Missed`]. Cancel safe.
+    /// when they are complete. It includes writes that repeat a value and renewals of leases and locks, and never returns [`WatchEvent::Missed`]. Cancel safe.
     pub async fn recv_event(&mut self) -> Option<WatchEvent> {
-        poll_fn(|cx| self.poll_report(cx)).await.map(Report::into_event)
+        poll_fn(|cx| self.poll_event(cx)).await
+    }
+
+    pub(crate) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        self.poll_report(cx).map(|report| report.map(Report::into_event))
     }
 
     fn poll_report(&mut self, cx: &mut Context<'_>) -> Poll<Option<Report>> {
@@ -203,8 +210,9 @@ impl Watch {
         let Pass { after, is_first } = self.pass.get_or_insert_default();
         let (after, is_first, replica) = (after.clone(), *is_first, self.replica.clone());
         // Both under one lock: an event that is older than the page must not follow it.
-        let (events, (page, last)) = replica
-            .read(|replica| (self.take_queued(), page(replica, &self.prefix, after.as_deref())))?;
+        let (events, (page, last)) = replica.read(|replica| {
+            (self.take_queued(), page(replica, &self.prefix, after.as_deref(), self.hides_locks))
+        })?;
         events.into_iter().for_each(|event| self.on_event(event));
         let range = (
             after.map_or(Bound::Unbounded, Bound::Excluded),
@@ -270,9 +278,10 @@ fn page(
     replica: &Replica,
     prefix: &[u8],
     after: Option<&[u8]>,
+    hides_locks: bool,
 ) -> (Vec<(Bytes, RawValue, Meta)>, Option<Bytes>) {
     let (mut entries, mut bytes) = (Vec::new(), 0);
-    for key in replica.keys_from(prefix, after, PAGE_KEYS) {
+    for key in replica.view(hides_locks).keys(prefix, after, PAGE_KEYS) {
         let Some((value, meta)) = replica.raw_entry(&key) else { continue };
         bytes += value.len();
         entries.push((key.clone(), value, meta));

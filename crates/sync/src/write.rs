@@ -12,11 +12,12 @@ use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
 use crate::delta::{self, base_of, merge};
 use crate::error::WriteError;
 use crate::fit;
-use crate::key::to_bytes;
+use crate::key::{position, to_bytes};
 use crate::legacy::{Hazards, Legacy, WriteKind};
 use crate::messages::{size_of_records, write_records, write_store, write_trailer};
 use crate::options::{Expiry, WriteOptions};
 use crate::owner::Owner;
+use crate::placeholder;
 use crate::record::{Record, content};
 use crate::source::Source;
 use crate::stamp::{LONGEST_LEASE, NO_BASE, RELEASED, Stamp, Write};
@@ -104,6 +105,13 @@ impl Writer<'_> {
     ) -> Result<(), WriteError> {
         cx.mesh().check_id()?;
         check_peers_read(cx)?;
+        if let Edit::Merge(delta) = edit
+            && self.store.table.live(key).is_some_and(placeholder::is)
+        {
+            // Other nodes would merge the delta into the placeholder.
+            let map = delta::encode(merge(Vec::new(), delta), &limits(cx))?;
+            return self.write(cx, key, &Edit::Set(map), options);
+        }
         let mut record = self.prepare(cx, key, edit, options)?;
         match edit {
             Edit::Merge(delta) => self.send_delta(cx, key, delta, &mut record)?,
@@ -151,15 +159,22 @@ impl Writer<'_> {
             None => restarted(cx, live.filter(|_| is_delta).map_or(0, |held| held.stamp.ttl)),
         };
         let (me, clock) = (self.store.me(cx), clock(cx));
-        let write = Write { owner: &me, time, lease: self.lease(options.lease), ttl };
+        let write =
+            Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock), ttl };
+        // A placeholder and its deletion beat no write of a user that this node has not seen.
+        let is_of_lock =
+            value.as_ref().or(live.and_then(Record::live)).is_some_and(placeholder::is);
         let stamp = match held.as_ref().filter(|held| !self.store.is_ahead(held, clock)) {
+            Some(known) if is_of_lock => write.just_over(&known.stamp, value.is_none()),
+            None if is_of_lock && held.is_none() => write.lowest(self.store.forgotten),
             _ if !is_delta => self.store.stamp(key, &write, clock),
             Some(known) => {
                 write.delta_over(&known.stamp, known.is_free(time), base_of(Some(known)))
             }
             None => self.store.stamp(key, &write, clock).with_base(base_of(held.as_ref())),
         };
-        Ok(Record { chosen: stamp.time, ..Record::new(value, stamp, Source::OWN) })
+        let chosen = if is_of_lock && value.is_none() { 0 } else { stamp.time };
+        Ok(Record { chosen, ..Record::new(value, stamp, Source::OWN) })
     }
 
     /// The time of a write over `held`, in seconds, unless another node has the lease.
@@ -179,16 +194,21 @@ impl Writer<'_> {
             && !is_revoked(cx, &known.stamp.owner)
         {
             let (key, owner) = (Bytes::copy_from_slice(key), known.stamp.owner.clone());
-            let until = Time::from_secs(known.stamp.lease_end());
+            let end = known.stamp.lease_end();
+            let until = Time::from_secs(known.stamp.expiry().map_or(end, |it| it.min(end)));
             return Err(WriteError::Leased { key, owner, until });
         }
         Ok(time)
     }
 
-    /// The lease of a write, in seconds.
-    pub(crate) fn lease(&self, asked: Option<Duration>) -> u32 {
-        let config = &self.store.config;
-        if config.leasing { seconds(asked.unwrap_or(config.lease)).min(LONGEST_LEASE) } else { 0 }
+    /// The lease of a write, in seconds. If this node has locked the key, it lasts at least as long as the lock. By
+    /// default it ends with the lock, so that it does not outlast a holder that crashes.
+    pub(crate) fn lease_of(&self, key: &[u8], asked: Option<Duration>, clock: u64) -> u32 {
+        let Store { config, locked, .. } = &*self.store;
+        let end = (!locked.is_empty()).then(|| locked.get(&position(key))).flatten();
+        let of_lock = end.and_then(|end| end.checked_sub(clock + 1)).map(Duration::from_secs);
+        let lease = asked.max(of_lock).unwrap_or(config.lease);
+        if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 }
     }
 
     /// The stamp of a write that keeps the value of `held`, and its rank among other values.

@@ -71,8 +71,8 @@ pub(super) struct Claim {
     /// The numbers and times of tickets that are not confirmed yet.
     unconfirmed: VecDeque<(u64, Time)>,
     next_ticket: Time,
-    /// Whether the key was created for the lock, once its lease is taken.
-    is_created: Option<bool>,
+    /// Whether it has taken the lease of the key.
+    has_lease: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ impl Claim {
             step: Step::AskAt(now),
             unconfirmed: VecDeque::new(),
             next_ticket: now,
-            is_created: None,
+            has_lease: false,
             waiter,
         }
     }
@@ -134,8 +134,8 @@ impl Claim {
 
     /// Ends the lease of the key, if the claim has taken it.
     pub(super) fn end_lease(&self, cx: &mut Cx<'_>, writer: &mut Writer<'_>) {
-        if let Some(is_created) = self.is_created {
-            lease::end(cx, writer, &self.waiter.key, is_created);
+        if self.has_lease {
+            lease::end(cx, writer, &self.waiter.key);
         }
     }
 
@@ -168,8 +168,12 @@ impl Claim {
         waves: &mut Waves,
     ) -> Result<Time, End> {
         let now = cx.now();
-        let is_replaced =
-            self.is_created.is_some() && !lease::is_own(writer.store, &self.waiter.key);
+        let own = lease::own(writer.store, &self.waiter.key);
+        let is_replaced = self.has_lease && own.is_none();
+        if self.has_lease && own.is_some_and(|held| held.live().is_none()) {
+            // The holder has deleted the value, or it has expired. The lease needs a placeholder again.
+            self.next_ticket = now;
+        }
         if now >= self.until || is_replaced {
             self.run_out();
         }
@@ -221,7 +225,7 @@ impl Claim {
         waves: &mut Waves,
     ) -> Result<bool, End> {
         match lease::take(cx, writer, &self.waiter.key, self.waiter.lease) {
-            Ok(is_created) => self.is_created = self.is_created.or(Some(is_created)),
+            Ok(()) => self.has_lease = true,
             Err(WriteError::Send(SendError::QueueFull(_))) => return Ok(false),
             Err(WriteError::Leased { .. }) => return Err(End::Denied),
             Err(error) => return Err(End::Failed(error)),

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use rs2p_base::Time;
-use rs2p_wire::Value;
 
 use crate::context::{Cx, clock, is_revoked};
 use crate::error::WriteError;
 use crate::key::position;
 use crate::leases;
 use crate::options::WriteOptions;
+use crate::placeholder;
+use crate::record::Record;
 use crate::store::Store;
 use crate::write::{Edit, Writer};
 
@@ -41,43 +42,46 @@ pub(super) fn of(cx: &mut Cx<'_>, store: &Store, key: &[u8], lock: u64) -> Lease
     }
 }
 
-/// Whether the value of a key is this node's, and not released.
-pub(super) fn is_own(store: &Store, key: &[u8]) -> bool {
-    store.table.get(key).is_some_and(|held| {
-        held.live().is_some() && !held.is_released() && held.stamp.owner.node_id() == store.id
-    })
+/// This node's last write of a key, unless it is released, or another node has replaced it.
+pub(super) fn own(store: &Store, key: &[u8]) -> Option<Record> {
+    let held = store.table.get(key)?;
+    (!held.is_released() && held.stamp.owner.node_id() == store.id).then_some(held)
 }
 
-/// Takes or renews the lease. Returns whether it has created the key.
+/// Takes or renews the lease.
 pub(super) fn take(
     cx: &mut Cx<'_>,
     writer: &mut Writer<'_>,
     key: &[u8],
     lease: Duration,
-) -> Result<bool, WriteError> {
-    let is_created = writer.store.table.live(key).is_none();
-    if is_created {
-        // Times are rounded down to seconds, and the value has to last for the whole lease.
-        let options = WriteOptions::new().lease(lease).expire_after(lease + Duration::from_secs(1));
-        writer.write_value(cx, key, &Value::from(true), &options)?;
-    } else {
+) -> Result<(), WriteError> {
+    let is_placeholder = writer.store.table.live(key).map(placeholder::is);
+    // Times are rounded down to seconds, and a placeholder has to last for the whole lease.
+    let ttl = lease + Duration::from_secs(1);
+    let lasts = |held: Record| u64::from(held.stamp.lease) == lease.as_secs();
+    let is_kept =
+        |is_placeholder: bool| !is_placeholder || own(writer.store, key).is_some_and(lasts);
+    if is_placeholder.is_some_and(is_kept) {
         leases::renew(writer, cx, key, lease)?;
+    } else {
+        let options = WriteOptions::new().lease(lease).expire_after(ttl);
+        writer.write_value(cx, key, &placeholder::value(), &options)?;
     }
     let clock = clock(cx);
     writer.store.locked.retain(|_, end| *end > clock);
     writer.store.locked.insert(position(key), clock + lease.as_secs() + 1);
-    Ok(is_created)
+    Ok(())
 }
 
 /// Ends the lease, unless another write has replaced it.
-pub(super) fn end(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &[u8], is_created: bool) {
+pub(super) fn end(cx: &mut Cx<'_>, writer: &mut Writer<'_>, key: &[u8]) {
     writer.store.locked.remove(&position(key));
-    if is_own(writer.store, key) {
-        // If the send queues of peers are full, the lease runs out.
-        let _ = if is_created {
+    // If the send queues of peers are full, the lease runs out.
+    let _ = match own(writer.store, key) {
+        Some(held) if held.is_placeholder() => {
             writer.write(cx, key, &Edit::Delete, &WriteOptions::new())
-        } else {
-            leases::release(writer, cx, key)
-        };
-    }
+        }
+        Some(held) if held.live().is_some() => leases::release(writer, cx, key),
+        _ => Ok(()),
+    };
 }

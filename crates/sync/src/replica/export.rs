@@ -58,7 +58,7 @@ impl Replica {
     /// The entries that follow the key `after`, or the first ones, in the order of the hashes of their keys.
     /// A page has up to 1,024 entries, and ends with the one that takes it beyond 256 KiB.
     ///
-    /// The pages are no snapshot. They contain each key once that exists from the first page to the last.
+    /// Keys that exist only for a lock are left out. The pages are no snapshot. They contain each key once that exists from the first page to the last.
     #[must_use]
     pub fn page(&self, after: Option<&[u8]>) -> Page {
         let table = &self.store.table;
@@ -69,7 +69,7 @@ impl Replica {
                 return Page { entries, next: None };
             };
             last = Some((item.position, item.key.clone()));
-            if let Some(entry) = self.entry(&item.key[..]) {
+            if let Some(entry) = self.entry(&item.key[..]).filter(|entry| !entry.meta.is_lock) {
                 entries.push((to_bytes(&item.key), entry));
                 bytes += table.get(&item.key).map_or(0, |record| record.size(&item.key));
             }

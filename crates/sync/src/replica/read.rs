@@ -3,9 +3,11 @@
 use bytes::Bytes;
 use rs2p_wire::{RawValue, Value};
 
-use crate::event::Entry;
-use crate::key::to_bytes;
+use crate::event::{Entry, Meta};
+use crate::key::{Key, to_bytes};
+use crate::placeholder;
 use crate::replica::Replica;
+use crate::table::Table;
 
 impl Replica {
     /// The value of a key. Text and bytes are the same key.
@@ -17,21 +19,20 @@ impl Replica {
     /// The value of a key as it is stored: in MessagePack, with maps in the order of their keys.
     #[must_use]
     pub fn get_raw(&self, key: impl AsRef<[u8]>) -> Option<&RawValue> {
-        self.store.table.live(key.as_ref())
+        self.view(false).get(key.as_ref())
     }
 
-    /// The value of a key, with who wrote it and when.
+    /// The value of a key, with who wrote it and when. The owner of a locked key is the holder of the lock.
     #[must_use]
     pub fn entry(&self, key: impl AsRef<[u8]>) -> Option<Entry> {
-        let record = self.store.table.get(key.as_ref())?;
-        Some(Entry { value: record.live()?.to_value(), meta: self.store.meta(&record) })
+        let (value, meta) = self.raw_entry(key.as_ref())?;
+        Some(Entry { value: value.to_value(), meta })
     }
 
     /// As [`entry`](Self::entry), without decoding the value.
-    #[cfg(feature = "plain")]
-    pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, crate::event::Meta)> {
+    pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, Meta)> {
         let record = self.store.table.get(key)?;
-        Some((record.live()?.clone(), self.store.meta(&record)))
+        Some((placeholder::shown(record.live()?).clone(), self.store.meta(&record)))
     }
 
     /// Whether there is such a key.
@@ -43,7 +44,7 @@ impl Replica {
     /// How many keys there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.store.table.len()
+        self.view(false).len()
     }
 
     /// Whether there are none.
@@ -63,24 +64,74 @@ impl Replica {
     /// on the size of the dictionary.
     #[must_use]
     pub fn keys_from(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
-        self.store.table.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
+        self.view(false).keys(prefix, after, limit)
     }
 
     /// All keys and their [stored values](Self::get_raw), in the order of the keys. It copies and decodes nothing.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &RawValue)> {
-        self.store.table.range(&[], None).map(|(key, value)| (&key[..], value))
+        self.view(false).range(&[], None).map(|(key, value)| (&key[..], value))
     }
 
     /// All values, in the order of their keys.
     #[must_use]
     pub fn values(&self) -> Vec<Value> {
-        self.store.table.range(&[], None).map(|(_, value)| value.to_value()).collect()
+        self.view(false).values()
     }
 
     /// All keys and values, in the order of the keys.
     #[must_use]
     pub fn items(&self) -> Vec<(Bytes, Value)> {
-        let items = self.store.table.range(&[], None);
-        items.map(|(key, value)| (to_bytes(key), value.to_value())).collect()
+        self.view(false).items()
+    }
+
+    /// The value of a key, unless the key exists only for its lock.
+    #[cfg(feature = "plain")]
+    pub(crate) fn value(&self, key: &[u8]) -> Option<Value> {
+        self.view(true).get(key).map(RawValue::to_value)
+    }
+
+    pub(crate) fn view(&self, hides_locks: bool) -> View<'_> {
+        View { table: &self.store.table, hides_locks }
+    }
+}
+
+/// The keys and values that a reader sees.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    table: &'a Table,
+    hides_locks: bool,
+}
+
+impl<'a> View<'a> {
+    pub(crate) fn get(self, key: &[u8]) -> Option<&'a RawValue> {
+        self.show(self.table.live(key)?)
+    }
+
+    pub(crate) fn len(self) -> usize {
+        self.table.len() - if self.hides_locks { self.table.placeholders() } else { 0 }
+    }
+
+    pub(crate) fn keys(self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
+        self.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
+    }
+
+    pub(crate) fn values(self) -> Vec<Value> {
+        self.range(&[], None).map(|(_, value)| value.to_value()).collect()
+    }
+
+    pub(crate) fn items(self) -> Vec<(Bytes, Value)> {
+        self.range(&[], None).map(|(key, value)| (to_bytes(key), value.to_value())).collect()
+    }
+
+    fn range(
+        self,
+        prefix: &'a [u8],
+        after: Option<&'a [u8]>,
+    ) -> impl Iterator<Item = (&'a Key, &'a RawValue)> {
+        self.table.range(prefix, after).filter_map(move |(key, it)| Some((key, self.show(it)?)))
+    }
+
+    fn show(self, value: &RawValue) -> Option<&RawValue> {
+        (!(self.hides_locks && placeholder::is(value))).then(|| placeholder::shown(value))
     }
 }

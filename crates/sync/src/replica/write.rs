@@ -56,7 +56,7 @@ impl Replica {
         key: impl AsRef<[u8]>,
         value: impl Into<Value>,
     ) -> Result<bool, WriteError> {
-        let is_absent = !self.contains(&key);
+        let is_absent = self.view(true).get(key.as_ref()).is_none();
         if is_absent {
             self.set(cx, key, value)?;
         }
@@ -133,6 +133,7 @@ impl Replica {
         let (me, clock) = (self.store.me(cx), clock(cx));
         let is_mine = |record: &Record| {
             record.live().is_some()
+                && !record.is_placeholder()
                 && self.store.may_write(record, &me, clock.max(record.stamp.time))
         };
         let Some(key) = self.store.table.first_where(is_mine) else { return Ok(None) };

@@ -19,7 +19,7 @@ impl SyncSocket {
         let (key, default) = (key.as_ref(), default.into());
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
-            if !sync.contains(key) {
+            if sync.view(true).get(key).is_none() {
                 sync.writer().write_value(cx, key, &default, &options)?;
             }
             Ok(sync.get(key).unwrap_or(Value::Nil))
@@ -29,6 +29,7 @@ impl SyncSocket {
 
     /// As [`set_with`](Self::set_with), if `condition` accepts the key's value on this node, which is `None` for an
     /// absent key. Returns whether the key was set. `condition` runs while the node is locked, and can run again.
+    /// It can read the node, but should not write it, and its panic reaches only the caller.
     ///
     /// No other write of this node comes between the check and the write. Writes of other nodes can be under
     /// way: two nodes can then both succeed, and the replicas converge to one of the values.
@@ -56,13 +57,17 @@ impl SyncSocket {
         mut condition: impl FnMut(Option<&Value>) -> bool,
     ) -> Result<bool, SyncError> {
         let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
-        self.write(|sync, cx| {
-            let holds = condition(sync.get(key).as_ref());
-            if holds {
-                sync.writer().write_value(cx, key, &value, &options)?;
-            }
-            Ok(holds)
-        })
-        .await
+        let attempt = || {
+            let holds = condition(self.sync.read(|sync| sync.value(key))?.as_ref());
+            self.attempt(|sync, cx| {
+                if holds {
+                    sync.writer().write_value(cx, key, &value, &options)?;
+                }
+                Ok(holds)
+            })
+        };
+        let (holds, count) = self.make_by(attempt).await?;
+        self.saved(count).wait().await?;
+        Ok(holds)
     }
 }

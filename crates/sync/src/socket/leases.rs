@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
-
 use super::SyncSocket;
 use crate::context::check_peers_read;
 use crate::leases;
@@ -26,7 +24,7 @@ impl SyncSocket {
                 leases::release_unlocked(&mut sync.writer(), cx, keys);
                 Some(())
             });
-            if timeout(STALLED, release).await.is_err() {
+            if self.mesh().node().within(STALLED, release).await.is_none() {
                 let _ = self.sync.with(|sync, cx| sync.release_all(cx));
                 return;
             }

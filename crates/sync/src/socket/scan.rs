@@ -8,16 +8,14 @@ use std::vec;
 use bytes::Bytes;
 use futures_core::Stream;
 use rs2p_base::net::Stopped;
-use rs2p_mesh::Handle;
 use rs2p_wire::Value;
 
 use super::SyncSocket;
-use crate::replica::Replica;
 
 /// A stream of keys: see [`SyncSocket::keys_with`].
 #[derive(Debug)]
 pub struct Keys {
-    replica: Handle<Replica>,
+    socket: SyncSocket,
     prefix: Bytes,
     page: vec::IntoIter<Bytes>,
     /// The last key of the latest page.
@@ -37,8 +35,8 @@ impl SyncSocket {
     /// deleted meanwhile may or may not appear. Every other key appears once.
     #[must_use]
     pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Keys {
-        let (replica, prefix) = (self.sync.clone(), Bytes::copy_from_slice(prefix.as_ref()));
-        Keys { replica, prefix, page: vec::IntoIter::default(), after: None, is_last: false }
+        let (socket, prefix) = (self.clone(), Bytes::copy_from_slice(prefix.as_ref()));
+        Keys { socket, prefix, page: vec::IntoIter::default(), after: None, is_last: false }
     }
 
     /// As [`keys_with`](Self::keys_with), with their values. It reads each value when its turn comes, and omits
@@ -48,7 +46,7 @@ impl SyncSocket {
         Items(self.keys_with(prefix))
     }
 
-    /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`].
+    /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`](crate::Replica::keys_from).
     ///
     /// # Errors
     /// The node has stopped.
@@ -58,7 +56,7 @@ impl SyncSocket {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Stopped> {
-        self.sync.read(|replica| replica.keys_from(prefix, after, limit))
+        self.view(|view| view.keys(prefix, after, limit))
     }
 }
 
@@ -71,7 +69,7 @@ impl Keys {
     fn read_next(&mut self) -> Result<Option<Bytes>, Stopped> {
         if self.page.len() == 0 && !self.is_last {
             let (prefix, after) = (&self.prefix, self.after.as_deref());
-            let page = self.replica.read(|replica| replica.keys_from(prefix, after, PAGE));
+            let page = self.socket.keys_from(prefix, after, PAGE);
             let page = page.inspect_err(|_| self.end())?;
             self.is_last = page.len() < PAGE;
             self.after = page.last().cloned();
@@ -103,7 +101,7 @@ impl Items {
 
     fn read_next(&mut self) -> Result<Option<(Bytes, Value)>, Stopped> {
         while let Some(key) = self.0.read_next()? {
-            let value = self.0.replica.read(|replica| replica.get(&key));
+            let value = self.0.socket.get(&key);
             if let Some(value) = value.inspect_err(|_| self.0.end())? {
                 return Ok(Some((key, value)));
             }

@@ -7,8 +7,8 @@ use rs2p_simnet::{Crash, Latency, Network, NodeIndex, NodeInit, Sim};
 use rs2p_sync::{LockRefusal, LockState, Replica, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::SubFlag;
 
-use crate::bench::{Bench, Kind};
-use crate::network::{SECOND, call, mesh_init};
+use crate::sync::bench::{Bench, Kind};
+use crate::sync::network::{SECOND, call, mesh_init};
 
 const LEASE: Duration = Duration::from_secs(30);
 const FAST: Duration = Duration::from_millis(1);
@@ -334,4 +334,107 @@ fn the_requests_of_a_node_are_limited() {
         (for_one, (0..2_000).filter(|number| accepts(&number.to_string())).count())
     });
     assert_eq!(count, Some((4_096, 1_023)));
+}
+
+#[test]
+fn a_lock_does_not_end_with_its_value() {
+    let mut net = Net::new(PAIR, FAST);
+    let brief = rs2p_sync::WriteOptions::new().expire_after(3 * SECOND);
+    call(&mut net.0, NodeIndex(0), |sync, cx| sync.set_with(cx, "job", 1, &brief))
+        .unwrap()
+        .unwrap();
+    let holder = net.hold(0);
+    let (token, waiter) = (net.token(holder), net.lock(1));
+    net.keeps_waiting(waiter, LEASE + 2 * SECOND);
+    assert!(net.0.all(|node| node.entry("job").unwrap().meta.is_lock));
+    net.keeps_waiting(waiter, 2 * LEASE);
+    assert_eq!(net.token(holder), token);
+}
+
+#[test]
+fn a_write_of_the_holder_does_not_extend_the_lock_beyond_a_crash() {
+    let mut net = Net::new(PAIR, FAST);
+    net.hold(0);
+    call(&mut net.0, NodeIndex(0), |sync, cx| sync.set(cx, "job", 5)).unwrap().unwrap();
+    net.0.run_for(SECOND);
+    net.0.crash(NodeIndex(0), Crash::Process);
+    let waiter = net.lock(1);
+    net.granted(&[waiter], LEASE + 2 * SECOND);
+    net.unlock(waiter);
+    net.0.run_for(2 * LEASE);
+    assert_eq!(net.0.machine(NodeIndex(1)).unwrap().get("job"), Some(5.into()));
+}
+
+#[test]
+fn a_short_lease_of_the_holder_does_not_open_the_locked_key() {
+    let mut net = Net::new(PAIR, FAST);
+    let holder = net.hold(0);
+    for renews in [false, true] {
+        let shorten = |sync: &mut Replica, cx: &mut rs2p_sync::Context<'_, Replica>| {
+            let brief = rs2p_sync::WriteOptions::new().lease(SECOND);
+            if renews { sync.renew(cx, "job", SECOND) } else { sync.set_with(cx, "job", 1, &brief) }
+        };
+        call(&mut net.0, NodeIndex(0), shorten).unwrap().unwrap();
+        net.0.run_for(3 * SECOND);
+        let refused = call(&mut net.0, NodeIndex(1), |sync, cx| sync.set(cx, "job", 2)).unwrap();
+        assert!(matches!(refused, Err(WriteError::Leased { .. })), "{refused:?}");
+    }
+    assert!(net.token(holder).is_some());
+}
+
+#[test]
+fn the_lock_of_an_absent_key_destroys_no_write_that_it_has_not_seen() {
+    // What the key was before: unknown, deleted by either node, or locked.
+    for (before, holder, delay, is_released) in
+        (0..32).map(|n| (n % 4, n / 4 % 2, n / 8 % 2, n > 15))
+    {
+        let (mut net, writer) = (Net::new(PAIR, SLOW), NodeIndex(1 - holder));
+        if before == 3 {
+            let earlier = net.hold(holder);
+            net.unlock(earlier);
+        } else if before > 0 {
+            let touch = |sync: &mut Replica, cx: &mut rs2p_sync::Context<'_, Replica>| {
+                sync.set(cx, "job", 0).and_then(|()| sync.del(cx, "job"))
+            };
+            call(&mut net.0, NodeIndex(before - 1), touch).unwrap().unwrap();
+        }
+        net.0.run_for(5 * SECOND);
+        let lock = net.lock(holder);
+        assert!(net.0.wait_for(LEASE, |sim| sim.machine(lock.0).unwrap().contains("job")));
+        if is_released {
+            net.unlock(lock);
+        }
+        net.0.run_for(delay * SLOW / 2);
+        call(&mut net.0, writer, |sync, cx| sync.set(cx, "job", 7)).unwrap().unwrap();
+        net.0.run_for(5 * SECOND);
+        net.unlock(lock);
+        net.0.run_for(2 * LEASE);
+        let case = (before, holder, delay, is_released);
+        assert!(net.0.all(|node| node.get("job") == Some(7.into())), "{case:?}");
+    }
+}
+
+#[test]
+fn a_lock_destroys_no_value_that_has_expired_only_on_its_side_of_a_partition() {
+    for is_released in [false, true] {
+        let mut net = Net::new(PAIR, FAST);
+        let beat = |net: &mut Net| {
+            let brief = rs2p_sync::WriteOptions::new().expire_after(5 * LEASE);
+            let set =
+                call(&mut net.0, NodeIndex(1), |sync, cx| sync.set_with(cx, "job", 7, &brief));
+            set.unwrap().unwrap();
+            net.0.run_for(3 * LEASE);
+        };
+        beat(&mut net);
+        let cut = net.0.partition(&[NodeIndex(0)]);
+        beat(&mut net);
+        let lock = net.hold(0);
+        if is_released {
+            net.unlock(lock);
+        }
+        net.0.heal(cut);
+        net.connect((1, 0));
+        net.0.run_for(LEASE / 2);
+        assert!(net.0.all(|node| node.get("job") == Some(7.into())), "{is_released}");
+    }
 }

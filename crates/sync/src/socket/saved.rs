@@ -1,0 +1,40 @@
+//! Waits until a write is on the disk.
+
+use rs2p_mesh::Handle;
+
+use super::error::SyncError;
+use crate::replica::Replica;
+
+/// A write that was made, and is on its way to the disk: see [`set_later`](super::SyncSocket::set_later).
+#[derive(Debug)]
+#[must_use = "the write is on the disk once `wait` returns"]
+pub struct Saved {
+    #[cfg(feature = "net")]
+    file: Option<rs2p_mesh::ProtocolFile>,
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a store waits"))]
+    count: u64,
+}
+
+impl Saved {
+    #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "only a store waits"))]
+    pub(crate) fn new(node: &Handle<Replica>, count: u64) -> Self {
+        Self {
+            #[cfg(feature = "net")]
+            file: node.file(),
+            count,
+        }
+    }
+
+    /// Waits until the write is on the disk; a node without a file has nothing to wait for. Cancel
+    /// safe: the write is saved nevertheless.
+    ///
+    /// # Errors
+    /// The disk fails at the moment, or the node has stopped before.
+    pub async fn wait(self) -> Result<(), SyncError> {
+        #[cfg(feature = "net")]
+        if let Some(file) = &self.file {
+            file.saved(self.count).await?;
+        }
+        Ok(())
+    }
+}
