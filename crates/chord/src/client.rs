@@ -12,10 +12,11 @@ use rs2p_wire::RawValue;
 
 use self::copies::Copies;
 use crate::context::Cx;
-use crate::error::{KeyTooLong, ReadError, TooManyOperations, Unavailable, WriteError};
+use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
 use crate::event::{self, Acknowledgement, ChordEvent, Path};
+use crate::lock_state::LockHolder;
 use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Reply};
-use crate::space::{Signed, Slot, Table, WriteId};
+use crate::space::{Expiry, LOCK_PREFIX, Signed, Slot, Table, WriteId, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
@@ -42,6 +43,7 @@ struct Operation {
 #[derive(Debug)]
 enum Kind {
     Get,
+    Holder,
     List,
     Count,
     Explain(Slot),
@@ -62,10 +64,25 @@ impl Client {
         cx: &mut Cx<'_>,
         calls: &mut Calls,
         key: &[u8],
-        timeout: Duration,
+        limit: Option<Duration>,
     ) -> Result<RequestId, ReadError> {
         let op = get(checked(cx, key)?);
-        let operation = Operation { timeout, ..self.admit::<ReadError>(cx, Kind::Get)? };
+        let operation = self.admit::<ReadError>(cx, Kind::Get)?;
+        let Some(timeout) = limit else { return Ok(self.run(cx, calls, operation, op)) };
+        let (request, call) = (operation.request, calls.start(cx, Caller::Client, op, timeout));
+        calls.forbid_extension(call);
+        self.running.insert(call, Operation { timeout, ..operation });
+        Ok(request)
+    }
+
+    pub(crate) fn lock_holder(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        name: &[u8],
+    ) -> Result<RequestId, ReadError> {
+        let op = get(checked(cx, &lock_key(name))?);
+        let operation = self.admit::<ReadError>(cx, Kind::Holder)?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -75,7 +92,7 @@ impl Client {
         calls: &mut Calls,
         key: &[u8],
     ) -> Result<RequestId, ReadError> {
-        let request = self.get(cx, calls, key, cx.config.timeout)?;
+        let request = self.get(cx, calls, key, None)?;
         self.entries.insert(request, None);
         Ok(request)
     }
@@ -122,6 +139,10 @@ impl Client {
         change: Option<Change>,
     ) -> Result<RequestId, WriteError> {
         let key = checked(cx, key)?;
+        let is_deletion = matches!(change, None | Some(Change::Delete));
+        if key.starts_with(LOCK_PREFIX) && !is_deletion {
+            return Err(Refusal::Invalid.into());
+        }
         let (kind, op) = match change {
             Some(change) => (Kind::Write(key.clone()), write(key.clone(), change)),
             None => (Kind::Pop(key.clone()), get(key.clone())),
@@ -171,6 +192,8 @@ impl Client {
             Err(duplicate) => duplicate.into(),
         };
         let answer = call.result.map(|reply| match reply.answer {
+            answer if matches!(operation.kind, Kind::Holder) => answer,
+            Answer::Expiring { expiry: Expiry::LOCK, .. } => Answer::Absent,
             Answer::Expiring { value, expiry } => {
                 self.entries.entry(request).and_modify(|known| *known = expiry.time());
                 Answer::Value { value }
@@ -184,6 +207,16 @@ impl Client {
             (Kind::Get, Ok(Answer::Absent)) => ChordEvent::Read { request, result: Ok(None) },
             (Kind::Get | Kind::Explain(_), other) => {
                 ChordEvent::Read { request, result: Err(failed(other)) }
+            }
+            (Kind::Holder, answer) => {
+                let result = match answer {
+                    Ok(Answer::Expiring { value, expiry: Expiry::LOCK }) => {
+                        holder(&value).map(Some).ok_or(Err(Unavailable::InvalidReply))
+                    }
+                    Ok(Answer::Absent | Answer::Value { .. } | Answer::Expiring { .. }) => Ok(None),
+                    other => Err(other),
+                };
+                ChordEvent::Holder { request, result: result.map_err(failed) }
             }
             (Kind::List, Ok(Answer::Listed { keys, next })) => {
                 ChordEvent::Listed { request, result: Ok((keys, next)) }
@@ -326,6 +359,15 @@ fn write_result(
             })
         }
     }
+}
+
+/// Reads the record of a lock, to which its owner can append the holder's node.
+fn holder(record: &RawValue) -> Option<LockHolder> {
+    let mut fields = record.element().as_array()?;
+    let token = fields.nth(2)?.as_u64()?;
+    let node =
+        fields.nth(1).and_then(|it| Some(NodeId::from_bytes(it.text_bytes()?.try_into().ok()?)));
+    Some(LockHolder { node, token })
 }
 
 /// The key of an operation on a signed record, and the value that it writes.

@@ -119,6 +119,9 @@ pub enum Unavailable {
     /// This node has no link to a member that is nearer to the key.
     #[error("no storing node is reachable: connect to one, or start one without seeds")]
     NoRoute,
+    /// This node is the first of a consistent ring, which it creates five seconds after its start.
+    #[error("this node listens for an existing ring before it creates one: wait until it is ready")]
+    Listening,
     /// The only members among this node's peers belong to [another ring](crate::OtherRing).
     #[error(
         "the reachable members belong to a ring with another mode, number of replicas or id: the \
@@ -166,9 +169,11 @@ pub enum Refusal {
     /// The key or the resulting value exceeds a limit of the owner.
     #[error("the key or the value exceeds max_key or max_value of its owner")]
     TooLarge,
-    /// The record is invalid, such as a [signed](crate::Signed) one with an old sequence number.
+    /// The record is invalid, such as a [signed](crate::Signed) one with an old sequence number, or a value among the
+    /// records of locks.
     #[error(
-        "the record is invalid: a signed key needs its author's signature and a higher sequence number"
+        "the record is invalid: a signed key needs its author's signature and a higher sequence number, and keys \
+         that begin with rs2p:lock/ are reserved for locks"
     )]
     Invalid,
     /// Most replicas cannot write to their disks. The write has taken effect in their memory.

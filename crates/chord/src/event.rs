@@ -5,7 +5,7 @@ use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::Value;
 
 use crate::error::{ReadError, WriteError};
-use crate::lock_state::LockState;
+use crate::lock_state::{LockHolder, LockState};
 use crate::space::{Position, Range, Table, Version};
 
 /// An event of a [`Chord`](crate::Chord).
@@ -80,6 +80,13 @@ pub enum ChordEvent {
         request: RequestId,
         /// Its new state.
         state: LockState,
+    },
+    /// The answer to [`Chord::lock_holder`](crate::Chord::lock_holder).
+    Holder {
+        /// The id of the operation.
+        request: RequestId,
+        /// `None` if the lock is free.
+        result: Result<Option<LockHolder>, ReadError>,
     },
     /// The routes to a key's positions.
     Explained {
@@ -163,6 +170,7 @@ impl ChordEvent {
             | Self::Listed { request, .. }
             | Self::Entry { request, .. }
             | Self::Counted { request, .. }
+            | Self::Holder { request, .. }
             | Self::Place { request, .. }
             | Self::Explained { request, .. } => Some(*request),
             Self::Left { request, .. } => *request,

@@ -113,6 +113,7 @@ mod options;
 mod parked;
 mod replica;
 mod results;
+mod retry;
 mod ring;
 mod route;
 mod server;
@@ -130,7 +131,7 @@ pub use error::{
     WriteError,
 };
 pub use event::{Acknowledgement, ChordEvent, Entry, Path};
-pub use lock_state::{LockError, LockState};
+pub use lock_state::{LockError, LockHolder, LockState};
 #[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,
@@ -157,17 +158,17 @@ pub use rs2p_mesh::{
     Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,
     Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent,
     MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
-    SeedRefusal, SendError, Time, Value, VersionMismatch, WatchEvent,
+    Retry, Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch, WatchEvent,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedItems, TypedWatch,
+    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
     from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
     EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
-    StartError, Stopped, StreamConfig, Transport,
+    StartError, StopCause, Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_base::Time;
+use rs2p_base::{NodeId, Time};
 use rs2p_mesh::DuplicateId;
 use thiserror::Error;
 
@@ -31,6 +31,17 @@ pub enum LockState {
     Releasing,
     /// The request has ended, or never existed.
     Ended,
+}
+
+/// The request that has a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockHolder {
+    /// Its node. The owner of the lock learns it from each renewal, so it is `None` for up to a quarter of the lease
+    /// after another member has become the owner, and while the owner runs rs2p 0.1.0.
+    pub node: Option<NodeId>,
+    /// Its fencing token.
+    pub token: u64,
 }
 
 /// Why a lock was not taken.

@@ -226,7 +226,8 @@ impl Node {
         }
     }
 
-    fn answer(&mut self, cx: &mut Cx<'_>, route: Route, answer: Answer) {
+    fn answer(&mut self, cx: &mut Cx<'_>, route: Route, mut answer: Answer) {
+        self.grants.name_holder(&mut answer);
         let may_dial = route.hops.len() > 2 || matches!(answer, Answer::Found { .. });
         let address = cx.mesh.local().advertised().filter(|_| may_dial).cloned();
         self.deliver(cx, Reply { route, address, answer });

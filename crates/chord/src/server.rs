@@ -21,7 +21,7 @@ use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Change, Op, Route};
-use crate::space::{Record, Signed, Slot, Version, ceiling};
+use crate::space::{Expiry, Record, Signed, Slot, Version, ceiling};
 
 /// When an answer may be sent.
 enum Outcome {
@@ -93,6 +93,11 @@ fn run(
         Op::List { from } => (None, execute::list(store, from, lease.range.to, &[], false)),
         Op::Scan { from, prefix, counts } => {
             (None, execute::list(store, from, lease.range.to, &prefix, counts))
+        }
+        Op::Write { slot, .. }
+            if store.get(slot).is_some_and(|it| it.indexed().expiry() == Some(Expiry::LOCK)) =>
+        {
+            (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
         Op::Write { slot, key, id, change } => {
             let held = match change {

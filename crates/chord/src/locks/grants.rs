@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rs2p_base::{Deadlines, Time};
+use rs2p_base::{Deadlines, NodeId, Time, VecMap};
 use rs2p_wire::{RawValue, Value};
 
 use super::queues::{Queues, Waiter};
@@ -31,6 +31,8 @@ pub(crate) struct Grants {
     /// The last requests that have ended. A late attempt of theirs would block the lock for a whole lease.
     ended: VecDeque<Ticket>,
     wakes: VecDeque<(Route, Answer)>,
+    /// The nodes of holders, by their incarnations. The record has no room for them: all releases have to read it.
+    nodes: VecMap<u64, NodeId>,
 }
 
 /// The value of a lock's record.
@@ -60,6 +62,7 @@ impl Grants {
         }
         owned.set_key(key);
         let answer = match (step, holder) {
+            (LockStep::Acquire { .. }, None) if owned.has_value() => Err(Refusal::Invalid),
             (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
@@ -78,9 +81,30 @@ impl Grants {
             _ => Ok(LockAnswer::NotHeld),
         };
         self.review(&owned);
+        if let (Ok(LockAnswer::Held { .. }), Some(node)) = (answer, route.hops.first()) {
+            self.note_node(ticket, *node);
+        }
         let refused = |reason| Answer::Refused { reason };
         owned.answer(cx, route, answer.map_or_else(refused, |answer| Answer::Lock { answer }));
         None
+    }
+
+    /// Appends the holder's node to an answer with the record of a lock.
+    pub(crate) fn name_holder(&self, answer: &mut Answer) -> Option<()> {
+        let Answer::Expiring { value, expiry: Expiry::LOCK } = answer else { return None };
+        let Value::Array(mut fields) = value.to_value() else { return None };
+        let node = self.nodes.get(&fields.first()?.as_u64()?)?;
+        fields.push(node.to_bytes().to_vec().into());
+        *value = RawValue::new(&Value::Array(fields), &UNLIMITED).ok()?;
+        Some(())
+    }
+
+    fn note_node(&mut self, ticket: Ticket, node: NodeId) {
+        if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&ticket.client) {
+            // Those that still hold a lock return with their next renewal.
+            self.nodes = VecMap::new();
+        }
+        self.nodes.insert(ticket.client, node);
     }
 
     pub(crate) fn poll_answer(&mut self) -> Option<(Route, Answer)> {
@@ -249,4 +273,5 @@ const CLOCK_JUMP: Duration = Duration::from_secs(1);
 /// Leaves 42 of a token's 63 bits to the epoch, which can be a time in milliseconds.
 const PER_EPOCH: u64 = 1 << 21;
 const MAX_HOLDERS: usize = 65_536;
+const MAX_NODES: usize = 4_096;
 const MAX_ENDED: usize = 256;

@@ -13,14 +13,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::Stopped;
+use rs2p_base::net::{Stopped, on_runtime};
 #[cfg(feature = "net")]
 use rs2p_mesh::NetworkKey;
 use rs2p_mesh::{MeshError, MeshSocket, StartError};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::timeout;
 
 use crate::net::builder::ChordStartError;
 use crate::net::socket::{ChordError, ChordSocket};
@@ -131,15 +130,15 @@ impl Bootstrap {
     /// their seeds should use [`keep_enlisted`](Self::keep_enlisted).
     pub async fn enlist(&self, node: &MeshSocket) -> Result<Enlisted, BootstrapError> {
         let (mut enlisting, enlisted) = Enlisting::new(self.clone(), node.clone());
-        enlisting.look().await?;
-        Ok(enlisted.spawn(enlisting.run(true)))
+        on_runtime(node.node().runtime(), enlisting.look()).await?;
+        Ok(enlisted.spawn(node, enlisting.run(true)))
     }
 
     /// As [`enlist`](Self::enlist), but in the background. It retries until a seed answers, with a
     /// backoff from one second to one minute. [`Enlisted::status`] reports the progress.
     pub fn keep_enlisted(&self, node: &MeshSocket) -> Enlisted {
         let (enlisting, enlisted) = Enlisting::new(self.clone(), node.clone());
-        enlisted.spawn(enlisting.run(false))
+        enlisted.spawn(node, enlisting.run(false))
     }
 
     /// A node of the bootstrap network that stores nothing, with at least one peer there. `node`
@@ -223,7 +222,7 @@ impl Enlisted {
             }
             let _ = entrance.close().await;
         };
-        let _ = timeout(LEAVE_WITHIN, leave).await;
+        entrance.mesh().node().within(LEAVE_WITHIN, leave).await;
     }
 }
 

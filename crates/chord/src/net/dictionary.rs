@@ -38,6 +38,7 @@ impl ChordSocket {
     /// # Errors
     /// As [`get`](Self::get).
     pub async fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, ChordError> {
+        let key = key.as_ref();
         match self.request(|chord, cx| chord.entry(cx, key)).await? {
             ChordEvent::Entry { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
@@ -64,7 +65,7 @@ impl ChordSocket {
         value: impl Into<Value>,
         options: WriteOptions,
     ) -> Result<Acknowledgement, ChordError> {
-        let value = value.into();
+        let (key, value) = (key.as_ref(), value.into());
         self.write(|chord, cx| chord.set_with(cx, key, &value, options)).await
     }
 
@@ -80,6 +81,7 @@ impl ChordSocket {
         value: impl Into<Value>,
         options: WriteOptions,
     ) -> Result<Option<Acknowledgement>, ChordError> {
+        let key = key.as_ref();
         let (expected, value) = (expected.as_ref(), value.into());
         let written =
             self.write(|chord, cx| chord.compare_and_set_with(cx, key, expected, &value, options));

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_mesh::{Context, LockGuard, LockPhase, LockProtocol};
+use rs2p_mesh::{Context, LockGuard, LockPhase, LockProtocol, Stopped};
 
-use crate::lock_state::LockState;
+use crate::event::ChordEvent;
+use crate::lock_state::{LockHolder, LockState};
 use crate::net::socket::{ChordError, ChordSocket};
 use crate::node::Chord;
 
@@ -72,6 +73,22 @@ impl ChordSocket {
         wait: Duration,
     ) -> Result<Option<LockGuard>, ChordError> {
         self.acquire(key.as_ref(), lease, Some(wait)).await
+    }
+
+    /// Who has the lock of a key; `None` if it is free. It is as current as a [read](Self::get), and a holder that has
+    /// crashed counts until its lease ends. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub async fn lock_holder(
+        &self,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<LockHolder>, ChordError> {
+        let key = key.as_ref();
+        match self.request(|chord, cx| chord.lock_holder(cx, key)).await? {
+            ChordEvent::Holder { result, .. } => Ok(result?),
+            _ => Err(Stopped.into()),
+        }
     }
 
     async fn acquire(

@@ -88,10 +88,9 @@ impl ChordSocket {
         }
     }
 
-    fn pause(&self, time: Duration) -> tokio::time::Sleep {
-        // The caller can run on another executor.
-        let _timers = self.mesh().node().runtime().enter();
-        tokio::time::sleep(time)
+    async fn pause(&self, time: Duration) {
+        let node = self.mesh().node();
+        node.within(time, node.stopped()).await;
     }
 }
 

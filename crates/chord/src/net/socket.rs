@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use num_bigint::BigUint;
-use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, VersionMismatch};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError};
 #[cfg(feature = "net")]
@@ -111,10 +111,11 @@ impl ChordSocket {
     /// # Errors
     /// The owner does not answer in time: see [`ReadError`]. An absent key is not an error.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, ChordError> {
+        let key = key.as_ref();
         self.read(|chord, cx| chord.get(cx, key)).await
     }
 
-    /// As [`get`](Self::get), with another timeout.
+    /// As [`get`](Self::get), with a time limit that nothing extends.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -123,6 +124,7 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<Option<Value>, ChordError> {
+        let key = key.as_ref();
         self.read(|chord, cx| chord.get_within(cx, key, timeout)).await
     }
 
@@ -157,7 +159,7 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         value: impl Into<Value>,
     ) -> Result<Acknowledgement, ChordError> {
-        let value = value.into();
+        let (key, value) = (key.as_ref(), value.into());
         self.write(|chord, cx| chord.set(cx, key, &value)).await
     }
 
@@ -182,6 +184,7 @@ impl ChordSocket {
         expected: Option<Value>,
         value: Option<Value>,
     ) -> Result<Option<Acknowledgement>, ChordError> {
+        let key = key.as_ref();
         match self
             .write(|chord, cx| chord.compare_and_set(cx, key, expected.as_ref(), value.as_ref()))
             .await
@@ -203,7 +206,7 @@ impl ChordSocket {
         sequence: u64,
         value: impl Into<Value>,
     ) -> Result<Acknowledgement, ChordError> {
-        let value = value.into();
+        let (name, value) = (name.as_ref(), value.into());
         self.write(|chord, cx| chord.set_signed(cx, name, sequence, &value)).await
     }
 
@@ -245,6 +248,7 @@ impl ChordSocket {
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
     pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<Acknowledgement, ChordError> {
+        let key = key.as_ref();
         self.write(|chord, cx| chord.del(cx, key)).await
     }
 
@@ -258,6 +262,7 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         delta: impl IntoIterator<Item = (Value, Value)>,
     ) -> Result<Acknowledgement<Value>, ChordError> {
+        let key = key.as_ref();
         let delta = Vec::from_iter(delta);
         self.write(|chord, cx| chord.apply_delta(cx, key, delta)).await.map(with_value)
     }
@@ -271,6 +276,7 @@ impl ChordSocket {
         &self,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<Acknowledgement<Value>>, ChordError> {
+        let key = key.as_ref();
         match self.write(|chord, cx| chord.pop(cx, key)).await {
             Err(ChordError::Write(WriteError::Absent)) => Ok(None),
             result => Ok(Some(with_value(result?))),
@@ -375,6 +381,7 @@ impl ChordSocket {
     /// # Errors
     /// The key is too long, too many operations are in progress, or the node has stopped.
     pub async fn explain(&self, key: impl AsRef<[u8]>) -> Result<Vec<Path>, ChordError> {
+        let key = key.as_ref();
         match self.request(|chord, cx| chord.explain(cx, key)).await? {
             ChordEvent::Explained { paths, .. } => Ok(paths),
             _ => Err(Stopped.into()),
@@ -412,6 +419,7 @@ impl ChordSocket {
                 | ChordEvent::Entry { .. }
                 | ChordEvent::Counted { .. }
                 | ChordEvent::Lock { .. }
+                | ChordEvent::Holder { .. }
                 | ChordEvent::Unread
                 | ChordEvent::Watched { .. }
                 | ChordEvent::Subscribed
@@ -424,6 +432,8 @@ impl ChordSocket {
 
     /// Waits until `look` returns a value. It is called at once, and after each change of the node.
     /// Cancel safe if `look` is.
+    ///
+    /// The node is locked while `look` runs. It can read the node through a handle, and its panic reaches only the caller.
     ///
     /// # Errors
     /// The node has stopped.
@@ -447,6 +457,11 @@ impl ChordSocket {
         self.chord.read(Chord::status)
     }
 
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stopped(&self) -> StopCause {
+        self.mesh().stopped().await
+    }
+
     /// Stops the node, which keeps its records if it has a file, and leaves them to the replicas if
     /// not: call [`unjoin`](Self::unjoin) before to hand them over. A disk that fails gets some
     /// seconds to recover.
@@ -455,7 +470,8 @@ impl ChordSocket {
     /// keeps running: see [`Handle::close`].
     ///
     /// # Errors
-    /// [`ChordError::Unsaved`]: some records are not in the file.
+    /// [`ChordError::Unsaved`]: some records are not in the file. [`ChordError::Stopped`]: the node
+    /// [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), ChordError> {
         self.chord.close().await.map_err(|error| match error {
             #[cfg(feature = "net")]

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_core::Stream as _;
-use rs2p_mesh::{KeyValueStore, LiveStore, Typed, from_packet, to_packet};
+use rs2p_mesh::{KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet, to_packet};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,7 +48,7 @@ impl ChordSocket {
         &self,
         key: impl AsRef<[u8]>,
     ) -> Result<Option<T>, ChordError> {
-        Ok(self.get(key).await?.map(from_packet).transpose()?)
+        Ok(self.get(key).await?.map(from_unsorted_packet).transpose()?)
     }
 
     /// Sets a key to a value of any type that `serde` can serialize. Needs the feature `serde`.
@@ -67,6 +67,7 @@ impl ChordSocket {
 impl KeyValueStore for ChordSocket {
     type Error = ChordError;
     type Items = Items;
+    const SORTS_FIELDS: bool = false;
 
     async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, ChordError> {
         self.get(key).await
@@ -76,13 +77,13 @@ impl KeyValueStore for ChordSocket {
         self.set(key, value).await.map(drop)
     }
 
-    async fn swap_value(
+    async fn replace_value(
         &self,
         key: &[u8],
-        expected: Value,
-        value: Value,
-    ) -> Result<(), ChordError> {
-        self.compare_and_set(key, Some(expected), Some(value)).await.map(drop)
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> Result<bool, ChordError> {
+        Ok(self.compare_and_set(key, expected, value).await?.is_some())
     }
 
     async fn merge_value(
@@ -131,5 +132,9 @@ impl LiveStore for ChordSocket {
         cx: &mut Context<'_>,
     ) -> Poll<Option<(Bytes, Option<Value>)>> {
         Pin::new(changes).poll_next(cx).map(|change| change.map(|it| (it.key, it.value)))
+    }
+
+    fn poll_event(changes: &mut Watch, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        changes.poll_event(cx)
     }
 }

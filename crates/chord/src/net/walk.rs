@@ -194,9 +194,9 @@ impl Stream for Values {
 
 /// The result of a task. Only the end of the node's runtime cancels it.
 pub(crate) fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, ChordError> {
-    task.unwrap_or_else(|error| {
-        resume(error);
-        Err(Stopped.into())
+    task.unwrap_or_else(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_) => Err(Stopped.into()),
     })
 }
 
@@ -228,13 +228,20 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
                 Some(key) if Some(&key) == after.as_ref() => {}
                 Some(key) => {
                     page.next = Some(key.clone());
-                    let (socket, index) = (socket.clone(), reads.len());
-                    reads.spawn(async move { (index, socket.entry(&key).await, key) });
+                    let (runtime, index) = (socket.mesh().node().runtime(), reads.len());
+                    let socket = socket.clone();
+                    reads.spawn_on(
+                        async move { Ok((index, socket.entry(&key).await, key)) },
+                        runtime,
+                    );
                 }
                 None => is_last = true,
             }
         }
-        let mut values = reads.join_all().await;
+        let mut values = Vec::new();
+        while let Some(read) = reads.join_next().await {
+            values.push(outcome(read)?);
+        }
         values.sort_by_key(|(index, ..)| *index);
         for (_, entry, key) in values {
             count += 1;
@@ -278,8 +285,9 @@ pub(crate) async fn set_all(
         if total.is_err() {
             break;
         }
-        let socket = socket.clone();
-        writing.spawn(async move { socket.set(&key, value).await.map(|it| it.replicas) });
+        let (runtime, socket) = (socket.mesh().node().runtime(), socket.clone());
+        writing
+            .spawn_on(async move { socket.set(&key, value).await.map(|it| it.replicas) }, runtime);
     }
     while let Some(result) = writing.join_next().await {
         note(&mut total, Some(result));
@@ -291,18 +299,7 @@ fn note(
     total: &mut Result<Option<usize>, ChordError>,
     result: Option<Result<Result<usize, ChordError>, JoinError>>,
 ) {
-    match (&*total, result) {
-        (&Ok(lowest), Some(Ok(result))) => {
-            *total = result.map(|count| Some(count.min(lowest.unwrap_or(count))))
-        }
-        (_, Some(Err(error))) => resume(error),
-        _ => {}
-    }
-}
-
-/// Propagates the panic of a task, and ignores its cancellation.
-fn resume(error: JoinError) {
-    if let Ok(panic) = error.try_into_panic() {
-        std::panic::resume_unwind(panic);
+    if let (&Ok(lowest), Some(result)) = (&*total, result.map(outcome)) {
+        *total = result.map(|count| Some(count.min(lowest.unwrap_or(count))));
     }
 }

@@ -17,7 +17,7 @@ use crate::node::Chord;
 /// The keys that begin with a prefix, and then their changes: see [`ChordSocket::watch`].
 ///
 /// The node holds each of these keys with a digest, and a few megabytes of changes. No write waits for
-/// the reader. Dropping it ends the watch.
+/// the reader. Dropping it ends the watch. Like a socket, it keeps the node running.
 #[derive(Debug)]
 pub struct Watch {
     chord: Handle<Chord>,
@@ -26,6 +26,8 @@ pub struct Watch {
     wakeups: EventStream<()>,
     events: vec::IntoIter<WatchEvent>,
     has_ended: bool,
+    /// The event that has ended it, if a reader of changes has passed over that.
+    missed: Option<WatchEvent>,
 }
 
 impl ChordSocket {
@@ -52,6 +54,7 @@ impl ChordSocket {
     /// # Errors
     /// The prefix is longer than a key can be, the node has too many watches, or it has stopped.
     pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, ChordError> {
+        let prefix = prefix.as_ref();
         self.stream(self.chord.with(|chord, cx| chord.watch(cx, prefix))??)
     }
 
@@ -61,6 +64,7 @@ impl ChordSocket {
     /// # Errors
     /// An owner does not answer in time; or as [`watch`](Self::watch).
     pub async fn watch_changes(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, ChordError> {
+        let prefix = prefix.as_ref();
         let watch = self.stream(self.chord.with(|chord, cx| chord.watch_changes(cx, prefix))??)?;
         watch.started().await?;
         Ok(watch)
@@ -85,12 +89,13 @@ impl ChordSocket {
         let wakeups = self.mesh().node().subscribe(StreamConfig::default(), select, |()| 0)?;
         // The wake-up for these came before the stream.
         let events = self.chord.with(|chord, cx| chord.take_watched(cx, id))?.into_iter();
-        Ok(Watch { chord: self.chord.clone(), id, wakeups, events, has_ended: false })
+        Ok(Watch { chord: self.chord.clone(), id, wakeups, events, has_ended: false, missed: None })
     }
 }
 
 impl Watch {
-    /// The next change; `None` once the watch has ended. Cancel safe.
+    /// The next change; `None` once the watch has ended. Unless the node has stopped, [`recv_event`](Self::recv_event)
+    /// then returns the cause. Cancel safe.
     pub async fn recv(&mut self) -> Option<Change> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
@@ -112,7 +117,7 @@ impl Watch {
         Ok(self.chord.wait_for(|chord| chord.watch_started(Some(self.id))).await??)
     }
 
-    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+    pub(super) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
         while !self.has_ended {
             if let Some(event) = self.events.next() {
                 self.has_ended = matches!(event, WatchEvent::Missed { .. });
@@ -124,7 +129,7 @@ impl Watch {
                 None => self.has_ended = true,
             }
         }
-        Poll::Ready(None)
+        Poll::Ready(self.missed.take())
     }
 }
 
@@ -137,6 +142,10 @@ impl Stream for Watch {
                 Some(WatchEvent::Current(change, _) | WatchEvent::Changed(change, _)) => {
                     return Poll::Ready(Some(change));
                 }
+                Some(WatchEvent::Missed { reason }) => {
+                    self.missed = Some(WatchEvent::Missed { reason });
+                    return Poll::Ready(None);
+                }
                 Some(_) => {}
                 None => return Poll::Ready(None),
             }
@@ -147,6 +156,7 @@ impl Stream for Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         // A node that has stopped has no watches.
-        let _ = self.chord.with(|chord, _| chord.unwatch(self.id));
+        let id = self.id;
+        self.chord.on_drop(move |chord, _| chord.unwatch(id));
     }
 }

@@ -75,6 +75,10 @@ impl Creation {
         }
     }
 
+    pub(super) fn has_seeds(&self) -> bool {
+        self.tally.seeds > 0
+    }
+
     /// Why the node has not created a ring yet.
     pub(super) fn obstacle(&self, creates: Creates) -> NotServing {
         let Tally { answered, seeds } = self.tally;

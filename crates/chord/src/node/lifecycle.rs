@@ -115,6 +115,7 @@ impl Lifecycle {
     pub(super) fn no_route(&self, peers: &Peers) -> Unavailable {
         match peers.members().next().is_none().then(|| self.obstacle(peers)) {
             Some(NotServing::OtherRing(_)) => Unavailable::OtherRing,
+            Some(NotServing::Listening) if !self.creation.has_seeds() => Unavailable::Listening,
             _ => Unavailable::NoRoute,
         }
     }

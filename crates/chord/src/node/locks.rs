@@ -6,6 +6,7 @@ use rs2p_base::RequestId;
 use rs2p_mesh::Context;
 
 use super::chord::Chord;
+use crate::error::ReadError;
 use crate::lock_state::{LockError, LockState};
 
 /// Locks.
@@ -25,6 +26,18 @@ impl Chord {
         wait: Option<Duration>,
     ) -> Result<RequestId, LockError> {
         self.enter(cx, |node, cx| node.locks.lock(cx, &mut node.calls, key.as_ref(), lease, wait))
+    }
+
+    /// Asks who has the lock of a key. Ends with [`Holder`](crate::ChordEvent::Holder).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn lock_holder(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.lock_holder(cx, &mut node.calls, key.as_ref()))
     }
 
     /// The state of a request for a lock.

@@ -31,12 +31,10 @@ impl Chord {
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
     ) -> Result<RequestId, ReadError> {
-        self.enter(cx, |node, cx| {
-            node.client.get(cx, &mut node.calls, key.as_ref(), cx.config.timeout)
-        })
+        self.enter(cx, |node, cx| node.client.get(cx, &mut node.calls, key.as_ref(), None))
     }
 
-    /// As [`get`](Self::get), with another timeout.
+    /// As [`get`](Self::get), with a time limit that nothing extends.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -46,7 +44,7 @@ impl Chord {
         key: impl AsRef<[u8]>,
         timeout: Duration,
     ) -> Result<RequestId, ReadError> {
-        self.enter(cx, |node, cx| node.client.get(cx, &mut node.calls, key.as_ref(), timeout))
+        self.enter(cx, |node, cx| node.client.get(cx, &mut node.calls, key.as_ref(), Some(timeout)))
     }
 
     /// As [`get`](Self::get), with the expiry of the value. Ends with [`Entry`](crate::ChordEvent::Entry).

@@ -61,7 +61,7 @@ struct Call {
     attempts: u64,
     timeouts: u32,
     rejections: u32,
-    /// Whether it waits for a large message that is making progress.
+    /// Whether it waits for a large message that is making progress, or until this node has created its ring.
     is_moving: bool,
     /// Whether an earlier attempt may have been executed.
     is_uncertain: bool,
@@ -93,7 +93,7 @@ pub(crate) struct Completed {
     pub(crate) number: u64,
     pub(crate) op: Op,
     pub(crate) deadline: Time,
-    /// Time that it has spent on slow links, which does not count towards a timeout.
+    /// Time that it has spent on slow links or before the creation of the ring, which does not count towards a timeout.
     pub(crate) extension: Duration,
     pub(crate) result: Result<Reply, Unavailable>,
 }
@@ -128,7 +128,7 @@ impl Calls {
             op,
             deadline: cx.now + timeout,
             extension: Duration::ZERO,
-            max_extension: timeout.saturating_mul(MAX_EXTENSION),
+            max_extension: timeout.saturating_mul(MAX_EXTENSION).max(MIN_EXTENSION),
             step,
             state: State::Queued,
             since: cx.now,
@@ -144,6 +144,13 @@ impl Calls {
         self.calls.insert(number, call);
         self.unsent.push_back(number);
         number
+    }
+
+    /// Makes a request end at its deadline, whatever it waits for.
+    pub(crate) fn forbid_extension(&mut self, number: u64) {
+        if let Some(call) = self.calls.get_mut(&number) {
+            call.max_extension = Duration::ZERO;
+        }
     }
 
     /// The next request to send, and its first hop if that is not the usual one.
@@ -272,7 +279,8 @@ impl Calls {
         if failure == Unavailable::NoRoute && call.step == Step::Inquiry {
             (call.step, call.is_uncertain) = (Step::Operation, true);
         }
-        (call.failure, call.moved_to, call.is_moving) = (failure, None, false);
+        (call.failure, call.moved_to, call.is_moving) =
+            (failure, None, failure == Unavailable::Listening);
         (call.state, call.since) = (State::Paused, cx.now);
         call.rejections += 1;
         self.wake_after(cx, number, pause);
@@ -356,3 +364,5 @@ const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const DETOUR_AFTER: u32 = 3;
 /// In multiples of the timeout of a call.
 const MAX_EXTENSION: u32 = 30;
+/// More than a node listens before it creates a ring.
+const MIN_EXTENSION: Duration = Duration::from_secs(6);

@@ -45,6 +45,10 @@ impl<'a> Owned<'a> {
         self.permit.store().get(self.slot).map(Held::indexed)
     }
 
+    pub(crate) fn has_value(&self) -> bool {
+        self.permit.store().get(self.slot).is_some_and(|held| !held.is_tombstone())
+    }
+
     pub(crate) fn expiry(&self) -> Option<Expiry> {
         self.record()?.expiry()
     }

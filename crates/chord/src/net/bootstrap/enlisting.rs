@@ -37,9 +37,13 @@ pub(super) struct Handle {
 }
 
 impl Handle {
-    pub(super) fn spawn(self, run: impl Future<Output = ()> + Send + 'static) -> Enlisted {
+    pub(super) fn spawn(
+        self,
+        node: &MeshSocket,
+        run: impl Future<Output = ()> + Send + 'static,
+    ) -> Enlisted {
         let Self { presence, status } = self;
-        Enlisted { presence, status, renewing: tokio::spawn(run) }
+        Enlisted { presence, status, renewing: node.node().runtime().spawn(run) }
     }
 }
 

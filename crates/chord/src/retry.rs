@@ -1,0 +1,96 @@
+//! Which errors of a DHT allow a retry.
+
+use rs2p_base::{Retry, Retryable};
+
+use crate::error::{ReadError, Refusal, Unavailable, WriteError};
+use crate::lock_state::LockError;
+#[cfg(feature = "plain")]
+use crate::net::{BootstrapError, ChordError};
+use crate::status::NotServing;
+
+impl Retryable for ReadError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Unavailable { reason: Unavailable::OtherRing, .. } => Retry::Never,
+            Self::Unavailable { .. } | Self::Busy(_) => Retry::Safe,
+            Self::Forged | Self::DuplicateId(_) | Self::Key(_) | Self::TooManyWatches { .. } => {
+                Retry::Never
+            }
+        }
+    }
+}
+
+impl Retryable for WriteError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Busy(_) => Retry::Safe,
+            Self::NotAcknowledged { .. } | Self::Refused(Refusal::Unsaved) => Retry::IfIdempotent,
+            Self::Refused(_)
+            | Self::Conflict
+            | Self::NoIdentity
+            | Self::Absent
+            | Self::NoMap
+            | Self::DuplicateId(_)
+            | Self::Key(_)
+            | Self::Value { .. }
+            | Self::Nil => Retry::Never,
+        }
+    }
+}
+
+impl Retryable for LockError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Unavailable { reason: Unavailable::OtherRing, .. } => Retry::Never,
+            Self::Unavailable { .. } | Self::TooManyWaiters | Self::Refused(Refusal::Unsaved) => {
+                Retry::Safe
+            }
+            Self::LeaseTooShort | Self::Refused(_) | Self::Key(_) | Self::DuplicateId(_) => {
+                Retry::Never
+            }
+        }
+    }
+}
+
+impl Retryable for NotServing {
+    fn retry(&self) -> Retry {
+        if matches!(self, Self::OtherRing(_)) { Retry::Never } else { Retry::Safe }
+    }
+}
+
+#[cfg(feature = "plain")]
+impl Retryable for ChordError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Read(error) => error.retry(),
+            Self::Write(error) => error.retry(),
+            Self::Lock(error) => error.retry(),
+            Self::Refused(error) => error.retry(),
+            Self::NotServing(error) => error.retry(),
+            #[cfg(feature = "net")]
+            Self::NotSaved(error) | Self::Backup(error) => error.retry(),
+            #[cfg(feature = "net")]
+            Self::Unsaved(_) => Retry::Never,
+            #[cfg(feature = "serde")]
+            Self::Convert(_) => Retry::Never,
+            Self::Join(_)
+            | Self::OtherVersion(_)
+            | Self::Recover(_)
+            | Self::NotJoining
+            | Self::NoStore
+            | Self::Stopped(_) => Retry::Never,
+        }
+    }
+}
+
+#[cfg(feature = "plain")]
+impl Retryable for BootstrapError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::NoSeed { error, .. } => error.retry(),
+            // A second entry replaces the first.
+            Self::Chord(error) if error.retry() != Retry::Never => Retry::Safe,
+            Self::Chord(_) | Self::NoSeeds | Self::Start(_) | Self::Stopped(_) => Retry::Never,
+        }
+    }
+}
