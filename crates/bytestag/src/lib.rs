@@ -63,6 +63,7 @@ mod files;
 #[cfg(feature = "plain")]
 mod net;
 mod recent;
+mod retry;
 mod status;
 mod transfer;
 
@@ -110,8 +111,10 @@ pub use status::{Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 #[cfg(feature = "plain")]
-pub use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
-pub use rs2p_base::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, RequestId, Time};
+pub use rs2p_base::net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
+pub use rs2p_base::{
+    Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, RequestId, Retry, Retryable, Time,
+};
 pub use rs2p_kad::Key;
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;

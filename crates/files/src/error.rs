@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rs2p_base::{CloseReason, Endpoint};
+use rs2p_base::{CloseReason, Endpoint, Retry, Retryable};
 use rs2p_mesh::ConnectError;
 use thiserror::Error;
 
@@ -38,7 +38,8 @@ pub enum ShareError {
     #[error("the scan was cancelled")]
     Cancelled,
     /// The node has stopped.
-    #[error("the node has stopped")]
+    #[cfg_attr(feature = "net", error("{}", rs2p_mesh::Stopped))]
+    #[cfg_attr(not(feature = "net"), error("the node has stopped"))]
     Stopped,
 }
 
@@ -129,7 +130,8 @@ pub enum FetchError {
     #[error("the fetch was cancelled")]
     Cancelled,
     /// The node has stopped.
-    #[error("the node has stopped")]
+    #[cfg_attr(feature = "net", error("{}", rs2p_mesh::Stopped))]
+    #[cfg_attr(not(feature = "net"), error("the node has stopped"))]
     Stopped,
 }
 
@@ -152,3 +154,27 @@ fn describe(attempts: &[(Endpoint, ConnectError)]) -> String {
 }
 
 const NO_KEY: &str = "private sharing needs a network key: start all nodes with the same one";
+
+impl Retryable for ShareError {
+    fn retry(&self) -> Retry {
+        if matches!(self, Self::Changed { .. } | Self::Cancelled) {
+            Retry::Safe
+        } else {
+            Retry::Never
+        }
+    }
+}
+
+/// A fetch that is repeated resumes.
+impl Retryable for FetchError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Unreachable { .. }
+            | Self::NotFound { .. }
+            | Self::HoldersLost { .. }
+            | Self::InProgress { .. }
+            | Self::Cancelled => Retry::Safe,
+            _ => Retry::Never,
+        }
+    }
+}

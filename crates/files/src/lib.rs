@@ -92,8 +92,9 @@ pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
 #[cfg(feature = "protocol")]
-pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId};
+pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId, Retry, Retryable};
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    EventStream, Handle, MeshSocket, NetworkKey, RecvError, StartError, Stopped, Transport,
+    EventStream, Handle, MeshSocket, NetworkKey, RecvError, StartError, StopCause, Stopped,
+    Transport,
 };

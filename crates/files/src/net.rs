@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_base::net::{EventStream, Stopped};
+use rs2p_base::net::{EventStream, StopCause, Stopped, on_runtime};
 use rs2p_mesh::{Handle, MeshSocket};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -168,10 +168,18 @@ impl FilesSocket {
         to: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send,
     ) -> Result<Fetched, FetchError> {
-        match link.invitation() {
-            Some(_) => TemporaryNode::builder().fetch(link, to, progress).await,
-            None => self.fetch_in_network(link, to.as_ref(), progress).await,
-        }
+        let fetch = async {
+            match link.invitation() {
+                Some(_) => TemporaryNode::builder().fetch(link, to, progress).await,
+                None => self.fetch_in_network(link, to.as_ref(), progress).await,
+            }
+        };
+        on_runtime(self.mesh().node().runtime(), fetch).await
+    }
+
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stopped(&self) -> StopCause {
+        self.mesh().stopped().await
     }
 
     async fn fetch_in_network(
@@ -182,8 +190,8 @@ impl FilesSocket {
     ) -> Result<Fetched, FetchError> {
         let (destination, request) = (disk::destination(to), OnceLock::<RequestId>::new());
         let _guard = OnDrop(|| {
-            if let Some(request) = request.get() {
-                let _ = self.handle.with(|files, cx| files.cancel(cx, *request));
+            if let Some(&request) = request.get() {
+                self.handle.on_drop(move |files, cx| _ = files.cancel(cx, request));
             }
         });
         let fetch = self.handle.request(|files, cx| {

@@ -71,7 +71,7 @@ impl DhtNode {
             Topic::BitTorrent(key) => return Err(FetchError::Torrent(key)),
         };
         let node = Self { sources: Sources::of_link(key).into(), ..self.clone() };
-        node.fetch_link(Link { key, magnet, to: to.as_ref() }, &mut progress).await
+        self.on_runtime(node.fetch_link(Link { key, magnet, to: to.as_ref() }, &mut progress)).await
     }
 
     fn fetch_link<'a>(

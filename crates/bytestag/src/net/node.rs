@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{EventStream, Node, Stopped};
+use rs2p_base::net::{EventStream, Node, StopCause, Stopped, on_runtime};
 use rs2p_base::{Endpoint, EndpointError, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
 #[cfg(feature = "upnp")]
@@ -21,7 +21,6 @@ use rs2p_store::{Refused, StoreError, Writer};
 use thiserror::Error;
 #[cfg(feature = "net")]
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
@@ -110,7 +109,7 @@ impl DhtNode {
     {
         let names = addresses.into_iter().map(|it| it.try_into().map_err(Into::into));
         let names = names.collect::<Result<Vec<Endpoint>, _>>()?;
-        let addresses = background::resolve(names.iter().cloned()).await;
+        let addresses = self.on_runtime(background::resolve(names.iter().cloned())).await;
         if addresses.is_empty() && !names.is_empty() {
             return Err(ReachError::Unresolved(names).into());
         }
@@ -140,7 +139,7 @@ impl DhtNode {
     /// Fails if the node has stopped, or with the reason why it has not reached another node.
     pub async fn joined(&self) -> Result<(), DhtError> {
         let is_known = |dht: &mut Dht, _| (!dht.table().is_empty()).then_some(());
-        if let Ok(joined) = timeout(JOINING, self.node.wait_for(is_known)).await {
+        if let Some(joined) = self.node.within(JOINING, self.node.wait_for(is_known)).await {
             return Ok(joined?);
         }
         let own = self.address;
@@ -285,11 +284,11 @@ impl DhtNode {
     /// # Errors
     /// The node has stopped.
     pub fn table(&self) -> Result<Vec<Vec<Contact>>, DhtError> {
-        let nodes = |dht: &mut Dht, _| {
+        let nodes = |dht: &Dht| {
             let buckets = dht.table().buckets().iter();
             buckets.map(|bucket| bucket.nodes().copied().collect()).collect()
         };
-        Ok(self.node.call(nodes)?)
+        Ok(self.node.read(nodes)?)
     }
 
     /// Returns the contacts that use another protocol version: see [`Dht::other_versions`].
@@ -297,7 +296,7 @@ impl DhtNode {
     /// # Errors
     /// The node has stopped.
     pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, DhtError> {
-        Ok(self.node.call(|dht, _| dht.other_versions())?)
+        Ok(self.node.read(Dht::other_versions)?)
     }
 
     /// Watches for errors writing the store. The value is `None` while writes succeed, and for a
@@ -333,7 +332,7 @@ impl DhtNode {
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
         let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
         KnownNodes::default().save(&self.node, writer);
-        writer.backup(path).await.map_err(DhtError::Backup)
+        self.on_runtime(writer.backup(path)).await.map_err(DhtError::Backup)
     }
 
     /// Returns a snapshot of the node's state and counters.
@@ -341,7 +340,7 @@ impl DhtNode {
     /// # Errors
     /// The node has stopped.
     pub fn status(&self) -> Result<DhtStatus, DhtError> {
-        Ok(self.node.call(|dht, _| dht.status())?)
+        Ok(self.node.read(Dht::status)?)
     }
 
     /// Returns the limits that have refused peers or their values within the last 15 minutes.
@@ -349,7 +348,7 @@ impl DhtNode {
     /// # Errors
     /// The node has stopped.
     pub fn limits(&self) -> Result<Vec<LimitReport>, DhtError> {
-        Ok(self.node.call(|dht, now| dht.limits(now))?)
+        Ok(self.node.read(|dht| dht.limits(self.node.now()))?)
     }
 
     /// Subscribes to all future events. A lagging reader receives the number of missed events.
@@ -380,7 +379,8 @@ impl DhtNode {
     /// recover.
     ///
     /// # Errors
-    /// Returns [`DhtError::Unsaved`] if some changes could not be written and are lost.
+    /// Returns [`DhtError::Unsaved`] if some changes could not be written and are lost, and
+    /// [`DhtError::Stopped`] if the node [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), DhtError> {
         #[cfg(feature = "upnp")]
         if let Some(mapping) = &self.port_mapping {
@@ -391,12 +391,22 @@ impl DhtNode {
             KnownNodes::default().save(&self.node, writer);
         }
         let _ = self.node.call(|dht, _| dht.leave());
-        self.node.shutdown().await;
+        let closed = self.node.close().await;
         #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
-            writer.close().await.map_err(DhtError::Unsaved)?;
+            self.on_runtime(writer.close()).await.map_err(DhtError::Unsaved)?;
         }
-        Ok(())
+        Ok(closed?)
+    }
+
+    /// Waits until the node has stopped, and returns why. Cancel safe.
+    pub async fn stopped(&self) -> StopCause {
+        self.node.stop_cause().await
+    }
+
+    /// Awaits a future that needs tokio, for a caller that may have no runtime.
+    pub(crate) fn on_runtime<F: Future>(&self, future: F) -> impl Future<Output = F::Output> {
+        on_runtime(self.node.runtime(), future)
     }
 
     async fn request(

@@ -134,7 +134,8 @@ impl DhtNode {
         root: impl Into<ScanRoot>,
         progress: impl FnMut(ScanProgress<'_>) -> ControlFlow<()> + Send + 'static,
     ) -> Result<Shared, ShareError> {
-        self.share_root(real_root(root.into()).await?, None, Box::new(progress)).await
+        self.share_root(self.on_runtime(real_root(root.into())).await?, None, Box::new(progress))
+            .await
     }
 
     /// Lists the files that [`share`](Self::share) would publish, without reading them.
@@ -143,14 +144,14 @@ impl DhtNode {
     /// # Errors
     /// The path is invalid.
     pub async fn preview(&self, root: impl Into<ScanRoot>) -> Result<SharePreview, ShareError> {
-        let root = real_root(root.into()).await?;
+        let root = self.on_runtime(real_root(root.into())).await?;
         let catalog = Arc::clone(self.lock_shares().catalog());
-        Ok(blocking(move || {
+        let preview = blocking(move || {
             let found = Scan::preview(std::slice::from_ref(&root), &ScanConfig::default());
             let new = found.paths.iter().filter(|path| catalog.file(path).is_none());
             SharePreview { root, new: new.cloned().collect(), found }
-        })
-        .await)
+        });
+        Ok(self.on_runtime(preview).await)
     }
 
     /// Like [`share`](Self::share), but skips files created since the preview.
@@ -224,7 +225,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if another shared directory contains the path, or the store cannot be written.
     pub async fn unshare(&self, path: impl AsRef<Path>) -> Result<bool, ShareError> {
-        let root = real_root(path.as_ref().into()).await?;
+        let root = self.on_runtime(real_root(path.as_ref().into())).await?;
         let path = root.path.clone();
         let was_shared = self.shared_roots().contains(&path);
         if was_shared {
@@ -285,7 +286,7 @@ impl DhtNode {
             }
             Ok::<_, DhtError>(outcome)
         });
-        let outcome = outcome.await?;
+        let outcome = self.on_runtime(outcome).await?;
         let files = self.lock_shares().catalog().files().count();
         info!(files, "shared files are up to date");
         #[cfg(feature = "net")]

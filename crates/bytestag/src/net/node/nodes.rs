@@ -136,7 +136,7 @@ impl DhtNode {
     /// # Errors
     /// The node has stopped.
     pub fn downloads(&self) -> Result<Vec<Download>, DhtError> {
-        Ok(self.node.call(|dht, _| dht.downloads())?)
+        Ok(self.node.read(|dht| dht.downloads())?)
     }
 }
 
