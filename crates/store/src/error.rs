@@ -25,7 +25,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The file is a store of another kind. Nothing was changed.
-    #[error("{} holds \"{found}\", not \"{expected}\": choose another file", path.display())]
+    #[error("{} holds \"{found}\", not \"{expected}\": {}", path.display(), remedy(found, expected))]
     OtherKind {
         /// The path of the file.
         path: PathBuf,
@@ -213,6 +213,45 @@ impl StoreError {
             }
             other => Self::WentBad { path: path.to_owned(), why: other.to_string() },
         }
+    }
+}
+
+#[cfg(feature = "writer")]
+impl rs2p_base::Retryable for StoreError {
+    fn retry(&self) -> rs2p_base::Retry {
+        match self {
+            Self::InUse { .. } | Self::DiskFull { .. } | Self::Io { .. } | Self::Stopped { .. } => {
+                rs2p_base::Retry::Safe
+            }
+            _ => rs2p_base::Retry::Never,
+        }
+    }
+}
+
+/// How to open a file of another kind. That of a node has the form `NAME FORMAT: NETWORK`, and the network of a
+/// dictionary ends with its `leasing`.
+fn remedy(found: &str, expected: &str) -> &'static str {
+    fn parts(kind: &str) -> Option<(&str, &str)> {
+        Some((kind.split([' ', ':']).next()?, kind.split_once(": ")?.1))
+    }
+    match parts(found).zip(parts(expected)) {
+        Some((found, expected)) if found.0 == expected.0 && found.1 != expected.1 => {
+            let differs_in = |was: char, is: char| {
+                found.0 == "rs2p-sync"
+                    && found
+                        .1
+                        .strip_suffix(was)
+                        .is_some_and(|it| Some(it) == expected.1.strip_suffix(is))
+            };
+            if differs_in('1', '0') {
+                "it belongs to a dictionary with leases, so start the node with `leasing(true)`"
+            } else if differs_in('0', '1') {
+                "it belongs to a dictionary without leases, so start the node with `leasing(false)`"
+            } else {
+                "start the node with the `subnet` of that network, or choose another file"
+            }
+        }
+        _ => "choose another file",
     }
 }
 

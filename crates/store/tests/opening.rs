@@ -31,7 +31,7 @@ fn entries_and_meta_are_there_again() {
     assert_eq!(entries, [(b"a".to_vec(), b"3".to_vec()), (b"c".to_vec(), Vec::new())]);
     assert_eq!(store.len().unwrap(), 2);
     assert_eq!(store.meta("clock").unwrap().unwrap(), [7]);
-    assert_eq!(store.meta("id").unwrap().unwrap(), []);
+    assert!(store.meta("id").unwrap().unwrap().is_empty());
     assert_eq!(store.get(b"b").unwrap(), None);
 }
 
