@@ -193,7 +193,7 @@ async fn serve(
                 Some(output) => screen.suspend(|| remark(target, &output)),
                 None => {}
             },
-            Some(Err(RecvError::Closed)) => return Failure::failed("the node has stopped"),
+            Some(Err(RecvError::Closed)) => return Failure::failed(RecvError::Closed),
             Some(Err(RecvError::Lagged(_))) | None => {}
         }
     }

@@ -1,22 +1,24 @@
 //! `/metrics`, in the text format of Prometheus. `docs/operations/monitoring.md` lists them.
 
+mod recorder;
+
 use std::sync::{Once, OnceLock};
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio::time::Instant;
 
+use self::recorder::Registry;
 use super::reply::Problem;
 use super::{Api, Routes};
 use crate::session::{ErrorKind, Host};
 
-/// The exporter, and when it was installed.
-static EXPORTER: OnceLock<(PrometheusHandle, Instant)> = OnceLock::new();
+static REGISTRY: Registry = Registry::new();
+/// When it was installed.
+static STARTED: OnceLock<Instant> = OnceLock::new();
 
 pub(super) fn routes() -> Routes {
     vec![("/metrics", get(scrape))]
@@ -24,11 +26,9 @@ pub(super) fn routes() -> Routes {
 
 /// Begins to collect the metrics of this process. Call it before the node starts.
 pub(super) fn install() {
-    let builder = PrometheusBuilder::new().set_buckets(BUCKETS);
-    let handle = match builder.and_then(PrometheusBuilder::install_recorder) {
-        Ok(handle) => handle,
-        Err(error) => return tracing::warn!("cannot collect metrics: {error}"),
-    };
+    if let Err(error) = metrics::set_global_recorder(&REGISTRY) {
+        return tracing::warn!("cannot collect metrics: {error}");
+    }
     for &(name, help) in HELP {
         if name.ends_with("_total") {
             describe_counter!(name, help);
@@ -38,19 +38,12 @@ pub(super) fn install() {
             describe_gauge!(name, help);
         }
     }
-    EXPORTER.get_or_init(|| (handle.clone(), Instant::now()));
-    // Without scrapes, the samples of histograms would pile up.
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(UPKEEP_EVERY).await;
-            handle.run_upkeep();
-        }
-    });
+    STARTED.get_or_init(Instant::now);
 }
 
 async fn scrape(State(api): State<Api>) -> Result<Response, Problem> {
     static REGISTERED: Once = Once::new();
-    let (exporter, started) = EXPORTER.get().ok_or_else(|| {
+    let started = STARTED.get().ok_or_else(|| {
         let text = "metrics are not collected: the log of the node has the reason";
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Failed, text)
     })?;
@@ -58,7 +51,7 @@ async fn scrape(State(api): State<Api>) -> Result<Response, Problem> {
     gauge!("rs2p_uptime_seconds").set(started.elapsed());
     api.host.measure();
     let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-    Ok((kind, exporter.render()).into_response())
+    Ok((kind, REGISTRY.render()).into_response())
 }
 
 /// Creates series before their first event, which `increase` would otherwise miss.
@@ -109,12 +102,6 @@ const LIMITS: &str = "max_links max_links_per_address max_links_without_handshak
     chord.record_size chord.full chord.locks chord.max_keys chord.watches chord.watched_keys
     chord.legacy_writes chord.peers files.requests
     rate per_prefix uploads streams incoming capacity max_values max_values_per_key clock";
-
-/// In seconds: from a read in memory to the timeout of a ring.
-const BUCKETS: &[f64] =
-    &[0.0001, 0.00025, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
-
-const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// The HTTP server describes its own metrics.
 const HELP: &[(&str, &str)] = &[

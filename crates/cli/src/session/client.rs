@@ -498,7 +498,12 @@ pub(super) async fn answer(
     }
     let call = Call { name: spec.name, words, progress, is_cut_off: host.is_cut_off() };
     let output = host.execute(call).await?;
-    Ok(if name == "status" { host.with_http(output) } else { output })
+    if name != "status" {
+        return Ok(output);
+    }
+    let version = env!("CARGO_PKG_VERSION");
+    let output = output.field("version", version);
+    Ok(host.with_http(output.line(super::row("program", format!("rs2p {version}")))))
 }
 
 /// After so long a person is told what a command waits for.

@@ -256,7 +256,7 @@ impl Session<'_> {
             Ok(End::Signal(signal)) => signal.into_result(),
             // The printer knows the reason.
             Ok(End::Unread) => Ok(()),
-            Ok(End::Failed) => Err(Failure::Failed("the node has stopped".to_owned())),
+            Ok(End::Failed) => Err(Failure::failed(rs2p_mesh::Stopped)),
             Err(failure) => Err(failure),
         };
         let ended = self.end(client, events, limit).await;

@@ -54,7 +54,7 @@ impl SyncNode {
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }
-        let socket = builder.start().await.map_err(failure)?;
+        let socket = builder.start().await.map_err(failure)?.hide_locks();
         let network = "--subnet and --no-leasing";
         let weigh = |event: &AnyEvent| match event.of::<Replica>() {
             // The values lie in the dictionary anyway.
@@ -153,9 +153,10 @@ impl Layer for SyncNode {
                     "a network without leases has no locks: start its nodes without --no-leasing";
                 CommandError::new(ErrorKind::Failed, text)
             }
-            LockError::NotJoined(_) | LockError::Stopped(_) => {
-                CommandError::new(ErrorKind::Unreachable, error.to_string())
-            }
+            LockError::NotJoined(_)
+            | LockError::NoPeers { .. }
+            | LockError::TimedOut { .. }
+            | LockError::Stopped(_) => CommandError::new(ErrorKind::Unreachable, error.to_string()),
             LockError::Write(error) => error.classified(),
             LockError::TooManyWaiters => CommandError::new(ErrorKind::Full, error.to_string()),
             error => CommandError::new(ErrorKind::Failed, error.to_string()),

@@ -1,4 +1,4 @@
-//! What people and programs are output of a dictionary.
+//! Formats the events and times of a dictionary.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,10 +8,10 @@ use rs2p_sync::SyncEvent;
 use crate::session::{Output, Style, deleted, name};
 use crate::{json, key};
 
-/// What an event of the dictionary is output as, if at all. People are not output of what they have just
-/// written themselves: the reply does.
+/// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
 pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
     match event {
+        SyncEvent::Update { meta, .. } | SyncEvent::Delete { meta, .. } if meta.is_lock => None,
         SyncEvent::Update { key, value, meta } => {
             let owner = meta.owner.to_string();
             let output = Output::event("update")

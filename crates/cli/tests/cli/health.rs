@@ -104,6 +104,7 @@ fn members_shows_a_ring_with_its_client_and_then_the_lost_majority() {
         assert_eq!(member["role"], if node.id == client.id { "client" } else { "member" });
         assert_eq!(member["self"], node.id == nodes[0].id);
     }
+    assert_eq!(nodes[0].ask("status")["version"], env!("CARGO_PKG_VERSION"));
     let shares: f64 = members.iter().map(|it| it["share"].as_f64().unwrap()).sum();
     assert!((shares - 1.0).abs() < 1e-9, "{listing}");
     // A search gives up on a node that is silent for about a second, and then lacks its role.

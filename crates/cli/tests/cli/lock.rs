@@ -74,6 +74,19 @@ fn successor(node: &Node, previous: Pid) -> Holder {
 }
 
 #[test]
+fn a_locked_key_is_absent_until_its_holder_sets_it_and_then_stays() {
+    let mut node = Node::start_sync(&[]);
+    let mut holder = Holder::start(&node, &[], "echo held; read line");
+    assert_eq!(holder.line(), "held");
+    assert!(node.ask("get job")["value"].is_null());
+    assert_eq!(node.ask("items")["items"], serde_json::json!([]));
+    node.ask("set job 5");
+    holder.press_enter();
+    assert_eq!(holder.status(), Some(0));
+    assert_eq!(node.ask("get job")["value"], "5");
+}
+
+#[test]
 fn exit_statuses_are_those_of_a_shell_and_each_releases_the_lock() {
     let node = Node::start_sync(&[]);
     let cases: [(&[&str], i32); 5] = [
