@@ -1,6 +1,6 @@
 //! The dictionary and the DHT store values of the program's own types, through the same view.
 //!
-//! `cargo run --example typed --features serde`
+//! `cargo run --example typed`
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 // ANCHOR: use

@@ -5,10 +5,13 @@ use std::fmt;
 use std::ops::Deref;
 
 #[cfg(feature = "chord")]
-use rs2p_chord::{Chord, ChordConfig, ChordSocket};
+use rs2p_chord::{Chord, ChordConfig, ChordOptions, ChordSocket};
 #[cfg(all(feature = "files", feature = "net"))]
 use rs2p_files::{Files, FilesConfig, FilesSocket};
-use rs2p_mesh::{Handle, MeshBuilder, MeshSocket, Protocol, SaveError, StartError, Topics};
+use rs2p_mesh::{
+    Handle, MeshBuilder, MeshSocket, Protocol, Retry, Retryable, SaveError, StartError, Stopped,
+    Topics,
+};
 #[cfg(feature = "sync")]
 use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 
@@ -38,7 +41,11 @@ impl Node {
     /// Creates a builder for a node without protocols.
     #[must_use]
     pub fn builder() -> NodeBuilder {
-        NodeBuilder { mesh: MeshSocket::builder().subnet("rs2p").append_settings() }
+        NodeBuilder {
+            mesh: MeshSocket::builder().subnet("rs2p").append_settings(),
+            #[cfg(feature = "chord")]
+            chord: (None, None),
+        }
     }
 
     /// A handle to the dictionary.
@@ -81,13 +88,14 @@ impl Node {
     /// # Errors
     /// The node does not run the protocol, or has stopped.
     pub fn protocol<P: Protocol>(&self) -> Result<Handle<P>, NotRunning> {
-        self.mesh.protocol().ok_or(NotRunning { protocol: P::NAME })
+        let error = || NotRunning { protocol: P::NAME, has_stopped: self.mesh.node().is_stopped() };
+        self.mesh.protocol().ok_or_else(error)
     }
 
     /// Ends the node's leases, closes its file, and stops all its protocols.
     ///
     /// # Errors
-    /// Some changes are not in the file. The node has stopped nevertheless.
+    /// As [`MeshSocket::try_close`].
     pub async fn close(&self) -> Result<(), SaveError> {
         #[cfg(feature = "sync")]
         if let Some(sync) = self.mesh.protocol::<Replica>() {
@@ -110,6 +118,8 @@ impl Deref for Node {
 /// Configures and starts a [`Node`]. The order of the options does not matter.
 pub struct NodeBuilder {
     mesh: MeshBuilder,
+    #[cfg(feature = "chord")]
+    chord: (Option<ChordConfig>, Option<ChordOptions>),
 }
 
 impl NodeBuilder {
@@ -157,8 +167,24 @@ impl NodeBuilder {
     /// Hosts a Chord DHT.
     #[cfg(feature = "chord")]
     #[must_use]
-    pub fn chord(self, config: ChordConfig) -> Self {
-        self.protocol(Chord::new(config))
+    pub fn chord(mut self, config: ChordConfig) -> Self {
+        self.chord.0 = Some(config);
+        self.host_chord()
+    }
+
+    /// Hosts a Chord DHT with further options, such as [`restored`](ChordOptions::restored).
+    #[cfg(feature = "chord")]
+    #[must_use]
+    pub fn chord_options(mut self, options: ChordOptions) -> Self {
+        self.chord.1 = Some(options);
+        self.host_chord()
+    }
+
+    /// It replaces the DHT of an earlier call.
+    #[cfg(feature = "chord")]
+    fn host_chord(self) -> Self {
+        let (config, options) = self.chord.clone();
+        self.protocol(Chord::with_options(config.unwrap_or_default(), options.unwrap_or_default()))
     }
 
     /// Hosts private file sharing, which needs a [`key`](Self::key).
@@ -196,16 +222,22 @@ impl NodeBuilder {
 pub struct NotRunning {
     /// The name of the protocol.
     pub protocol: &'static str,
+    has_stopped: bool,
 }
 
 impl fmt::Display for NotRunning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "the node has stopped, or does not run {:?}: add it to the builder",
-            self.protocol
-        )
+        if self.has_stopped {
+            return Stopped.fmt(f);
+        }
+        write!(f, "the node does not run {:?}: add it to the builder", self.protocol)
     }
 }
 
 impl Error for NotRunning {}
+
+impl Retryable for NotRunning {
+    fn retry(&self) -> Retry {
+        Retry::Never
+    }
+}

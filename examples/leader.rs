@@ -1,0 +1,123 @@
+//! A service whose instances elect a leader, and hand over at once when the leader shuts down.
+//!
+//! `cargo run --example leader -- STORE ADDRESS [SEED...]` starts an instance, and Ctrl-C ends it.
+#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+
+// ANCHOR: use
+use std::error::Error;
+use std::pin::pin;
+use std::time::Duration;
+
+use rs2p::Node;
+use rs2p::chord::{ChordConfig, ChordError, ChordSocket, LockGuard, Partition, Retry, Retryable};
+use tokio::time::sleep;
+// ANCHOR_END: use
+
+// ANCHOR: serve
+/// Runs until `shutdown`. Only one instance at a time runs `lead`, which gets a fencing token.
+async fn serve(
+    node: Node,
+    lead: impl AsyncFn(u64),
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Box<dyn Error>> {
+    let (ring, mut shutdown) = (node.chord()?, pin!(shutdown));
+    loop {
+        let guard = tokio::select! {
+            guard = campaign(&ring) => guard?,
+            () = follow(&ring) => continue,
+            () = &mut shutdown => break,
+        };
+        let is_over = tokio::select! {
+            () = lead(guard.token()) => false,
+            () = guard.lost() => false,
+            () = &mut shutdown => true,
+        };
+        // The work has stopped. Without a release, the next leader would wait for the lease.
+        guard.release().await;
+        if is_over {
+            break;
+        }
+    }
+    Ok(node.close().await?)
+}
+
+/// Waits for the lock, also through outages of the ring.
+async fn campaign(ring: &ChordSocket) -> Result<LockGuard, ChordError> {
+    loop {
+        match ring.lock("leader", Duration::from_secs(15)).await {
+            Err(error) if error.retry() == Retry::Safe => sleep(Duration::from_secs(1)).await,
+            result => return result,
+        }
+    }
+}
+
+/// A real service would ask for each request, and forward it with `ring.mesh().send_to`.
+async fn follow(ring: &ChordSocket) {
+    loop {
+        if let Ok(Some(leader)) = ring.lock_holder("leader").await
+            && let Some(id) = leader.node
+        {
+            println!("following {id:.10}");
+        }
+        sleep(Duration::from_secs(5)).await;
+    }
+}
+// ANCHOR_END: serve
+
+fn consistent() -> ChordConfig {
+    ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let [store, address, seeds @ ..] = &arguments[..] else {
+        return Err("usage: leader STORE ADDRESS [SEED...]".into());
+    };
+    let node = Node::builder().subnet("leader").store(store).listen(address).seeds(seeds);
+    let lead = async |token| loop {
+        println!("leading with the token {token}");
+        sleep(Duration::from_secs(5)).await;
+    };
+    let interrupted = async { drop(tokio::signal::ctrl_c().await) };
+    serve(node.chord(consistent()).start().await?, lead, interrupted).await
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::{Notify, mpsc};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn another_instance_leads_when_the_leader_shuts_down() {
+        let first = ChordConfig { creates: Some(true), ..consistent() };
+        let member = Node::builder().chord(first).start().await.unwrap();
+        let (terms, mut leaders) = mpsc::unbounded_channel();
+        let stops = [Notify::new(), Notify::new()];
+        let instance = async |number: usize| {
+            let client = ChordConfig { joins: false, ..consistent() };
+            let node = Node::builder().seeds(member.address()).chord(client).start().await.unwrap();
+            let id = node.id();
+            let lead = async |token| {
+                terms.send((number, id, token)).unwrap();
+                std::future::pending().await
+            };
+            serve(node, lead, stops[number].notified()).await.unwrap();
+        };
+        let operator = async {
+            let (ring, mut last) = (member.chord().unwrap(), 0);
+            for _ in 0..2 {
+                let (number, id, token) = leaders.recv().await.unwrap();
+                let holder = ring.lock_holder("leader").await.unwrap().unwrap();
+                assert_eq!((holder.node, holder.token), (Some(id), token));
+                assert!(leaders.is_empty() && std::mem::replace(&mut last, token) < token);
+                stops[number].notify_one();
+            }
+        };
+        let all = async { tokio::join!(instance(0), instance(1), operator) };
+        tokio::time::timeout(Duration::from_secs(60), all).await.unwrap();
+        // Both have released the lock, so it is free before its lease has ended.
+        assert_eq!(member.chord().unwrap().lock_holder("leader").await.unwrap(), None);
+    }
+}

@@ -1,0 +1,50 @@
+//! What the handles of all protocols promise alike.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod closures;
+mod locks;
+mod outside_tokio;
+mod stopping;
+mod time_limits;
+mod typed;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rs2p::chord::ChordSocket;
+use rs2p::sync::SyncSocket;
+
+const LEASE: Duration = Duration::from_secs(60);
+
+/// Fails a wait that would never end.
+async fn soon<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(60), future).await.unwrap()
+}
+
+async fn dictionary() -> SyncSocket {
+    SyncSocket::builder().start().await.unwrap()
+}
+
+async fn dictionaries() -> (SyncSocket, SyncSocket) {
+    let (one, two) = (dictionary().await, dictionary().await);
+    two.connect(one.address().unwrap()).await.unwrap();
+    soon(one.mesh().joined(1)).await.unwrap();
+    soon(async { (one.ready().await.unwrap(), two.ready().await.unwrap()) }).await;
+    (one, two)
+}
+
+async fn ring() -> ChordSocket {
+    ChordSocket::builder().start().await.unwrap()
+}
+
+/// An address at which connections open, and nothing answers.
+fn silent() -> (std::net::TcpListener, SocketAddr) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    (listener, address)
+}
+
+/// Whether a future panics.
+async fn panics<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> bool {
+    soon(tokio::spawn(future)).await.is_err_and(|error| error.is_panic())
+}
