@@ -30,12 +30,13 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let mut packages: Vec<_> = workspace.facade().into_iter().chain(workspace.layers()).collect();
+    packages.retain(|package| package.name != TESTKIT);
     packages.retain(|package| package.targets.iter().any(|target| target.kind.ends_with("lib")));
     if let Some(name) = args.without.iter().find(|it| packages.iter().all(|p| &p.name != *it)) {
         return Err(format!("{name} is not a library crate of this workspace").into());
     }
     packages.retain(|package| !args.without.contains(&package.name));
-    let current = listing::list(&packages, &document(&packages, &workspace.root)?)?;
+    let current = listing::list(&packages, &document(&packages, args, &workspace.root)?)?;
     match &args.release {
         Some(name) => save(&current, name, &workspace.root),
         None => check(&current, &args.without, &workspace.root),
@@ -63,15 +64,17 @@ pub(crate) fn run_as_rustdoc() -> Option<ExitCode> {
 }
 
 /// What rustdoc reports about each package.
-fn document(packages: &[&Package], root: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
+fn document(packages: &[&Package], args: &Args, root: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
     let directory = root.join("target/api");
     if directory.exists() {
         fs::remove_dir_all(&directory)?;
     }
+    // A release promises no hidden item, but the listings of the first two contain them.
+    let hidden = if args.release.is_some() { "" } else { " --document-hidden-items" };
     let selection: String = packages.iter().map(|it| format!(" -p {}", it.name)).collect();
     Step::new("API", &format!("cargo doc --no-deps --lib --all-features{selection}"))
         .env("RUSTDOC", env::current_exe()?.to_string_lossy())
-        .env("RUSTDOCFLAGS", RUSTDOC_FLAGS)
+        .env("RUSTDOCFLAGS", RUSTDOC_FLAGS.to_owned() + hidden)
         .env(JSON_DIRECTORY, directory.to_string_lossy())
         .run(root)?;
     let read = |package: &&Package| {
@@ -125,8 +128,9 @@ fn check(current: &Listing, without: &[String], root: &Path) -> Result<(), Box<d
     Ok(())
 }
 
+/// It is not published, and serves only our tests.
+const TESTKIT: &str = "rs2p-testkit";
 const LISTINGS: &str = "xtask/api";
 const ACCEPTED: &str = "compatible.txt";
 const JSON_DIRECTORY: &str = "XTASK_RUSTDOC_JSON";
-const RUSTDOC_FLAGS: &str =
-    "-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow";
+const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --cap-lints=allow";

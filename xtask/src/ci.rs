@@ -7,16 +7,18 @@ mod platforms;
 
 use std::env;
 use std::error::Error;
+use std::thread;
 
 use clap::ValueEnum;
 
-use crate::step::{Step, now};
+use crate::step::{Step, now, yield_processor};
 use crate::workspace::Workspace;
-use crate::{test, tools};
+use crate::{release, test, tools};
 
 /// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages, long tests.
 ///
-/// Runs all steps even if one fails, and ends with a summary. Any warning is a failure. A step
+/// Runs all steps even if one fails, and ends with a summary. The steps that only compile run beside those
+/// that run nodes, with the lowest priority. Any warning is a failure. A step
 /// whose tool is missing is skipped, but fails if the variable CI is `true`. `.ci/tools` installs
 /// the tools.
 #[derive(clap::Args)]
@@ -51,6 +53,8 @@ enum Check {
     Macos,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
+    /// The tests and examples of the newest release pass, and its running networks upgrade.
+    Release,
     /// The tests that take minutes each: those in modules named `long`.
     Long,
     /// The files of `deploy/`: their validators, their command lines, and a real Prometheus.
@@ -72,23 +76,27 @@ enum Outcome {
 
 type Verdict = Result<Outcome, Box<dyn Error>>;
 
+/// A check, how it has ended, and its line in the summary.
+type Ended = (Check, Result<Outcome, String>, String);
+
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let all = Check::value_variants().iter().filter(|check| **check != Check::Advisories);
     let checks = if args.checks.is_empty() { all.copied().collect() } else { args.checks.clone() };
-    let mut verdicts = Vec::new();
-    let mut lines = Vec::new();
-    for check in checks {
-        println!("\n[{}]", check.name());
-        let start = now();
-        let verdict = check.run(workspace);
-        let result = match &verdict {
-            Ok(Outcome::Passed) => format!("passed in {} s", start.elapsed().as_secs()),
-            Ok(Outcome::Skipped(reason)) => format!("SKIPPED: {reason}"),
-            Err(error) => format!("FAILED: {error}").replace('\n', "\n              "),
-        };
-        lines.push(format!("  {:12}{result}", check.name()));
-        verdicts.push((check, verdict));
-    }
+    let (running, compiling): (Vec<Check>, _) = checks.into_iter().partition(|it| it.runs_nodes());
+    let run_all =
+        |checks: &[Check]| Vec::from_iter(checks.iter().map(|it| it.run_timed(workspace)));
+    let ended = thread::scope(|scope| {
+        let compiled = scope.spawn(|| {
+            if !running.is_empty() {
+                yield_processor();
+            }
+            run_all(&compiling)
+        });
+        let ran = run_all(&running);
+        test::join(compiled).into_iter().chain(ran)
+    });
+    let (verdicts, lines): (Vec<_>, Vec<_>) =
+        ended.map(|(check, verdict, line)| ((check, verdict), line)).unzip();
     println!("\nSummary:\n{}", lines.join("\n"));
     if args.checks.is_empty() {
         println!("  advisories  not run: `cargo xtask ci advisories` downloads their database");
@@ -99,8 +107,11 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
 }
 
 /// The last line of the summary, which is an error if the run has failed.
-fn conclusion(verdicts: &[(Check, Verdict)], in_ci: bool) -> Result<String, String> {
-    let names = |is: fn(&Verdict) -> bool| {
+fn conclusion(
+    verdicts: &[(Check, Result<Outcome, String>)],
+    in_ci: bool,
+) -> Result<String, String> {
+    let names = |is: fn(&Result<Outcome, String>) -> bool| {
         let chosen = verdicts.iter().filter(|(_, verdict)| is(verdict));
         chosen.map(|(check, _)| check.name()).collect::<Vec<_>>().join(" ")
     };
@@ -120,6 +131,23 @@ fn conclusion(verdicts: &[(Check, Verdict)], in_ci: bool) -> Result<String, Stri
 impl Check {
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Whether it runs nodes, and so has deadlines and mostly waits.
+    fn runs_nodes(self) -> bool {
+        matches!(self, Self::Release | Self::Long | Self::Deploy | Self::Dashboard)
+    }
+
+    fn run_timed(self, workspace: &Workspace) -> Ended {
+        println!("\n[{}]", self.name());
+        let start = now();
+        let verdict = self.run(workspace).map_err(|error| error.to_string());
+        let result = match &verdict {
+            Ok(Outcome::Passed) => format!("passed in {} s", start.elapsed().as_secs()),
+            Ok(Outcome::Skipped(reason)) => format!("SKIPPED: {reason}"),
+            Err(error) => format!("FAILED: {error}").replace('\n', "\n              "),
+        };
+        (self, verdict, format!("  {:12}{result}", self.name()))
     }
 
     fn run(self, workspace: &Workspace) -> Verdict {
@@ -147,7 +175,8 @@ impl Check {
                     .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a"),
             ],
             Self::Api => vec![step("cargo xtask api")],
-            Self::Long => vec![test::long(workspace)],
+            Self::Long => vec![test::long()],
+            Self::Release => return release::check(workspace, None).map(|()| Outcome::Passed),
             Self::Features => return features::check(workspace),
             Self::Browser => return platforms::check(workspace, tools::BROWSER, "-p rs2p-web"),
             Self::Windows => return platforms::check(workspace, "x86_64-pc-windows-msvc", NATIVE),

@@ -5,9 +5,8 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-use crate::light_tests::cargo_test;
 use crate::step::Step;
-use crate::test::Report;
+use crate::test::{Report, cargo_test};
 use crate::workspace::Workspace;
 
 /// Install py2p, js2p and Bytestag below target/interop, and run the tests that talk to them.
@@ -36,7 +35,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
 /// Runs all tests, or those with `filter` in their name.
 pub(crate) fn run_tests(workspace: &Workspace, filter: Option<&str>, report: &mut Report) {
     // A few at a time: a test starts up to five processes, and has deadlines to keep.
-    let line = format!("{} --test interop -- --ignored --test-threads=3", workspace.selection());
+    let line = "--test interop -- --ignored --test-threads=3";
     let step = |name, more: &str| {
         cargo_test(name, &format!("{line} {more}")).env("RS2P_INTEROP_PEERS", HOME)
     };

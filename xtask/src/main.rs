@@ -12,9 +12,9 @@ mod dist;
 mod docs;
 mod fuzz;
 mod interop;
-mod light_tests;
 mod man;
 mod nat;
+mod release;
 mod simnet;
 mod step;
 mod test;
@@ -53,6 +53,7 @@ enum Command {
     Interop(interop::Args),
     Man(man::Args),
     Nat(nat::Args),
+    Release(release::Args),
     Simnet(simnet::Args),
     Test(test::Args),
     Tidy(tidy::Args),
@@ -60,7 +61,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    if let Some(status) = light_tests::run_as_compiler().or_else(api::run_as_rustdoc) {
+    if let Some(status) = api::run_as_rustdoc() {
         return status;
     }
     // Wrong usage ends here, with exit status 2.
@@ -86,6 +87,7 @@ fn run(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Interop(args) => interop::run(&args, &workspace)?,
         Command::Man(args) => man::run(&args, &workspace)?,
         Command::Nat(args) => nat::run(&args, &workspace)?,
+        Command::Release(args) => release::run(&args, &workspace)?,
         Command::Simnet(args) => return simnet::run(&args, &workspace),
         Command::Test(args) => test::run(&args, &workspace)?,
         Command::Tidy(args) => tidy::run(&args, &workspace)?,

@@ -1,5 +1,6 @@
 //! A step: one command line, shown, timed, and repeatable by hand.
 
+use std::cell::Cell;
 use std::error::Error;
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -22,6 +23,15 @@ pub(crate) fn run_all(steps: &[Step], root: &Path) -> Result<(), StepError> {
     Ok(())
 }
 
+/// Gives the lowest priority to all steps that this thread creates from now on.
+pub(crate) fn yield_processor() {
+    IS_BACKGROUND.set(true);
+}
+
+thread_local! {
+    static IS_BACKGROUND: Cell<bool> = const { Cell::new(false) };
+}
+
 /// One command line with a name.
 pub(crate) struct Step {
     name: String,
@@ -33,7 +43,8 @@ impl Step {
     /// `line` is split at white space; there is no quoting.
     pub(crate) fn new(name: impl Into<String>, line: &str) -> Self {
         let words = line.split_whitespace().map(str::to_owned).collect();
-        Self { name: name.into(), words, env: Vec::new() }
+        let step = Self { name: name.into(), words, env: Vec::new() };
+        if IS_BACKGROUND.get() { step.in_background() } else { step }
     }
 
     /// Adds one word, white space and all.
@@ -84,6 +95,19 @@ impl Step {
         }
         println!("    {}: passed in {:.1} s", self.name, start.elapsed().as_secs_f64());
         Ok(())
+    }
+
+    /// Runs it, and returns its standard output. Its standard error is shown.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub(crate) fn capture(&self, root: &Path) -> Result<String, StepError> {
+        let output = self.command(root).stderr(Stdio::inherit()).output();
+        let output = output.map_err(|error| self.failed(error))?;
+        if !output.status.success() {
+            return Err(self.failed(output.status));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Runs a short command with `input`, and returns its standard output. Input and output must fit

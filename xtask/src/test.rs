@@ -7,7 +7,6 @@ use std::thread::{self, ScopedJoinHandle, available_parallelism};
 use std::time::Duration;
 
 use crate::interop;
-use crate::light_tests::cargo_test;
 use crate::step::{Step, StepError};
 use crate::workspace::Workspace;
 
@@ -18,31 +17,31 @@ use crate::workspace::Workspace;
 /// what could not run on this machine. `cargo xtask ci` has format, lints and the other checks.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  cargo xtask test\n\n\
-    A single test: cargo test -p rs2p-wire --all-features NAME")]
+    A single test: cargo test --test wire NAME")]
 pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    let (root, selection) = (&workspace.root, &workspace.selection());
+    let root = &workspace.root;
     let mut report = Report::default();
     // Before the build, so that a missing tool shows at once.
     let has_peers = interop::has_tools(root, &mut report)?;
-    let build = cargo_test("build", &format!("{selection} --no-run"));
+    let build = cargo_test("build", "--no-run");
     if has_peers {
         build_beside_interop(build, workspace, &mut report)?;
     } else {
         build.run(root)?;
     }
 
-    let step =
-        |name, targets: &str| test_step(name, &format!("{selection} --no-fail-fast {targets}"));
-    let simulated = SIMULATED.map(|name| format!("--test {name}")).join(" ");
     // Simulations have no deadlines, so they take the processor time that the other tests leave.
-    let scenarios = step("scenarios", &simulated).env("GLIBC_TUNABLES", HUGE_PAGES);
-    let background = [scenarios.in_background()];
+    let scenarios = test_step("scenarios", "--test scenarios -- --skip program:: --skip real::");
+    let background = [scenarios.env("GLIBC_TUNABLES", HUGE_PAGES).in_background()];
     // Tests of the program mostly wait, and those of the libraries mostly compute.
-    let waiting =
-        [step("program", "--test cli"), step("real processes", "--test real -- --ignored")];
-    let computing = [step("libraries", &other_targets(workspace)), step("doc tests", "--doc")];
+    let waiting = [
+        test_step("program", "--test cli"),
+        test_step("real processes", "--test scenarios -- --include-ignored program:: real::"),
+    ];
+    let computing =
+        [test_step("libraries", &other_targets(workspace)), test_step("doc tests", "--doc")];
     thread::scope(|scope| {
         let background = scope.spawn(|| Report::of(&background, root));
         let waiting = scope.spawn(|| Report::of(&waiting, root));
@@ -54,9 +53,13 @@ pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn E
 }
 
 /// The ignored tests in modules named `long`. They run one at a time, because each keeps the machine busy.
-pub(crate) fn long(workspace: &Workspace) -> Step {
-    let arguments = format!("{} --no-fail-fast --tests -- --ignored long::", workspace.selection());
-    test_step("long", &arguments).env("RUST_TEST_THREADS", "1")
+pub(crate) fn long() -> Step {
+    test_step("long", "--tests -- --ignored long::").env("RUST_TEST_THREADS", "1")
+}
+
+/// `cargo test` with these arguments, which must select no package: other features would need another build.
+pub(crate) fn cargo_test(name: &str, arguments: &str) -> Step {
+    Step::new(name, &format!("cargo test {arguments}"))
 }
 
 /// Runs the tests with legacy peers during the build. They mostly wait, but fail under load, so the build
@@ -69,9 +72,9 @@ fn build_beside_interop(
     /// Time for the tests to pass Cargo's lock. If the build gets it first, they only start later.
     const HEAD_START: Duration = Duration::from_secs(2);
     let root = &workspace.root;
-    let first = format!("{} --test interop --no-run", workspace.selection());
     thread::scope(|scope| {
-        let first = scope.spawn(|| cargo_test("build for interop", &first).run(root));
+        let first =
+            scope.spawn(|| cargo_test("build for interop", "--test interop --no-run").run(root));
         interop::install_peers(root)?;
         join(first)?;
         let rest = scope.spawn(|| {
@@ -83,13 +86,10 @@ fn build_beside_interop(
     })
 }
 
-/// The test programs that run scenarios in the simulator.
-const SIMULATED: [&str; 3] = ["byzantine", "chaos", "scenarios"];
-
 /// Makes the allocator of glibc use huge pages. Not for tests that measure their memory.
 const HUGE_PAGES: &str = "glibc.malloc.hugetlb=1";
 
-fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+pub(crate) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
@@ -101,7 +101,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    fn of(steps: &[Step], root: &Path) -> Self {
+    pub(crate) fn of(steps: &[Step], root: &Path) -> Self {
         let mut report = Self::default();
         steps.iter().for_each(|step| report.run(step, root));
         report
@@ -117,12 +117,16 @@ impl Report {
         self.failures.extend(result.err());
     }
 
+    pub(crate) fn fail(&mut self, error: StepError) {
+        self.failures.push(error);
+    }
+
     /// Adds a line to the summary, which does not fail the run.
     pub(crate) fn note(&mut self, line: String) {
         self.notes.insert(line);
     }
 
-    fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.failures.extend(other.failures);
         self.notes.extend(other.notes);
     }
@@ -148,9 +152,14 @@ impl Report {
 
 /// Uses Cargo's own test runner, so that a fresh machine needs nothing else.
 fn test_step(name: &str, arguments: &str) -> Step {
+    steady(cargo_test(name, &format!("--no-fail-fast {arguments}")))
+}
+
+/// Sets the environment of a test program.
+pub(crate) fn steady(step: Step) -> Step {
     // Property tests take the same inputs each time: new ones are for whoever runs `cargo test`, and
     // must not fail somebody else's change.
-    let step = cargo_test(name, arguments).env("PROPTEST_RNG_SEED", "1");
+    let step = step.env("PROPTEST_RNG_SEED", "1");
     // Tests on real sockets wait most of the time.
     let is_small = available_parallelism().is_ok_and(|cores| cores.get() < 4);
     if is_small { step.env("RUST_TEST_THREADS", "4") } else { step }
@@ -161,7 +170,7 @@ fn other_targets(workspace: &Workspace) -> String {
     let packages = workspace.packages.iter().filter(|package| package.name != "rs2p-nat");
     let targets = packages.flat_map(|package| &package.targets).filter(|target| target.test);
     let named = targets.filter(|it| ["test", "example"].contains(&&*it.kind));
-    let named = named.filter(|it| it.name != "cli" && !SIMULATED.contains(&&*it.name));
+    let named = named.filter(|it| !["cli", "scenarios"].contains(&&*it.name));
     let named: BTreeSet<_> = named.map(|it| format!(" --{} {}", it.kind, it.name)).collect();
     "--lib --bins".to_owned() + &named.into_iter().collect::<String>()
 }

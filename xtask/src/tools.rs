@@ -20,6 +20,15 @@ pub(crate) fn rustc_for(root: &Path, target: &str) -> Option<String> {
     })
 }
 
+/// Cargo for code outside of the workspace. All such builds share their dependencies, and none replaces the programs
+/// that tests run.
+pub(crate) fn cargo_outside(root: &Path, name: &str, command: &str) -> Step {
+    Step::new(name, &format!("cargo {command} --target-dir"))
+        .arg(root.join("target/outside").to_string_lossy())
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("CARGO_INCREMENTAL", "0")
+}
+
 fn candidates(program: &str) -> impl Iterator<Item = String> {
     ["", "target/tools/bin/", "target/tools/conda/bin/"]
         .into_iter()

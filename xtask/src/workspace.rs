@@ -29,6 +29,8 @@ pub(crate) struct Package {
 /// What a member depends on.
 pub(crate) struct Dependency {
     pub(crate) name: String,
+    /// Such as `^0.10.3`.
+    pub(crate) requirement: String,
     pub(crate) dev: bool,
     pub(crate) optional: bool,
     /// A crate of this repository.
@@ -39,11 +41,11 @@ pub(crate) struct Dependency {
 pub(crate) struct Target {
     pub(crate) name: String,
     pub(crate) kind: String,
+    pub(crate) source: String,
+    pub(crate) edition: String,
     /// Whether `cargo test` runs it.
     pub(crate) test: bool,
 }
-
-const NAT: &str = "rs2p-nat";
 
 impl Workspace {
     /// Asks cargo.
@@ -54,7 +56,11 @@ impl Workspace {
         // Set by `cargo run` and `cargo test`; it names this crate, one floor below the root.
         let manifest_dir = env::var_os("CARGO_MANIFEST_DIR")
             .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
-        let root = manifest_dir.parent().unwrap_or(Path::new(".")).to_owned();
+        Self::load_from(manifest_dir.parent().unwrap_or(Path::new(".")).to_owned())
+    }
+
+    /// As [`load`](Self::load), for another checkout.
+    pub(crate) fn load_from(root: PathBuf) -> Result<Self, Box<dyn Error>> {
         let output = Command::new("cargo")
             .args(["metadata", "--no-deps", "--format-version", "1"])
             .current_dir(&root)
@@ -87,19 +93,6 @@ impl Workspace {
     /// The facade, whose examples and tests are those of the repository.
     pub(crate) fn facade(&self) -> Option<&Package> {
         self.packages.iter().find(|package| package.manifest == "Cargo.toml")
-    }
-
-    /// What tests select: all packages and features but those of `rs2p-nat`, which takes longer to
-    /// build than everything else. `cargo xtask nat` has them. It is always the same, so that each dependency is
-    /// built once.
-    pub(crate) fn selection(&self) -> String {
-        let is_tested = |name: &str| !["default", "nat"].contains(&name);
-        let features = self.packages.iter().filter(|package| package.name != NAT).flat_map(|it| {
-            let names = it.features.keys().filter(|name| is_tested(name));
-            names.map(|name| format!("{}/{name}", it.name))
-        });
-        let features: Vec<_> = features.collect();
-        format!("--workspace --exclude {NAT} --features {}", features.join(","))
     }
 
     /// Every file that is, or is about to be, part of the repository, relative to the root.
@@ -147,6 +140,7 @@ impl Package {
             dependencies: list(package, "dependencies")
                 .map(|dependency| Dependency {
                     name: text(dependency, "name").to_owned(),
+                    requirement: text(dependency, "req").to_owned(),
                     dev: dependency["kind"] == "dev",
                     optional: dependency["optional"] == true,
                     local: dependency["path"].is_string(),
@@ -156,6 +150,8 @@ impl Package {
                 .map(|target| Target {
                     name: text(target, "name").to_owned(),
                     kind: strings(&target["kind"]).join(" "),
+                    source: text(target, "src_path").to_owned(),
+                    edition: text(target, "edition").to_owned(),
                     test: target["test"] == true,
                 })
                 .collect(),

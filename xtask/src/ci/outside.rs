@@ -5,8 +5,8 @@
 use std::env;
 
 use super::{Outcome, Verdict};
-use crate::light_tests::cargo_test;
 use crate::step::Step;
+use crate::test::cargo_test;
 use crate::tools;
 use crate::workspace::Workspace;
 
@@ -24,9 +24,7 @@ pub(super) fn deploy(workspace: &Workspace) -> Verdict {
         return Ok(missing_tool(missing));
     }
     // The tests mostly wait, each in namespaces of its own.
-    let arguments =
-        format!("{} --test deploy -- --ignored --test-threads=4", workspace.selection());
-    cargo_test("deploy", &arguments).run(root)?;
+    cargo_test("deploy", "--test deploy -- --ignored --test-threads=4").run(root)?;
     Ok(Outcome::Passed)
 }
 
@@ -39,7 +37,7 @@ pub(super) fn dashboard(workspace: &Workspace) -> Verdict {
         return Ok(missing_tool(missing));
     }
     // Cargo builds the program for any integration test of its package, and puts it beside this one.
-    cargo_test("build", &format!("{} --test deploy --no-run", workspace.selection())).run(root)?;
+    cargo_test("build", "--test deploy --no-run").run(root)?;
     let program = env::current_exe()?.with_file_name(format!("rs2p{}", env::consts::EXE_SUFFIX));
     let npm = |name, arguments| Step::new(name, &format!("npm --prefix {DASHBOARD} {arguments}"));
     npm("install", "ci --ignore-scripts --no-audit --no-fund").run(root)?;

@@ -2,7 +2,7 @@
 //! from a git URL.
 //!
 //! Both sources are made from the working tree, including changes that are not committed. All builds
-//! are unoptimized, use the versions of `Cargo.lock`, and share the checkout's `target` directory.
+//! are unoptimized, use the versions of `Cargo.lock`, and share a target directory.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use std::{env, fs, process};
 
 use super::{Outcome, Verdict};
 use crate::step::Step;
+use crate::tools;
 use crate::workspace::{Package, Workspace};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
@@ -150,10 +151,7 @@ impl User<'_> {
     }
 
     fn cargo(&self, name: &str, command: &str) -> Step {
-        Step::new(name, &format!("cargo {command} --target-dir"))
-            .arg(self.workspace.root.join("target").to_string_lossy())
-            // As for the dependencies of the checkout, so that their builds can be reused.
-            .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        tools::cargo_outside(&self.workspace.root, name, command)
     }
 
     fn unpacked(&self, package: &Package) -> String {

@@ -1,4 +1,4 @@
-//! Members take versions, edition and lints from the root, and examples are run by the tests.
+//! Members take versions, edition and lints from the root, and the tests run all examples and test files.
 
 use super::{Finding, line_of};
 use crate::workspace::Workspace;
@@ -25,7 +25,22 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
             }
         }
     }
+    findings.extend(workspace.files().iter().filter_map(|file| unused_test(workspace, file)));
     findings
+}
+
+/// Cargo does not discover tests where `tests/main.rs` joins them into one program.
+fn unused_test(workspace: &Workspace, file: &str) -> Option<Finding> {
+    let (package, rest) = file.split_once("tests/")?;
+    let name = ["/mod.rs", "/main.rs", ".rs"].iter().find_map(|end| rest.strip_suffix(end))?;
+    let main = workspace.text(&format!("{package}tests/main.rs"))?;
+    let manifest = workspace.text(&format!("{package}Cargo.toml"))?;
+    let is_used = name.contains('/')
+        || main.contains(&format!("mod {name};"))
+        || manifest.contains(&format!("path = \"tests/{rest}\""));
+    (!is_used).then(|| {
+        Finding::new(file, 1, format!("no test runs it: add `mod {name};` to tests/main.rs"))
+    })
 }
 
 /// Line by line: our manifests keep each entry on its own.
@@ -92,6 +107,14 @@ mod tests {
             tokio = { workspace = true, features = [\n    \"net\", # = sockets\n] }\n\
             [workspace.dependencies]\nbytes = \"1\"\n";
         assert_eq!(broken(&format!("{GOOD}{dependencies}")), []);
+    }
+
+    #[test]
+    fn a_test_file_that_no_program_includes_is_found() {
+        let workspace = Workspace::load().unwrap();
+        let is_found = |file| unused_test(&workspace, file).is_some();
+        assert!(is_found("crates/sync/tests/new.rs") && is_found("tests/new/main.rs"));
+        assert!(!is_found("crates/sync/tests/socket.rs") && !is_found("tests/interop/main.rs"));
     }
 
     #[test]

@@ -24,6 +24,7 @@ const TREES: &[Tree] = &[
 ];
 
 const BYTESTAG: Layers = &[
+    &["retry"],
     &["net"],
     &["dht", "files"],
     &["transfer"],
@@ -90,7 +91,7 @@ const FILES: Layers = &[
 ];
 
 const MESH: Layers = &[
-    &["deprecated"],
+    &["deprecated", "retry"],
     &["net"],
     &["node", "protocols", "revocations", "topics"],
     &["protocol"],
@@ -105,13 +106,13 @@ const MESH: Layers = &[
     &["gate", "status"],
     &["event"],
     &["error"],
-    &["change", "known_peers", "messages", "typed", "versions"],
-    &["scope"],
+    &["known_peers", "messages", "typed", "versions"],
+    &["change", "scope"],
 ];
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["lan", "locking", "port_mapping", "saving"],
+    &["hooks", "lan", "locking", "port_mapping", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],
@@ -124,7 +125,7 @@ const MESH_NET: Layers = &[
 ];
 
 const SYNC: Layers = &[
-    &["deprecated"],
+    &["deprecated", "retry"],
     &["typed"],
     &["lock", "watch"],
     &["socket"],
@@ -147,7 +148,7 @@ const SYNC: Layers = &[
     &["context", "config", "event", "options", "source", "status"],
     &["lock_state"],
     &["error"],
-    &["difference", "horizon"],
+    &["difference", "horizon", "placeholder"],
     &["stamp"],
     &["key", "limits", "owner"],
 ];
@@ -156,6 +157,7 @@ const SYNC: Layers = &[
 const EXCEPTIONS: [(&str, &str); 2] = [("builder", "socket"), ("context", "replica")];
 
 const CHORD: Layers = &[
+    &["retry"],
     &["deprecated"],
     &["net"],
     &["node"],

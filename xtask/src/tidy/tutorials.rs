@@ -7,11 +7,12 @@ use super::Finding;
 
 /// The crates that each tutorial tells its readers to add, besides `tokio`. Tests of a protocol
 /// also need the simulator.
-const CRATES: [(&str, &[&str]); 10] = [
+const CRATES: [(&str, &[&str]); 11] = [
     ("chord", &["rs2p_chord"]),
     ("custom-protocol", &["rs2p_mesh", "rs2p_simnet"]),
     ("files", &["rs2p"]),
     ("kad", &["rs2p_bytestag"]),
+    ("leader", &["rs2p"]),
     ("mesh", &["rs2p_mesh"]),
     ("node", &["rs2p"]),
     ("simulate", &["rs2p_machine", "rs2p_simnet", "bytes", "rand", "gossip"]),

@@ -26,6 +26,7 @@ fn listing(source: &str) -> Listing {
     let mut rustdoc = Command::new("rustdoc")
         .args(["-", "--crate-name=rs2p_x", "--crate-type=lib", "--edition=2024", "-o", "-"])
         .args(RUSTDOC_FLAGS.split(' '))
+        .arg("--document-hidden-items")
         .env("RUSTC_BOOTSTRAP", "1")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
