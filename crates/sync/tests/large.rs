@@ -95,7 +95,7 @@ mod long {
     use super::*;
 
     const COUNT: usize = 1_000_000;
-    const NAME: &str = "large::long::a_million_small_keys_take_at_most_150_mb";
+    const NAME: &str = "long::a_million_small_keys_take_at_most_150_mb";
 
     /// Each node is a process, which runs this test with a role.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
