@@ -75,8 +75,8 @@ impl ChordSocket {
         self.acquire(key.as_ref(), lease, Some(wait)).await
     }
 
-    /// Who has the lock of a key; `None` if it is free. It is as current as a [read](Self::get), and a holder that has
-    /// crashed counts until its lease ends. Cancel safe.
+    /// Returns the holder of a key's lock, or `None` if the lock is free. The result has the consistency of a
+    /// [read](Self::get). A crashed holder keeps the lock until its lease ends. Cancel safe.
     ///
     /// # Errors
     /// As [`get`](Self::get).

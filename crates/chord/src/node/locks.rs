@@ -28,7 +28,7 @@ impl Chord {
         self.enter(cx, |node, cx| node.locks.lock(cx, &mut node.calls, key.as_ref(), lease, wait))
     }
 
-    /// Asks who has the lock of a key. Ends with [`Holder`](crate::ChordEvent::Holder).
+    /// Looks up the holder of a key's lock. The event [`Holder`](crate::ChordEvent::Holder) reports the result.
     ///
     /// # Errors
     /// As [`get`](Self::get).
