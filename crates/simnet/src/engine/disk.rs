@@ -55,6 +55,8 @@ pub enum DiskError {
 pub(crate) enum DiskFault {
     /// Each write takes this much longer, in microseconds.
     Slow(u64),
+    /// No transaction or sync ends.
+    Hung,
     Full,
     /// This share of the writes fails.
     Errors(f64),
@@ -161,16 +163,17 @@ impl Disk {
         let mut power_fails = false;
         for active in &mut self.faults {
             match active.fault {
-                DiskFault::Slow(by) => took += by,
+                DiskFault::Slow(by) => took = took.saturating_add(by),
+                DiskFault::Hung => took = u64::MAX,
                 DiskFault::Power if active.hits == 0 => power_fails = true,
                 _ => continue,
             }
             active.hits += 1;
         }
         if power_fails {
-            self.power_fails_at = Some(start + self.draws.between(0, took - 1));
+            self.power_fails_at = Some(start.saturating_add(self.draws.between(0, took - 1)));
         }
-        self.queue.push_back(Pending { id, what, done_at: start + took, result });
+        self.queue.push_back(Pending { id, what, done_at: start.saturating_add(took), result });
         id
     }
 
@@ -283,6 +286,10 @@ impl Disk {
     pub(crate) fn mend(&mut self, number: usize) -> u64 {
         let hits = self.hits(number);
         self.faults.retain(|active| active.number != number);
+        if self.faults.iter().all(|active| active.fault != DiskFault::Hung) {
+            let hung = self.queue.iter_mut().filter(|write| write.done_at == u64::MAX);
+            hung.for_each(|write| write.done_at = self.now);
+        }
         hits
     }
 

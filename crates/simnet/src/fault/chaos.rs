@@ -45,7 +45,8 @@ impl Chaos {
         }
         let contains = |list: &[String], kind: &str| list.iter().any(|listed| listed == kind);
         let is_wanted = |kind: &&&str| {
-            kinds.as_ref().is_none_or(|kinds| contains(kinds, kind)) && !contains(&except, kind)
+            kinds.as_ref().map_or(Fault::is_in_chaos(kind), |kinds| contains(kinds, kind))
+                && !contains(&except, kind)
         };
         let kinds: Vec<_> = Fault::KINDS.iter().filter(is_wanted).copied().collect();
         if kinds.is_empty() {
@@ -135,7 +136,8 @@ mod tests {
             let plans = (1..=20).flat_map(|seed| plan(options, seed, surroundings));
             plans.map(|planned| planned.fault.kind()).collect::<BTreeSet<_>>()
         };
-        let all: BTreeSet<&str> = Fault::KINDS.iter().copied().collect();
+        let all: BTreeSet<&str> =
+            Fault::KINDS.iter().copied().filter(|it| Fault::is_in_chaos(it)).collect();
         assert_eq!(kinds("faults = 50", &ALL), all);
         let honest = Surroundings { behaviours: &[], regions: 1, uses_disks: false };
         let is_possible = |kind: &&str| *kind != "byzantine" && !Fault::needs_disks(kind);
@@ -151,8 +153,8 @@ mod tests {
         };
         assert_eq!(behaviours(""), [true; 3]);
         assert_eq!(behaviours("does = [\"drop\"]"), [false, true, false]);
-        let two = "faults = 50\nkinds = [\"crash\", \"pair\", \"skew\"]\nexcept = [\"skew\"]";
-        assert_eq!(kinds(two, &ALL), BTreeSet::from(["crash", "pair"]));
+        let two = "faults = 50\nkinds = [\"crash\", \"bridge\", \"skew\"]\nexcept = [\"skew\"]";
+        assert_eq!(kinds(two, &ALL), BTreeSet::from(["crash", "bridge"]));
     }
 
     #[test]

@@ -24,6 +24,8 @@ pub(crate) trait Kind: Sized + fmt::Display {
     const NEEDS_DISKS: bool = false;
     /// The nodes that it affects unless the scenario names others.
     const TARGET: Target = Target::Share(1.0);
+    /// Whether a `chaos` that names no kinds draws it. A further kind would change the faults of every seed.
+    const IS_IN_CHAOS: bool = true;
 
     /// Reads its options, and draws what they leave to the seed.
     fn read(options: &mut Options<'_>) -> Result<Self, String>;

@@ -32,7 +32,8 @@ pub use target::Target;
 pub struct PlannedFault {
     /// The number of the fault in the run, which can be used to omit it.
     pub number: usize,
-    /// The `chaos` group of the fault, if any. Only one fault per group must have an effect.
+    /// The `chaos` group of the fault, if any. Only one fault per group must have an effect. Group 0 consists of the
+    /// faults with `odds`, of which none has to.
     pub chaos: Option<usize>,
     /// The start time, in microseconds since the start of the run.
     pub at: u64,
@@ -92,6 +93,11 @@ macro_rules! faults {
             /// Whether faults of this kind only exist where nodes have disks.
             fn needs_disks(kind: &str) -> bool {
                 $((kind == kinds::$name::NAME && kinds::$name::NEEDS_DISKS))||*
+            }
+
+            /// Whether a `chaos` that names no kinds draws this one.
+            fn is_in_chaos(kind: &str) -> bool {
+                $((kind == kinds::$name::NAME && kinds::$name::IS_IN_CHAOS))||*
             }
 
             /// The nodes that a fault of this kind affects unless the scenario names others.
@@ -163,4 +169,5 @@ faults! {
     Skew Drift
     Disk Power Corrupt Restore Duplicate
     Byzantine
+    Bridge Hang
 }

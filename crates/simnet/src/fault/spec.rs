@@ -8,6 +8,7 @@ use toml::Table;
 use super::chaos::{self, Chaos, Surroundings};
 use super::options::Options;
 use super::{Fault, PlannedFault, Target};
+use crate::engine::streams::Draws;
 use crate::scenario::spread::Span;
 
 /// The definition of a fault in a scenario file.
@@ -67,8 +68,11 @@ impl FaultSpec {
         }
         let fault = Fault::read(kind, &mut options)?;
         let target = Target::read(&mut options)?.unwrap_or_else(|| Fault::usual_target(kind));
+        let odds = options.share("odds")?;
         options.finish()?;
-        Ok(vec![PlannedFault { number: 0, chaos: None, at, until, target, fault }])
+        let occurs = odds.is_none_or(|odds| Draws::new(seed, place, 0).chance(odds));
+        let planned = PlannedFault { number: 0, chaos: odds.map(|_| 0), at, until, target, fault };
+        Ok(Vec::from_iter(occurs.then_some(planned)))
     }
 
     /// Whether it stands for many faults, drawn at random.
@@ -96,6 +100,14 @@ mod tests {
 
     fn read(text: &str) -> Result<FaultSpec, String> {
         toml::from_str(text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_seed_decides_whether_a_fault_with_odds_occurs() {
+        let spec = read("kind = \"pause\"\nodds = 0.25").unwrap();
+        let surroundings = Surroundings { behaviours: &[], regions: 1, uses_disks: false };
+        let plan = |seed| spec.plan(seed, "", (0, 1), &surroundings, &mut |_, _| {});
+        assert!((200..300).contains(&(0..1_000).flat_map(plan).count()));
     }
 
     #[test]

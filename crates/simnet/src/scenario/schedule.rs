@@ -318,7 +318,7 @@ impl Played {
         let chaos = |number: &usize| plan.faults[*number].chaos;
         let effective = faults.iter().filter(|(_, fault)| fault.hits > 0);
         let effective: BTreeSet<usize> =
-            effective.filter_map(|(number, _)| chaos(number)).collect();
+            effective.filter_map(|(number, _)| chaos(number)).chain([0]).collect();
         for (number, fault) in faults {
             let is_excused = chaos(&number).is_some_and(|chaos| effective.contains(&chaos));
             if fault.hits == 0 && !is_excused && self.failures.is_empty() {

@@ -1,5 +1,6 @@
 //! The parameters of each kind of fault. A [`Fault`](crate::Fault) holds one of these types.
 
+mod bridge;
 mod byzantine;
 mod churn;
 mod corrupt;
@@ -8,6 +9,7 @@ mod datagrams;
 mod disk;
 mod duplicate;
 mod flap;
+mod hang;
 mod pair;
 mod partition;
 mod pause;
@@ -17,6 +19,7 @@ mod skew;
 mod slow;
 mod traffic;
 
+pub use bridge::Bridge;
 pub use byzantine::Byzantine;
 pub use churn::Churn;
 pub use corrupt::Corrupt;
@@ -25,6 +28,7 @@ pub use datagrams::Datagrams;
 pub use disk::Disk;
 pub use duplicate::Duplicate;
 pub use flap::Flap;
+pub use hang::Hang;
 pub use pair::Pair;
 pub use partition::Partition;
 pub use pause::Pause;
