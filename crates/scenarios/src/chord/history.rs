@@ -81,12 +81,22 @@ impl History {
     }
 
     /// Checks the operations that began at `since` or later. Earlier writes can have had any effect.
+    #[cfg(test)]
     pub(super) fn check(&mut self, since: Duration) -> Result<(), Broken> {
+        self.check_with(since, |_| NEVER)
+    }
+
+    /// As [`check`](Self::check), where the value of a write can vanish from the time on at which it `expires`.
+    pub(super) fn check_with(
+        &mut self,
+        since: Duration,
+        expires: impl Fn(WriteId) -> Duration,
+    ) -> Result<(), Broken> {
         while let Some(key) = self.unchecked.pop_first() {
             let entries = &self.entries[&key];
             let since = self.restarts.get(&key).map_or(since, |at| since.max(*at));
             let holds_until = |until| match key {
-                Key::Plain(_) | Key::Signed(_) => is_register(entries, since, until),
+                Key::Plain(_) | Key::Signed(_) => is_register(entries, since, until, &expires),
                 Key::Map(_) => Some(is_growing_map(entries, since, until)),
             };
             if holds_until(NEVER) == Some(true) {
@@ -108,7 +118,12 @@ impl History {
 }
 
 /// Whether the results up to `until` are those of one value. `None` if the search takes too long.
-fn is_register(entries: &[Entry], since: Duration, until: Duration) -> Option<bool> {
+fn is_register(
+    entries: &[Entry],
+    since: Duration,
+    until: Duration,
+    expires: &dyn Fn(WriteId) -> Duration,
+) -> Option<bool> {
     let (mut initial, mut steps) = (vec![None], Vec::new());
     for entry in entries.iter().take_while(|entry| entry.begun <= until) {
         let (condition, writes) = match entry.call {
@@ -118,6 +133,12 @@ fn is_register(entries: &[Entry], since: Duration, until: Duration) -> Option<bo
             Call::Swap { value, .. } if entry.begun < since => (Condition::Any, Some(Some(value))),
             Call::Swap { expected, value } => (Condition::Is(expected), Some(Some(value))),
         };
+        if let Some(Some(value)) = writes
+            && expires(value) < NEVER
+        {
+            let (condition, begun) = (Condition::Is(Some(value)), expires(value).max(entry.begun));
+            steps.push(Step { condition, writes: Some(None), begun, ended: NEVER });
+        }
         if entry.ended < since {
             initial.extend(writes);
             continue;
@@ -136,6 +157,7 @@ fn is_register(entries: &[Entry], since: Duration, until: Duration) -> Option<bo
             (_, Outcome::Rejected) => Step { condition: Condition::Is(None), writes: None, ..step },
         });
     }
+    steps.sort_by_key(|step| step.begun);
     register::is_linearizable(steps, &initial)
 }
 

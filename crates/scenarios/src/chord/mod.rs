@@ -13,10 +13,12 @@ mod old;
 mod operations;
 mod options;
 mod persistence;
+mod progress;
 mod reads;
 mod real;
 mod results;
 mod signed;
+mod swarm;
 mod tampers;
 mod truth;
 mod users;
@@ -48,6 +50,7 @@ use old::Old;
 use operations::{Operations, Owners};
 use options::Options;
 use persistence::Disks;
+use progress::Progress;
 use reads::Reads;
 use truth::Key;
 use users::{Operation, Workload};
@@ -80,6 +83,17 @@ pub struct ChordLayer {
     operations: Operations<RequestId>,
     locks: Locks,
     watches: Watches,
+    progress: Progress,
+    /// Whether the seed has drawn the operations.
+    is_swarm: bool,
+    /// Whether members may force claims in this phase, and whether one has.
+    may_force: bool,
+    has_forced: bool,
+    /// The forced claims so far, by node and life.
+    forced: BTreeMap<(NodeIndex, u64), u64>,
+    /// The node that has been told to leave the ring.
+    leaver: Option<NodeIndex>,
+    clocks_are_doubted_until: Duration,
     /// Phases that have begun.
     phases: u64,
     /// Whether nodes leave out periodic repair.
@@ -186,6 +200,7 @@ impl Trial for ChordLayer {
     const BUGS: &'static [(&'static str, &'static str)] = tampers::BUGS;
 
     const SCENARIOS: &'static [&'static str] = scenarios![
+        "chord/swarm",
         "chord/path",
         "chord/paper",
         "chord/scale",
@@ -231,6 +246,13 @@ impl Trial for ChordLayer {
             operations: Operations::new(options.config(seed).partition),
             locks: Locks::default(),
             watches: Watches::default(),
+            progress: Progress::default(),
+            is_swarm: false,
+            may_force: false,
+            has_forced: false,
+            forced: BTreeMap::new(),
+            leaver: None,
+            clocks_are_doubted_until: Duration::ZERO,
             phases: 0,
             is_frozen: false,
             lenient_until: Duration::ZERO,
@@ -306,6 +328,8 @@ impl Trial for ChordLayer {
         self.phases += 1;
         self.operations.begin_phase(world.sim.elapsed());
         self.findings.clear();
+        self.progress.begin_phase();
+        self.has_forced = false;
         (self.ordered_since, self.old_reads) = (None, (0, 0));
         self.bytes_before = world.sim.counts().bytes;
     }
@@ -318,18 +342,28 @@ impl Trial for ChordLayer {
         self.freeze(world, workload.frozen);
         if workload.disturbed {
             self.checks_epochs = false;
-            self.lenient_until = world.sim.elapsed() + self.settle;
-            self.operations.disturb(world.sim.elapsed(), self.lenient_until);
+        }
+        (self.is_swarm, self.may_force) = (self.is_swarm || workload.swarm, workload.may_force);
+        if workload.disturbed || self.has_forced {
+            self.disturb(world.sim.elapsed());
+        }
+        if let Some(within) = workload.within {
+            self.progress.demand(world, &self.ids, within.into());
+        }
+        let seed = self.seed;
+        let includes = |what| workload.includes(seed, what, 0);
+        if workload.unjoins || self.leaver.is_some() {
+            self.unjoin(world, workload.unjoins && includes("unjoins"), rng);
         }
         if workload.mass_failure {
             self.excuse_destroyed(world);
         }
-        self.locks.act(world, workload.locks.as_ref(), rng);
-        self.watches.act(world, workload.watches, rng);
+        self.locks.act(world, workload.locks.as_ref().filter(|_| includes("locks")), rng);
+        self.watches.act(world, workload.watches * usize::from(includes("watches")), rng);
         let mut focus = self.focus.take();
         let (ids, circle) = (&self.ids, &self.circle);
         let is_user = |node: NodeIndex| self.is_old(node) || circle.contains(ids[node.0 as usize]);
-        let plan = workload.plan(world, rng, focus.as_mut(), is_user);
+        let plan = workload.plan(world, rng, (focus.as_mut(), self.config.partition), is_user);
         self.focus = focus;
         let Some(plan) = plan.filter(|plan| !self.is_captured(world, plan.key)) else { return };
         let plan = if self.is_old(plan.node) { plan.reading() } else { plan };
@@ -351,6 +385,7 @@ impl Trial for ChordLayer {
         if world.is_duplicate(node) {
             return Ok(());
         }
+        self.operations.truth.now = world.sim.elapsed();
         match told {
             Told::User(event) => self.on_user_event(world, node, &event),
             Told::Read(request, value) => {
@@ -358,8 +393,9 @@ impl Trial for ChordLayer {
                 Ok(())
             }
             Told::Watched(watch, events) => {
-                let judged =
-                    self.watches.on_events(world, (node, watch), events, &self.operations.truth);
+                let is_disturbed = self.operations.is_disturbed(world.sim.elapsed());
+                let truth = (&self.operations.truth, is_disturbed);
+                let judged = self.watches.on_events(world, (node, watch), events, truth);
                 judged.map_err(|broken| (watches::IN_ORDER, broken))
             }
             Told::RingChanged => {
@@ -382,7 +418,12 @@ impl Trial for ChordLayer {
             self.operations.on_destroyed(key);
         }
         let now = world.sim.elapsed();
+        self.operations.truth.now = now;
         self.operations.log.forget_gone(world, |_| true);
+        if self.is_swarm {
+            self.compare_clocks(world);
+            self.progress.check(world, &self.disks, &self.locks)?;
+        }
         let is_in_order = self.in_order(world) >= 1.0;
         let since = self.ordered_since.filter(|_| is_in_order);
         self.ordered_since = since.or(is_in_order.then_some(now));
@@ -392,8 +433,8 @@ impl Trial for ChordLayer {
             let mut parts = world.sim.components().into_iter().flatten();
             let first = parts.next();
             if parts.any(|part| Some(part) != first) {
-                (self.lenient_until, ring) = (now + self.settle, Ok(()));
-                self.operations.disturb(now, self.lenient_until);
+                self.disturb(now);
+                ring = Ok(());
             }
         }
         self.operations.check()?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hdrhistogram::Histogram;
 use rs2p_base::NodeId;
 use rs2p_chord::{Partition, Table};
@@ -22,7 +23,7 @@ use crate::harness::samples::Samples;
 pub(super) struct Operations<C> {
     pub(super) truth: Truth,
     history: History,
-    partition: Partition,
+    pub(super) partition: Partition,
     /// Operations that began earlier can have stale results.
     strict_since: Duration,
     /// The result of the last read of each key.
@@ -102,6 +103,11 @@ impl<C: Ord> Operations<C> {
         }
     }
 
+    /// Whether ranges can lack a majority.
+    pub(super) fn is_disturbed(&self, now: Duration) -> bool {
+        now < self.strict_since
+    }
+
     /// Faults have destroyed the latest record of a key. That is an excuse only during a disturbance.
     pub(super) fn on_destroyed(&mut self, key: Key) {
         if self.strict_since > self.phase.since {
@@ -117,7 +123,8 @@ impl<C: Ord> Operations<C> {
 
     /// Checks that each key is linearizable.
     pub(super) fn check(&mut self) -> Verdict {
-        self.history.check(self.strict_since).map_err(|broken| (LINEARIZABLE, broken))
+        let checked = self.history.check_with(self.strict_since, |id| self.truth.expires(id));
+        checked.map_err(|broken| (LINEARIZABLE, broken))
     }
 
     /// The value that a compare-and-set expects.
@@ -140,8 +147,8 @@ impl<C: Ord> Operations<C> {
         let (Plan { node, key, operation, .. }, value) = (plan, self.truth.next());
         let call = match operation {
             // A lookup is like a read that never ends.
-            Operation::Get | Operation::Explain => Call::Get,
-            Operation::Set => Call::Set(value),
+            Operation::Get | Operation::Explain | Operation::List => Call::Get,
+            Operation::Set | Operation::Expire(_) => Call::Set(value),
             Operation::Delete => Call::Delete,
             Operation::Pop => Call::Pop,
             Operation::Delta => Call::Delta(value),
@@ -152,6 +159,11 @@ impl<C: Ord> Operations<C> {
         };
         let is_deletion = matches!(call, Call::Delete | Call::Pop);
         let write = plan.writes().then(|| self.truth.begin(key, is_deletion, now));
+        match (operation, call) {
+            (Operation::Expire(ttl), _) => self.truth.set_ttl(value, ttl),
+            (_, Call::Swap { expected: Some(of), .. }) => self.truth.keep_ttl(value, of),
+            _ => {}
+        }
         let entry = self.history.begin(key, node, call, now);
         Open { key, begun: now, write, is_read: operation == Operation::Get, entry, owners }
     }
@@ -197,6 +209,33 @@ impl<C: Ord> Operations<C> {
         self.log.count(true);
         self.reads.record_time(took);
         Ok(())
+    }
+
+    /// A listing has returned the keys from the home of its key up to a point, or to the end of the ring.
+    pub(super) fn on_listed(
+        &self,
+        node: NodeIndex,
+        open: Open,
+        (names, end): &(Vec<Bytes>, Option<NodeId>),
+    ) -> Verdict {
+        let begun = if open.begun >= self.strict_since { open.begun } else { Duration::ZERO };
+        let listed: Vec<Key> = names.iter().filter_map(|name| Key::of(name)).collect();
+        let first = open.key.home();
+        let is_lacking = |key: &Key| {
+            self.truth.judge(*key, begun, None).is_err()
+                && !listed.contains(key)
+                && (first <= key.home() && end.is_none_or(|end| key.home() < end))
+        };
+        let lacking = self.truth.keys().find(is_lacking).map(|key| ("lacks", key));
+        let stale = listed.iter().find(|key| !self.truth.may_list(**key, begun));
+        lacking.or(stale.map(|key| ("contains", *key))).map_or(Ok(()), |(what, key)| {
+            let seen = format!(
+                "its listing from {:.3} s on {what} {:?}",
+                open.begun.as_secs_f64(),
+                key.text()
+            );
+            Err((READ, Broken::at(node, seen)))
+        })
     }
 
     /// A read has failed.

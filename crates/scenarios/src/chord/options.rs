@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Partition};
+use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{Span, Spread};
 use serde::Deserialize;
 
@@ -20,7 +20,9 @@ pub struct Options {
     pub(super) undeclared_restores: bool,
     /// The share of nodes that are limited to the old messages.
     pub(super) old: f64,
-    replicas: Option<usize>,
+    replicas: Option<Spread<u64>>,
+    /// For how many keys a node has room, with their mirrors.
+    room: Option<Spread<u64>>,
     successors: Option<usize>,
     shortcuts: Option<usize>,
     timeout: Option<Spread<Span>>,
@@ -53,13 +55,18 @@ impl Options {
             let place = format!("options.{name}");
             spread.map_or(usual, |it| it.draw(seed, &place).into())
         };
+        let count =
+            |name, spread: Option<Spread<u64>>| spread.map(|it| it.draw(seed, name) as usize);
+        let (partition, positions) = match self.partition {
+            Mode::Availability => (Partition::Availability, Table::ALL.len()),
+            Mode::Either if seed.is_multiple_of(2) => (Partition::Availability, Table::ALL.len()),
+            Mode::Consistency | Mode::Either => (Partition::Consistency, 1),
+        };
         ChordConfig {
-            partition: match self.partition {
-                Mode::Availability => Partition::Availability,
-                Mode::Either if seed.is_multiple_of(2) => Partition::Availability,
-                Mode::Consistency | Mode::Either => Partition::Consistency,
-            },
-            replicas: self.replicas.unwrap_or(usual.replicas),
+            partition,
+            replicas: count("options.replicas", self.replicas).unwrap_or(usual.replicas),
+            max_records: count("options.room", self.room)
+                .map_or(usual.max_records, |keys| keys * positions),
             successors: self.successors.unwrap_or(usual.successors),
             shortcuts: self.shortcuts.unwrap_or(usual.shortcuts),
             timeout: draw("timeout", self.timeout, usual.timeout),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
 use rs2p_chord::Record;
-use rs2p_simnet::{Disk, NodeIndex};
+use rs2p_simnet::{Disk, DiskError, NodeIndex};
 
 use super::node::Node;
 use super::reads::Reads;
@@ -23,6 +23,8 @@ pub(super) struct Disks {
     holders: Holders<Bytes, Version>,
     /// Running copies of nodes. Their disks are lost when they stop.
     copies: BTreeSet<NodeIndex>,
+    /// For each node, the last change for whose saving it has waited.
+    awaited: BTreeMap<NodeIndex, u64>,
 }
 
 /// A version of a key.
@@ -57,6 +59,7 @@ impl Disks {
         saved: &Saved,
     ) -> Vec<Key> {
         self.nodes.insert(node, Follower::new(id, lives));
+        self.awaited.remove(&node);
         let seen = self.progress.entry(node).or_default();
         *seen = saved.progress().max(*seen);
         if lives == 0 && saved.id.is_some() {
@@ -67,6 +70,13 @@ impl Disks {
             records.filter_map(|(name, record)| Some((name.clone(), Version::of(name, record)?)));
         let destroyed = self.holders.restart(node, versions);
         self.latest_among(destroyed)
+    }
+
+    /// The life of a node and its last saved change, if it has waited for a later one.
+    pub(super) fn awaited(&self, node: NodeIndex) -> Option<(u64, u64)> {
+        let follower = self.nodes.get(&node)?;
+        (follower.saved() < *self.awaited.get(&node)?)
+            .then(|| follower.progress().unwrap_or_default())
     }
 
     /// Removes the disks of copies that have stopped. Returns keys whose latest records only they had.
@@ -110,14 +120,21 @@ impl Disks {
             }
             follower.write(changes, Vec::new(), count);
         }
+        let before = follower.saved();
         let result = follower.advance(now, chord.mesh(), disk);
+        if result == Err(DiskError::Full) {
+            chord.set_disk_room(0);
+        } else if follower.saved() > before {
+            chord.set_disk_room(ROOM);
+        }
         if let Some(progress) = follower.progress() {
             self.progress.insert(node, Some(progress));
         }
         if chord.awaits_disk() {
+            self.awaited.insert(node, count);
             let saved = match result {
                 // It waits for the next transaction otherwise.
-                Ok(()) if follower.saved() < count => return,
+                Ok(()) if follower.saved() < count && follower.saved() == before => return,
                 Ok(()) => Some(follower.saved()),
                 Err(_) => None,
             };
@@ -125,3 +142,6 @@ impl Disks {
         }
     }
 }
+
+/// Bytes to which a file can grow on a disk that is not full.
+const ROOM: u64 = 1 << 30;

@@ -128,7 +128,10 @@ impl Users<ChordLayer> for ChordUsers {
 
     fn act(&mut self, fleet: &mut Fleet, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
         let is_member = |node: NodeIndex| self.members.values().any(|member| *member == node);
-        let Some(plan) = workload.plan(fleet, rng, None, is_member) else { return };
+        let Some(plan) = workload.plan(fleet, rng, (None, self.operations.partition), is_member)
+        else {
+            return;
+        };
         let is_lookup = plan.operation == Operation::Explain;
         let owners = if is_lookup { self.owners(fleet, plan.key) } else { Owners::default() };
         let words = plan.command(self.operations.truth.next(), self.operations.expected(plan.key));

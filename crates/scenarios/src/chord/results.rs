@@ -26,14 +26,23 @@ impl ChordLayer {
         let request = match event {
             ChordEvent::Read { request, .. }
             | ChordEvent::Written { request, .. }
+            | ChordEvent::Listed { request, .. }
             | ChordEvent::Explained { request, .. } => *request,
+            ChordEvent::Leased { .. } => {
+                self.on_leased(world, node);
+                return Ok(());
+            }
             ChordEvent::Lock { request, state } => {
                 return self.on_lock(world, node, *request, state);
             }
             _ => return Ok(()),
         };
         let Some(open) = self.operations.log.end(world, node, request) else { return Ok(()) };
+        self.progress.on_ended(world, node, &open, failure(event))?;
         match event {
+            ChordEvent::Listed { result: Ok(page), .. } => {
+                return self.operations.on_listed(node, open, page);
+            }
             ChordEvent::Read { result: Ok(value), .. } => {
                 let read = || evidence::slow("read", node, &open, now);
                 self.findings.note_slow("reads", now.saturating_sub(open.begun), read);
@@ -44,11 +53,16 @@ impl ChordLayer {
                 self.operations.on_read_failed();
             }
             ChordEvent::Written { result, .. } => {
-                if self.checks_epochs
-                    && !matches!(open.key, Key::Signed(_))
+                if !matches!(open.key, Key::Signed(_))
                     && let (Some(write), Ok(acknowledgement)) = (open.write, result)
                 {
-                    self.operations.truth.set_epoch(write, acknowledgement.version.epoch);
+                    let (truth, epoch) =
+                        (&mut self.operations.truth, acknowledgement.version.epoch);
+                    if self.is_swarm {
+                        truth.set_lineage(write, epoch);
+                    } else if self.checks_epochs {
+                        truth.set_epoch(write, epoch);
+                    }
                 }
                 let outcome = match result {
                     Ok(acknowledgement) => open.done(acknowledgement.value.as_ref()),
@@ -83,6 +97,20 @@ impl ChordLayer {
         Ok(())
     }
 
+    /// From a forced claim on, a range can have two owners.
+    fn on_leased(&mut self, world: &World<Node>, node: NodeIndex) {
+        let Some(chord) = world.machine(node).and_then(Node::chord).filter(|_| self.is_swarm)
+        else {
+            return;
+        };
+        self.progress.on_leased(world, &self.ids, chord);
+        let (run, forced) = ((node, world.sim.lives(node)), chord.status().counts.forced);
+        if self.forced.insert(run, forced).unwrap_or(0) < forced && self.may_force {
+            self.has_forced = true;
+            self.disturb(world.sim.elapsed());
+        }
+    }
+
     fn on_lock(
         &mut self,
         world: &World<Node>,
@@ -95,7 +123,10 @@ impl ChordLayer {
             LockState::Held { token, until } => Some((token, until)),
             _ => None,
         };
+        let is_excused = self.operations.is_disturbed(world.sim.elapsed());
         let is_granted = self.locks.on_state(world, node, request, held);
+        let is_granted =
+            is_granted.or_else(|broken| if is_excused { Ok(true) } else { Err(broken) });
         self.operations.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
         Ok(())
     }
@@ -168,6 +199,17 @@ impl ChordLayer {
         for (key, _) in destroyed {
             self.operations.excuse(key, now);
         }
+    }
+}
+
+/// Why an operation has no result.
+fn failure(event: &ChordEvent) -> Option<String> {
+    match event {
+        ChordEvent::Written { result: Err(WriteError::Absent | WriteError::Conflict), .. } => None,
+        ChordEvent::Written { result: Err(error), .. } => Some(error.to_string()),
+        ChordEvent::Read { result: Err(error), .. }
+        | ChordEvent::Listed { result: Err(error), .. } => Some(error.to_string()),
+        _ => None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_chord::Signed;
+use rs2p_base::NodeId;
+use rs2p_chord::{Signed, Table};
 use rs2p_wire::Value;
 
 use super::signed;
@@ -30,6 +31,8 @@ pub(super) struct Truth {
     of_key: BTreeMap<Key, Vec<WriteId>>,
     /// Writes that end earlier can still win against later ones until then.
     disturbed_until: Duration,
+    /// The time up to which values can have expired.
+    pub(super) now: Duration,
 }
 
 /// A write that a user has begun.
@@ -44,6 +47,12 @@ struct Write {
     ended: Duration,
     /// The epoch of its acknowledgement, if that decides against concurrent writes.
     epoch: Option<u64>,
+    /// The same if it decides only against writes on its side of a partition.
+    lineage: Option<u64>,
+    /// When its value can expire at the earliest.
+    expires: Duration,
+    /// For how long after the acknowledgement its value can be read at the most.
+    lives: Duration,
 }
 
 pub(super) const NEVER: Duration = Duration::MAX;
@@ -60,6 +69,11 @@ impl Key {
             Self::Map(number) => format!("map {number}"),
             Self::Signed(number) => format!("{} {number}", *signed::PREFIX),
         }
+    }
+
+    /// The point whose owner has it.
+    pub(super) fn home(self) -> NodeId {
+        Table::HOME.position(&self.name()).point()
     }
 
     /// The key of a name.
@@ -90,6 +104,9 @@ impl Truth {
             known: NEVER,
             ended: NEVER,
             epoch: None,
+            lineage: None,
+            expires: NEVER,
+            lives: NEVER,
         });
         self.of_key.entry(key).or_default().push(id);
         id
@@ -115,6 +132,36 @@ impl Truth {
     /// Once it is acknowledged, it replaces all writes of its key with lower epochs.
     pub(super) fn set_epoch(&mut self, id: WriteId, epoch: u64) {
         self.writes[id as usize].epoch = Some(epoch);
+    }
+
+    /// Once it is acknowledged, it replaces the earlier writes that its side of a partition has acknowledged.
+    pub(super) fn set_lineage(&mut self, id: WriteId, epoch: u64) {
+        self.writes[id as usize].lineage = Some(epoch);
+    }
+
+    /// Its value expires so long after it was written.
+    pub(super) fn set_ttl(&mut self, id: WriteId, ttl: Duration) {
+        let write = &mut self.writes[id as usize];
+        (write.expires, write.lives) = (write.begun + ttl.saturating_sub(EARLY), ttl + LATE);
+    }
+
+    /// Its value expires when that of another write does.
+    pub(super) fn keep_ttl(&mut self, id: WriteId, of: WriteId) {
+        let Some(&Write { expires, lives, .. }) = self.writes.get(of as usize) else { return };
+        let write = &mut self.writes[id as usize];
+        (write.expires, write.lives) = (expires, lives);
+    }
+
+    /// When the value of a write can expire at the earliest.
+    pub(super) fn expires(&self, id: WriteId) -> Duration {
+        self.writes[id as usize].expires
+    }
+
+    /// No majority of clocks is right, so the values so far can expire at any time.
+    pub(super) fn doubt_clocks(&mut self) {
+        for write in self.writes.iter_mut().filter(|it| it.expires < NEVER) {
+            (write.expires, write.lives) = (Duration::ZERO, NEVER);
+        }
     }
 
     /// It has been rejected. A write without a result, in contrast, can take effect at any time.
@@ -146,9 +193,21 @@ impl Truth {
         self.writes[one as usize].ended < self.writes[other as usize].begun
     }
 
-    /// Whether a user has begun to delete a key.
+    /// Whether a user has begun to delete a key, or one of its values can have expired.
     pub(super) fn has_deletion(&self, key: Key) -> bool {
-        self.of_key.get(&key).into_iter().flatten().any(|id| self.writes[*id as usize].is_deletion)
+        self.of_key.get(&key).into_iter().flatten().any(|id| self.removes(*id))
+    }
+
+    /// Whether a listing that began then may contain a key.
+    pub(super) fn may_list(&self, key: Key, begun: Duration) -> bool {
+        let mut writes = self.of_key.get(&key).into_iter().flatten();
+        matches!(key, Key::Map(_)) && self.of_key.contains_key(&key)
+            || writes.any(|id| self.judge(key, begun, Some(&numbered(*id, 0))).is_ok())
+    }
+
+    fn removes(&self, id: WriteId) -> bool {
+        let write = &self.writes[id as usize];
+        write.is_deletion || write.expires <= self.now
     }
 
     /// Whether a value is one that somebody wrote under this key.
@@ -186,23 +245,32 @@ impl Truth {
         let known = known.map(|id| self.writes[*id as usize]);
         let latest = known.clone().max_by_key(|write| write.begun);
         let Some(latest) = latest else { return Ok(()) };
-        let highest = known.max_by_key(|write| write.epoch).unwrap_or(latest);
+        let highest = known.clone().max_by_key(|write| write.epoch).unwrap_or(latest);
+        let successor = |write: Write| {
+            let side = write.lineage.map(|epoch| epoch..epoch + FORCED_EPOCHS)?;
+            let follows = |it: &Write| it.lineage.is_some_and(|epoch| side.contains(&epoch));
+            known.clone().filter(follows).find(|later| write.known < later.begun)
+        };
         let replacement = |id: &WriteId| match self.writes[*id as usize] {
             write if write.ended < latest.begun => Some(latest),
+            write if successor(write).is_some() => successor(write),
             // The reply to a repeated attempt can have the epoch of a write that came in between.
             write if write.begun < highest.known && highest.begun < write.known => None,
             write => (write.epoch.is_some() && write.epoch < highest.epoch).then_some(highest),
         };
         let stands = |id: &WriteId| replacement(id).is_none();
         let Some(value) = value else {
-            let is_deletion = |id: &&WriteId| self.writes[**id as usize].is_deletion;
-            return if all.iter().filter(is_deletion).any(stands) {
+            return if all.iter().filter(|id| self.removes(**id)).any(stands) {
                 Ok(())
             } else {
                 Err(format!("nothing, though {} stands", describe(latest)))
             };
         };
         let found = numbers(key, value).unwrap_or_default();
+        let mut values = found.iter().map(|id| self.writes[*id as usize]);
+        if let Some(expired) = values.find(|it| it.known.saturating_add(it.lives) < begun) {
+            return Err(format!("{} though it has expired", describe(expired)));
+        }
         match found.iter().find_map(|id| Some((id, replacement(id)?))) {
             None => Ok(()),
             Some((old, new)) => {
@@ -266,4 +334,9 @@ pub(super) fn numbers(key: Key, value: &Value) -> Option<Vec<WriteId>> {
     }
 }
 
+/// By how much an expiry can miss its time while one clock is wrong (`docs/protocol/chord.md`).
+const EARLY: Duration = Duration::from_secs(2);
+const LATE: Duration = Duration::from_secs(15);
+/// The two sides of a partition are at least so many epochs apart.
+const FORCED_EPOCHS: u64 = 1_000;
 const NUMBER: &str = "number";

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::RequestId;
-use rs2p_chord::Chord;
+use rs2p_chord::{Chord, Partition, WriteOptions};
 use rs2p_mesh::Context;
 use rs2p_simnet::{NodeIndex, Span, Spread};
 use rs2p_wire::Value;
@@ -16,7 +16,7 @@ use super::signed;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
 use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
-use crate::harness::workload::{choose, fixed, number, short_text, size};
+use crate::harness::workload::{choose, fixed, is_in_swarm, number, short_text, size};
 use crate::real::to_json;
 
 /// What users do: they read, write, and look up where keys lie.
@@ -47,6 +47,31 @@ pub struct Workload {
     swap: u32,
     #[serde(default)]
     explain: u32,
+    /// The same for writes that expire, for new keys that expire after a second, and for listings. Only the simulator
+    /// does these.
+    #[serde(default)]
+    expire: u32,
+    #[serde(default)]
+    fresh: u32,
+    #[serde(default)]
+    list: u32,
+    /// Each write that expires draws its time to live from this.
+    #[serde(default = "ten_seconds")]
+    ttl: Spread<Span>,
+    /// Whether the seed leaves out some kinds of operation, and the users of some nodes. With availability, it leaves
+    /// out deltas: separate parts of a ring cannot merge the changes of a map.
+    #[serde(default)]
+    pub(super) swarm: bool,
+    /// Whether members leave the ring and join it again, one at a time.
+    #[serde(default)]
+    pub(super) unjoins: bool,
+    /// Whether faults may make members with availability force their claims. From the first such claim on, the phase is
+    /// [`disturbed`](Self::disturbed).
+    #[serde(default)]
+    pub(super) may_force: bool,
+    /// Operations have to succeed within this time, if the majority of their replicas is in the core.
+    #[serde(default)]
+    pub(super) within: Option<Span>,
     /// Beside these operations, users take locks. Only the simulator does that.
     #[serde(default)]
     pub(super) locks: Option<LockWorkload>,
@@ -87,6 +112,10 @@ pub(super) enum Operation {
     /// Compare-and-set, which expects the value that was read last.
     Swap,
     Explain,
+    /// Sets a value with this time to live.
+    Expire(Duration),
+    /// Lists the keys from the home of a key on.
+    List,
 }
 
 /// Who does what.
@@ -104,19 +133,27 @@ impl Workload {
         &self,
         nodes: &impl Population,
         rng: &mut Xoshiro256PlusPlus,
-        focus: Option<&mut Focus>,
+        (focus, partition): (Option<&mut Focus>, Partition),
         is_member: impl Fn(NodeIndex) -> bool,
     ) -> Option<Plan> {
         let seed = nodes.seed();
         let settled: Duration = self.settled.draw(seed, "settled").into();
         let since = nodes.now().checked_sub(settled)?;
-        let is_user =
-            |node| nodes.is_steady_since(node, since) && (settled.is_zero() || is_member(node));
+        let is_user = |node: NodeIndex| {
+            nodes.is_steady_since(node, since)
+                && (settled.is_zero() || is_member(node))
+                && self.includes(seed, "user", node.0)
+        };
         let is_focused = focus.is_some() && nodes.node_count() > Focus::NODES && rng.random();
         let focused = is_focused.then(|| NodeIndex(rng.random_range(0..Focus::NODES)));
-        let node = focused.filter(|node| is_user(*node)).or_else(|| nodes.draw(rng, is_user))?;
-        let operation = self.operation(rng);
-        let keys = self.keys.draw(seed, "keys").clamp(1, 1_000_000);
+        let node = focused.filter(|node| is_user(*node)).or_else(|| nodes.draw(rng, is_user));
+        // The swarm can have left out all users.
+        let node = node.or_else(|| nodes.counting().first().copied().filter(|_| self.swarm))?;
+        let Some(operation) = self.operation(seed, partition, rng) else {
+            let (key, operation) = (Key::Plain(rng.random_range(FRESH..=u32::MAX)), SHORT_LIVED);
+            return Some(Plan { node, key, operation, size: 0 });
+        };
+        let keys = self.keys.draw(seed, "keys").clamp(1, FRESH.into());
         let number = rng.random_range(0..keys) as u32;
         let is_map = match operation {
             Operation::Delta => true,
@@ -135,19 +172,42 @@ impl Workload {
         Some(Plan { node, key, operation, size })
     }
 
-    fn operation(&self, rng: &mut Xoshiro256PlusPlus) -> Operation {
-        let shares = [
-            (self.get, Operation::Get),
-            (self.set, Operation::Set),
-            (self.delete, Operation::Delete),
-            (self.delta, Operation::Delta),
-            (self.pop, Operation::Pop),
-            (self.swap, Operation::Swap),
-            (self.explain, Operation::Explain),
+    /// Whether users do something in the run with this seed.
+    pub(super) fn includes(&self, seed: u64, what: &str, number: u32) -> bool {
+        !self.swarm || is_in_swarm(seed, what, number)
+    }
+
+    /// `None` stands for a new key.
+    fn operation(
+        &self,
+        seed: u64,
+        partition: Partition,
+        rng: &mut Xoshiro256PlusPlus,
+    ) -> Option<Operation> {
+        let ttl = if self.expire > 0 { self.ttl.draw(rng.random(), "ttl") } else { Span(0) };
+        let has_deltas = !self.swarm || partition == Partition::Consistency;
+        let mut shares = [
+            (self.get, Some(Operation::Get)),
+            (self.set, Some(Operation::Set)),
+            (self.delete, Some(Operation::Delete)),
+            (self.delta * u32::from(has_deltas), Some(Operation::Delta)),
+            (self.pop, Some(Operation::Pop)),
+            (self.swap, Some(Operation::Swap)),
+            (self.explain, Some(Operation::Explain)),
+            (self.expire, Some(Operation::Expire(ttl.into()))),
+            (self.list, Some(Operation::List)),
+            (self.fresh, None),
         ];
-        choose(rng, &shares).unwrap_or(Operation::Get)
+        for ((share, _), number) in shares.iter_mut().zip(0..).skip(2) {
+            *share *= u32::from(self.includes(seed, "operation", number));
+        }
+        choose(rng, &shares).unwrap_or(Some(Operation::Get))
     }
 }
+
+/// The keys from this number on are written once.
+const FRESH: u32 = 1_000_000;
+const SHORT_LIVED: Operation = Operation::Expire(Duration::from_secs(1));
 
 impl Plan {
     /// The same of one who only reads.
@@ -175,6 +235,11 @@ impl Plan {
                 chord.compare_and_set(cx, key, expected, Some(&self.value(number))).ok()
             }
             Operation::Explain => chord.explain(cx, key).ok(),
+            Operation::Expire(ttl) => {
+                let options = WriteOptions::new().expire_after(ttl);
+                chord.set_with(cx, key, &self.value(number), options).ok()
+            }
+            Operation::List => chord.list(cx, Some(self.key.home())).ok(),
         }
     }
 
@@ -183,8 +248,8 @@ impl Plan {
         let word = |value: &Value| format!("json:{}", to_json(value));
         let value = word(&self.value(number));
         let (verb, values) = match self.operation {
-            Operation::Get => ("get", vec![]),
-            Operation::Set => ("set", vec![value]),
+            Operation::Get | Operation::List => ("get", vec![]),
+            Operation::Set | Operation::Expire(_) => ("set", vec![value]),
             Operation::Delete => ("del", vec![]),
             Operation::Delta => {
                 ("delta", vec![to_json(&Value::Map(numbered_delta(number))).to_string()])
@@ -208,6 +273,6 @@ impl Plan {
 
     /// Whether something may be written.
     pub(super) fn writes(self) -> bool {
-        !matches!(self.operation, Operation::Get | Operation::Explain)
+        !matches!(self.operation, Operation::Get | Operation::Explain | Operation::List)
     }
 }

@@ -58,13 +58,17 @@ impl Watches {
         world: &World<Node>,
         (node, request): (NodeIndex, RequestId),
         events: Vec<WatchEvent>,
-        truth: &Truth,
+        (truth, is_disturbed): (&Truth, bool),
     ) -> Result<(), Broken> {
         let Some(watch) = self.0.get_mut(&(node, world.sim.lives(node), request)) else {
             return Ok(());
         };
         let judged = events.into_iter().try_for_each(|event| match event {
             WatchEvent::Current(change, _) | WatchEvent::Changed(change, _) => {
+                if is_disturbed {
+                    // Each side of a partition has its own order.
+                    watch.writes.clear();
+                }
                 let name = change.key.clone();
                 watch.apply(change, truth).map_err(|seen| format!("for {name:?}, {seen}"))
             }

@@ -41,12 +41,16 @@ pub(crate) struct Locks {
     /// By node, life of the node, and request.
     users: BTreeMap<(NodeIndex, u64, RequestId), User>,
     last_tokens: BTreeMap<u32, u64>,
+    /// When each lock was last granted, renewed or released.
+    last_used: BTreeMap<u32, Duration>,
+    longest_lease: Duration,
 }
 
 #[derive(Debug)]
 struct User {
     key: u32,
     work: Duration,
+    begun: Duration,
     /// When it releases the lock, once it has had an answer.
     ends: Option<Duration>,
     /// Until when it counts on the lock, also if its node is paused or has crashed.
@@ -74,11 +78,29 @@ impl Locks {
         let key = rng.random_range(0..workload.keys.max(1));
         let [lease, work] =
             [workload.lease, workload.work].map(|it| it.draw(rng.random(), "lock").into());
+        self.longest_lease = self.longest_lease.max(lease);
         let lock = |node: &mut M, now| node.lock(now, format!("{PREFIX}{key}"), lease);
         if let Some(Some(request)) = world.call(node, lock) {
-            let user = User { key, work, ends: None, deadline: Duration::ZERO };
+            let user = User { key, work, begun: now, ends: None, deadline: Duration::ZERO };
             self.users.insert((node, world.sim.lives(node), request), user);
         }
+    }
+
+    /// A user of a node that counts, and its lock, if it has waited since `since` although no user had the lock for two
+    /// leases and `within`. A dead holder takes one lease, and a change of the deciding node another.
+    pub(crate) fn starving(
+        &self,
+        world: &World<impl Locking>,
+        since: Duration,
+        within: Duration,
+    ) -> impl Iterator<Item = (NodeIndex, String)> {
+        let (now, longest) = (world.sim.elapsed(), 2 * self.longest_lease + within);
+        self.users.iter().filter_map(move |((node, ..), user)| {
+            let used = self.last_used.get(&user.key).map_or(since, |at| since.max(*at));
+            let is_waiting = user.ends.is_none() && world.counts(*node);
+            (is_waiting && now > used.max(user.begun) + longest)
+                .then(|| (*node, format!("{PREFIX}{}", user.key)))
+        })
     }
 
     /// A request holds its lock with this token until this time, or has ended. Returns whether it has just got its lock.
@@ -91,6 +113,9 @@ impl Locks {
     ) -> Result<bool, Broken> {
         let (now, id) = (world.sim.elapsed(), (node, world.sim.lives(node), request));
         let Some(user) = self.users.get_mut(&id) else { return Ok(false) };
+        if held.is_some() || user.deadline > now {
+            self.last_used.insert(user.key, now);
+        }
         let Some((token, until)) = held else {
             (user.ends, user.deadline) = (Some(now), now);
             return Ok(false);

@@ -2,7 +2,7 @@
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_simnet::Spread;
+use rs2p_simnet::{Spread, stream};
 
 /// Draws one of several choices by their shares. `None` if all shares are zero.
 pub(crate) fn choose<T: Copy>(rng: &mut Xoshiro256PlusPlus, shares: &[(u32, T)]) -> Option<T> {
@@ -15,6 +15,11 @@ pub(crate) fn choose<T: Copy>(rng: &mut Xoshiro256PlusPlus, shares: &[(u32, T)])
         at -= share;
     }
     None
+}
+
+/// Whether the swarm of this seed includes something, such as an operation or a user. It includes two in three.
+pub(crate) fn is_in_swarm(seed: u64, what: &str, number: u32) -> bool {
+    stream(seed, what, number.into()).random_ratio(2, 3)
 }
 
 /// Draws the size of one value.

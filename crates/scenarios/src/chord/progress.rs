@@ -1,0 +1,145 @@
+//! Progress and honesty: a sound majority serves, and a node that cannot serve says so.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rs2p_base::NodeId;
+use rs2p_chord::{Chord, Partition, Range, Table};
+use rs2p_simnet::{Broken, NodeIndex, World};
+
+use super::Verdict;
+use super::node::Node;
+use super::operations::Open;
+use super::persistence::Disks;
+use crate::harness::evidence;
+use crate::harness::locks::Locks;
+
+const PROGRESS: &str = "a range serves while the majority of its replicas is sound";
+const HONESTY: &str = "a node that cannot do its job is not ready";
+
+/// All times are since the start of the run.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// Since when operations have to succeed, and within which time.
+    demand: Option<(Duration, Duration)>,
+    /// The ranges of the groups whose majority is not in the core.
+    excused: Vec<Range>,
+    /// When each node last did not claim to serve.
+    unready: BTreeMap<NodeIndex, Duration>,
+    /// The last change that each node has saved, and since when it waits for a later one.
+    stuck: BTreeMap<NodeIndex, ((u64, u64), Duration)>,
+}
+
+impl Progress {
+    /// The demand ends with its phase.
+    pub(super) fn begin_phase(&mut self) {
+        (self.demand, self.excused) = (None, Vec::new());
+    }
+
+    /// From now on, operations have to succeed within this time.
+    pub(super) fn demand(&mut self, world: &World<Node>, ids: &[NodeId], within: Duration) {
+        if self.demand.is_none() {
+            self.demand = Some((world.sim.elapsed(), within));
+            let nodes = world.sim.nodes().filter_map(|node| world.machine(node)?.chord());
+            nodes.for_each(|chord| self.note_group(world, ids, chord));
+        }
+    }
+
+    /// With availability, a sick node can take any range by force, which excuses nothing.
+    pub(super) fn on_leased(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord) {
+        if self.demand.is_some() && chord.ring_settings().partition == Partition::Consistency {
+            self.note_group(world, ids, chord);
+        }
+    }
+
+    /// An operation has ended, perhaps with a failure.
+    pub(super) fn on_ended(
+        &self,
+        world: &World<Node>,
+        node: NodeIndex,
+        open: &Open,
+        failure: Option<String>,
+    ) -> Verdict {
+        let (now, home) = (world.sim.elapsed(), open.key.home());
+        let took = now.saturating_sub(open.begun);
+        let lease = world.machine(node).and_then(|it| it.chord()?.lease());
+        let rule = match self.demand {
+            Some((since, within))
+                if since <= open.begun
+                    && self.is_sound(home)
+                    && (failure.is_some() || took > within) =>
+            {
+                PROGRESS
+            }
+            _ if failure.is_some()
+                && took >= NOTICED
+                && lease.is_some_and(|lease| lease.range.contains(home))
+                && world.is_steady_since(node, open.begun)
+                && self.unready.get(&node).is_some_and(|at| *at < open.begun) =>
+            {
+                HONESTY
+            }
+            _ => return Ok(()),
+        };
+        let end = failure.map_or("succeeded".into(), |error| format!("failed: {error}"));
+        let (what, end) =
+            (format!("operation on {:?}", open.key.text()), format!("{end}, after {took:.1?}"));
+        let broken = Broken::at(node, format!("its {what} {end}"));
+        Err((rule, broken.because(evidence::operation(&what, node, open.begun..now, &end))))
+    }
+
+    pub(super) fn check(&mut self, world: &World<Node>, disks: &Disks, locks: &Locks) -> Verdict {
+        let now = world.sim.elapsed();
+        for node in world.sim.nodes() {
+            let chord = world.machine(node).and_then(Node::chord);
+            let is_ready = chord.is_some_and(|it| it.ring().is_some() && it.serves().is_ok());
+            if !is_ready {
+                self.unready.insert(node, now);
+            }
+            // A node that is paused notices nothing.
+            let is_running = chord.is_some() && world.sim.held_up(node) == 0;
+            let Some(saved) = disks.awaited(node).filter(|_| is_running) else {
+                self.stuck.remove(&node);
+                continue;
+            };
+            let before = self.stuck.get(&node).filter(|(before, _)| *before == saved);
+            let since = before.map_or(now, |(_, since)| *since);
+            self.stuck.insert(node, (saved, since));
+            if is_ready && now - since >= NOTICED {
+                let seen = format!("it is ready, and has saved nothing since {since:.1?}");
+                return Err((HONESTY, Broken::at(node, seen)));
+            }
+        }
+        let Some((since, within)) = self.demand else { return Ok(()) };
+        let home =
+            |name: &str| Table::HOME.position(format!("rs2p:lock/{name}").as_bytes()).point();
+        let starving =
+            locks.starving(world, since, within).find(|(_, name)| self.is_sound(home(name)));
+        starving.map_or(Ok(()), |(node, name)| {
+            Err((
+                PROGRESS,
+                Broken::at(node, format!("it still waits for {name:?}, whose holder is gone")),
+            ))
+        })
+    }
+
+    fn is_sound(&self, point: NodeId) -> bool {
+        !self.excused.iter().any(|range| range.contains(point))
+    }
+
+    fn note_group(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord) {
+        let status = chord.status();
+        let group = [status.replicas, status.waits_for].concat();
+        let core = world
+            .sim
+            .nodes()
+            .zip(ids)
+            .filter(|(node, id)| world.is_core(*node) && group.contains(id));
+        if 2 * core.count() <= group.len() {
+            self.excused.extend(chord.lease().map(|lease| lease.range));
+        }
+    }
+}
+
+/// A node has to notice within this time that it cannot do its job.
+const NOTICED: Duration = Duration::from_secs(9);

@@ -1,0 +1,66 @@
+//! What runs with many faults at once need besides reads and writes: members that leave, and the moments from which
+//! the protocol promises less.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_chord::Membership;
+use rs2p_simnet::{NodeIndex, World};
+
+use super::ChordLayer;
+use super::node::Node;
+use crate::harness::population::Population as _;
+
+impl ChordLayer {
+    /// With availability, ranges can have two owners until the ring has settled.
+    pub(super) fn disturb(&mut self, now: Duration) {
+        self.lenient_until = now + self.settle;
+        self.operations.disturb(now, self.lenient_until);
+    }
+
+    /// Now and then, if that is `wanted`, a member leaves. A node that has left joins again.
+    pub(super) fn unjoin(
+        &mut self,
+        world: &mut World<Node>,
+        wanted: bool,
+        rng: &mut Xoshiro256PlusPlus,
+    ) {
+        let is_due = rng.random_ratio(1, 60);
+        let Some(node) = self.leaver else {
+            self.leaver = world.draw(rng, |node| world.counts(node)).filter(|_| wanted && is_due);
+            self.leaver = self.leaver.filter(|node| {
+                let unjoin = |node: &mut Node, now| {
+                    Some(node.chord_mut(now)?.with(now, |it, cx| it.unjoin(cx)))
+                };
+                world.call(*node, unjoin).is_some()
+            });
+            return;
+        };
+        if is_due || !wanted {
+            let join = |node: &mut Node, now| {
+                let chord =
+                    node.chord_mut(now).filter(|it| it.membership() != Membership::Leaving)?;
+                chord.with(now, |chord, cx| chord.join(cx)).ok()
+            };
+            self.leaver = self.leaver.filter(|_| world.call(node, join).flatten().is_none());
+        }
+    }
+
+    /// Expiries need two right clocks beside a wrong one.
+    pub(super) fn compare_clocks(&mut self, world: &World<Node>) {
+        let now = world.sim.now();
+        let is_wrong = |node: &NodeIndex| {
+            let clock = world.sim.clock_of(*node);
+            clock.since(now).max(now.since(clock)) > Duration::from_secs(1)
+        };
+        let wrong = world.sim.nodes().filter(is_wrong);
+        let wrong: Vec<_> = wrong.filter_map(|node| world.machine(node)?.chord()).collect();
+        if wrong.len() > 1 || wrong.iter().any(|chord| chord.status().storing_peers < 2) {
+            self.clocks_are_doubted_until = world.sim.elapsed() + Duration::from_secs(10);
+        }
+        if world.sim.elapsed() < self.clocks_are_doubted_until {
+            self.operations.truth.doubt_clocks();
+        }
+    }
+}
