@@ -72,7 +72,7 @@ impl Expiries {
 fn expire(cx: &mut Cx<'_>, replica: &mut Replica, slot: Slot, now: Time) -> Option<Bytes> {
     let mut owned = Owned::of(cx, replica, slot)?;
     owned.expiry().filter(|expiry| expiry.has_passed(now))?;
-    owned.write(cx, None).ok()?;
+    owned.delete(cx).ok()?;
     owned.key().cloned()
 }
 

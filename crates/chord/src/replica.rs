@@ -85,6 +85,11 @@ impl Replica {
         self.owner.as_ref().map(|owner| owner.lease)
     }
 
+    /// Whether the ring assigns a range to this node.
+    pub(crate) fn is_assigned(&self) -> bool {
+        self.assigned.is_some()
+    }
+
     /// The replicas that have this node's range, beginning with itself.
     pub(crate) fn replicas(&self) -> Vec<NodeId> {
         let Some(owner) = &self.owner else { return Vec::new() };

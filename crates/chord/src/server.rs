@@ -110,9 +110,9 @@ fn run(
             let rank_before = store.get(slot).map(|held| held.rank());
             let is_versioned = slot.is_home() && key.is_some();
             record.key = record.key.or(key);
-            let (results, base) = (permit.results(), permit.base_version());
+            let results = permit.results();
             let mut answer =
-                execute::write(cx, results, base, is_versioned, &mut record, id, &change);
+                execute::write(cx, results, lease.epoch, is_versioned, &mut record, id, &change);
             let is_written = matches!(answer, Answer::Written { .. });
             if is_written && rank_before == Some(record.rank()) {
                 return Some(Outcome::Repeated(slot, record, answer));

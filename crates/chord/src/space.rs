@@ -15,7 +15,7 @@ mod writers;
 pub use contact::Contact;
 pub(crate) use expiry::{Expiry, LOCK_PREFIX, lock_key};
 pub use lease::Lease;
-pub(crate) use lease::Permission;
+pub(crate) use lease::{FORCED_EPOCHS, Permission};
 pub use position::{Position, Table, distance};
 pub use range::Range;
 pub(crate) use range::ZERO;

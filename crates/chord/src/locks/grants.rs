@@ -1,6 +1,10 @@
 //! This node as the owner of locks. The record of a lock names its holder, and the owner counts the lease in memory.
+//!
+//! A new owner does not know the last renewal, and counts the whole lease. Until the holder renews it, the owner
+//! [amends](Record::amend) the record once for each second that has passed, so that the next owner can go on from there.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
 use std::time::Duration;
 
 use rs2p_base::{Deadlines, NodeId, Time, VecMap};
@@ -14,7 +18,7 @@ use crate::limits;
 use crate::replica::Replica;
 use crate::route::{Answer, LockAnswer, LockStep, Op, Route, Ticket};
 use crate::server::Owned;
-use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, lock_key};
+use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
@@ -27,6 +31,12 @@ pub(crate) struct Grants {
     last_tick: Option<Time>,
     /// When the lease of each holder ends, by the stopwatch.
     leases: Deadlines<Slot>,
+    /// The version of each lock when its lease began. While that is the same, no other owner has renewed it.
+    versions: BTreeMap<Slot, Version>,
+    /// For the locks that were not renewed in this epoch: when their records get the time that has passed.
+    notes: Deadlines<Slot>,
+    /// When this epoch began.
+    began: Time,
     queues: Queues,
     /// The last requests that have ended. A late attempt of theirs would block the lock for a whole lease.
     ended: VecDeque<Ticket>,
@@ -41,6 +51,8 @@ struct Holder {
     ticket: Ticket,
     token: u64,
     lease: Duration,
+    /// The part of the lease that has certainly passed.
+    passed: Duration,
 }
 
 impl Grants {
@@ -70,7 +82,8 @@ impl Grants {
                 let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);
                 let turn = self.queues.remove(slot, ticket).or(turn).unwrap_or(number);
                 if holder.is_none() && self.queues.is_first(slot, turn) {
-                    self.grant(cx, &mut owned, Holder { ticket, token: number, lease })
+                    let passed = Duration::ZERO;
+                    self.grant(cx, &mut owned, Holder { ticket, token: number, lease, passed })
                 } else if waits {
                     let (route, until) = (Some(route.clone()), self.stopwatch + 3 * POLL);
                     Ok(self.enqueue(cx, slot, Waiter { ticket, turn, route, until }))
@@ -119,14 +132,19 @@ impl Grants {
         }
         let mut changed = self.queues.prune(self.stopwatch);
         while let Some(slot) = self.leases.pop_due(self.stopwatch) {
-            let is_own = replica.lease().is_some_and(|lease| lease.range.contains(slot.point()));
+            // During a claim, this node has no lease.
+            let is_own =
+                replica.lease().map_or(replica.is_assigned(), |it| it.range.contains(slot.point()));
             match Owned::of(cx, replica, slot) {
                 Some(mut owned) if owned.expiry() == Some(Expiry::LOCK) => {
-                    changed.extend(owned.write(cx, None).is_ok().then_some(slot));
+                    changed.extend(owned.delete(cx).is_ok().then_some(slot));
                 }
                 None if is_own => self.leases.set(slot, Some(self.stopwatch + TICK)),
-                _ => {}
+                _ => drop(self.versions.remove(&slot)),
             }
+        }
+        while let Some(slot) = self.notes.pop_due(self.stopwatch) {
+            self.note_time(cx, replica, slot);
         }
         for slot in changed {
             if let Some(owned) = Owned::of(cx, replica, slot) {
@@ -143,22 +161,36 @@ impl Grants {
         }
     }
 
-    /// Counts all leases from their beginning in a new epoch: another owner may have renewed them meanwhile.
+    /// In a new epoch, counts a lease anew if another owner may have renewed it.
     fn follow_lease(&mut self, replica: &Replica) {
-        let lease = replica.lease();
-        if self.epoch == lease.map(|it| it.epoch) {
-            return;
-        }
-        (self.epoch, self.issued, self.leases) = (lease.map(|it| it.epoch), 0, Deadlines::new());
-        let Some(lease) = lease else { return };
+        let Some(lease) = replica.lease().filter(|it| self.epoch != Some(it.epoch)) else { return };
+        (self.epoch, self.issued, self.began) = (Some(lease.epoch), 0, self.stopwatch);
+        let (ends, versions) = (mem::take(&mut self.leases), mem::take(&mut self.versions));
+        self.notes = Deadlines::new();
         let store = replica.store();
         for (_, slot) in store.expiring((Expiry::LOCK, 0)) {
             if lease.range.contains(slot.point())
-                && let Some(holder) = store.get(slot).and_then(|held| Holder::of(held.indexed()))
+                && let Some(held) = store.get(slot)
+                && let Some(holder) = Holder::of(held.indexed())
             {
-                self.restart(slot, holder);
+                let end = self.stopwatch + holder.lease.saturating_sub(holder.passed) + TICK;
+                let known =
+                    ends.get(&slot).filter(|_| versions.get(&slot) == Some(&held.version()));
+                self.leases.set(slot, Some(known.map_or(end, |known| end.min(known))));
+                self.versions.insert(slot, held.version());
+                self.notes.set(slot, Some(self.stopwatch + FIRST_NOTE));
             }
         }
+    }
+
+    /// Writes how much of a lease has passed.
+    fn note_time(&mut self, cx: &mut Cx<'_>, replica: &mut Replica, slot: Slot) -> Option<()> {
+        let left = self.leases.get(&slot)?.since(self.stopwatch);
+        self.notes.set(slot, Some(self.stopwatch + self.stopwatch.since(self.began).max(TICK)));
+        let mut owned = Owned::of(cx, replica, slot)?;
+        let holder = Holder::of(owned.record()?)?;
+        let seconds = holder.lease.checked_sub(left + holder.passed)?.as_secs();
+        (seconds > 0).then(|| owned.amend(cx, seconds).ok())?
     }
 
     fn grant(
@@ -171,8 +203,8 @@ impl Grants {
             cx.refuse(&limits::LOCKS, None);
             return Ok(LockAnswer::Crowded);
         }
-        owned.write(cx, Some((holder.to_value()?, Expiry::LOCK)))?;
-        Ok(self.restart(owned.slot(), holder))
+        owned.write(cx, holder.to_value()?, Expiry::LOCK)?;
+        Ok(self.restart(owned, holder))
     }
 
     fn renew(
@@ -182,10 +214,10 @@ impl Grants {
         holder: Holder,
     ) -> Result<LockAnswer, Refusal> {
         // An earlier owner may have left an incomplete grant to another request, which must not win later.
-        if !owned.is_of_this_epoch() {
-            owned.write(cx, Some((holder.to_value()?, Expiry::LOCK)))?;
+        if !owned.is_of_this_epoch() || !holder.passed.is_zero() {
+            owned.write(cx, holder.to_value()?, Expiry::LOCK)?;
         }
-        Ok(self.restart(owned.slot(), holder))
+        Ok(self.restart(owned, holder))
     }
 
     fn release(
@@ -197,7 +229,7 @@ impl Grants {
     ) -> Result<LockAnswer, Refusal> {
         self.queues.remove(owned.slot(), ticket);
         if holder.is_some_and(|holder| holder.ticket == ticket) {
-            owned.write(cx, None)?;
+            owned.delete(cx)?;
         }
         Ok(self.end(ticket))
     }
@@ -219,9 +251,12 @@ impl Grants {
         LockAnswer::NotHeld
     }
 
-    fn restart(&mut self, slot: Slot, holder: Holder) -> LockAnswer {
+    fn restart(&mut self, owned: &Owned<'_>, holder: Holder) -> LockAnswer {
+        let slot = owned.slot();
         // The current tick has begun already.
         self.leases.set(slot, Some(self.stopwatch + holder.lease + TICK));
+        self.notes.set(slot, None);
+        self.versions.extend(owned.record().map(|record| (slot, record.version)));
         LockAnswer::Held { token: holder.token }
     }
 
@@ -230,11 +265,13 @@ impl Grants {
         let slot = owned.slot();
         match owned.record().and_then(Holder::of) {
             Some(holder) if self.leases.get(&slot).is_none() => {
-                self.restart(slot, holder);
+                self.restart(owned, holder);
             }
             Some(_) => {}
             None => {
                 self.leases.set(slot, None);
+                self.notes.set(slot, None);
+                self.versions.remove(&slot);
                 self.wakes.extend(self.queues.wake(slot));
             }
         }
@@ -257,17 +294,21 @@ impl Holder {
         let value = record.value.as_ref().filter(|_| record.expiry == Some(Expiry::LOCK))?;
         let [client, number, token, lease] = value.element().as_array_of()?.map(|it| it.as_u64());
         let lease = Duration::from_millis(lease?).min(LONGEST_LEASE);
-        Some(Self { ticket: Ticket { client: client?, number: number? }, token: token?, lease })
+        let (ticket, passed) =
+            (Ticket { client: client?, number: number? }, Duration::from_secs(record.amendments()));
+        Some(Self { ticket, token: token?, lease, passed })
     }
 
     fn to_value(self) -> Result<RawValue, Refusal> {
-        let Self { ticket, token, lease } = self;
+        let Self { ticket, token, lease, .. } = self;
         let fields = [ticket.client, ticket.number, token, lease.as_millis() as u64];
         RawValue::new(&Value::from_iter(fields), &UNLIMITED).map_err(|_| Refusal::Invalid)
     }
 }
 
 const TICK: Duration = Duration::from_millis(100);
+/// The time from the beginning of an epoch to the first note. It doubles with each one.
+const FIRST_NOTE: Duration = Duration::from_millis(1_100);
 /// The smallest step by which the clock of the driver jumps.
 const CLOCK_JUMP: Duration = Duration::from_secs(1);
 /// Leaves 42 of a token's 63 bits to the epoch, which can be a time in milliseconds.

@@ -9,7 +9,7 @@
 //! a quorum of the earlier groups, and a majority of the new one. Its other replicas are left *behind*,
 //! and a later claim fills them while the range is in service.
 
-use rand::Rng as _;
+use rand::{Rng as _, RngExt as _};
 use rs2p_base::{NodeId, VecMap};
 
 use super::acceptor::Acceptor;
@@ -20,7 +20,7 @@ use super::quorum::{Reports, Trust};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
-use crate::space::{Contact, Range, ceiling};
+use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
 
 #[derive(Debug)]
@@ -296,7 +296,7 @@ impl Claim {
     }
 
     /// `None` if there is a next step.
-    fn end_step(&mut self, cx: &Cx<'_>, store: &Store) -> Option<Progress> {
+    fn end_step(&mut self, cx: &mut Cx<'_>, store: &Store) -> Option<Progress> {
         let reports = self.reports();
         match self.step {
             Step::Probe => {
@@ -329,15 +329,14 @@ impl Claim {
                 self.begin(Step::Fetch);
             }
             Step::Send => {
-                // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
-                let guess =
-                    if self.is_forced() { cx.mesh.network_time(cx.now).as_millis() } else { 0 };
-                self.group.epoch = reports
-                    .highest_epoch()
-                    .max(store.highest_epoch())
-                    .max(guess)
-                    .min(ceiling(cx.now))
-                    + 1;
+                let mut last = reports.highest_epoch().max(store.highest_epoch());
+                if self.is_forced() {
+                    // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
+                    let above =
+                        last.saturating_add(cx.rng.random_range(1..FORCED_EPOCHS) + FORCED_EPOCHS);
+                    last = above.max(cx.mesh.network_time(cx.now).as_millis());
+                }
+                self.group.epoch = last.min(ceiling(cx.now)) + 1;
                 self.begin(Step::Claim);
             }
             Step::Claim => {

@@ -42,8 +42,6 @@ pub(super) struct Owner {
     dirty: BTreeMap<Slot, u64>,
     /// Replicas that are full, one bit each.
     full: u8,
-    /// The highest counter of a tombstone that was purged in this epoch.
-    purged: u64,
 }
 
 #[derive(Debug, Default)]
@@ -94,7 +92,6 @@ impl Owner {
             pending: BTreeSet::new(),
             dirty: BTreeMap::new(),
             full: 0,
-            purged: 0,
         }
     }
 
@@ -109,10 +106,6 @@ impl Owner {
     /// All changes of the store within the lease are in rounds before this one.
     pub(super) fn next_round(&self) -> u64 {
         if self.owed.is_empty() { self.end() } else { u64::MAX }
-    }
-
-    pub(super) fn purged(&self) -> u64 {
-        self.purged
     }
 
     pub(super) fn is_any_replica_full(&self) -> bool {
@@ -299,7 +292,6 @@ impl Owner {
             return;
         }
         for (slot, version) in expired {
-            self.purged = self.purged.max(version.counter);
             let round = self.open_round(0);
             round.batch.purged.push((slot, version));
             round.is_urgent = true;

@@ -10,7 +10,7 @@ use crate::error::Refusal;
 use crate::limits;
 use crate::results::Results;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot, Version};
+use crate::space::{Lease, Permission, Record, Slot};
 use crate::storage::Store;
 
 #[derive(Debug)]
@@ -34,11 +34,6 @@ impl Permit<'_> {
 
     pub(crate) fn results(&self) -> &Results {
         &self.intake.results
-    }
-
-    /// The version after which a new key begins. Its mirrors can still have an earlier tombstone.
-    pub(crate) fn base_version(&self) -> Version {
-        Version { epoch: self.owner.lease.epoch, counter: self.owner.purged() }
     }
 
     pub(crate) fn has_replica(&self, id: NodeId) -> bool {

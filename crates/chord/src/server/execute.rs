@@ -9,7 +9,9 @@ use crate::context::Cx;
 use crate::error::Refusal;
 use crate::results::Results;
 use crate::route::{Answer, Change};
-use crate::space::{Execution, Expiry, Lookup, Range, Record, Signed, Version, WriteId, ZERO};
+use crate::space::{
+    Execution, Expiry, FORCED_EPOCHS, Lookup, Range, Record, Signed, Version, WriteId, ZERO,
+};
 use crate::storage::Store;
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
@@ -23,11 +25,11 @@ pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
         })
 }
 
-/// Executes a write on a record, unless an earlier attempt has done so.
+/// Executes a write on a record in the epoch of a `lease`, unless an earlier attempt has done so.
 pub(super) fn write(
     cx: &Cx<'_>,
     results: &Results,
-    base: Version,
+    lease: u64,
     is_versioned: bool,
     record: &mut Record,
     id: WriteId,
@@ -56,8 +58,8 @@ pub(super) fn write(
             if matches!(value, Some(None)) {
                 return Answer::Forgotten;
             }
-            if is_versioned && needs_epoch(cx, base.epoch, record) {
-                record.version.epoch = base.epoch;
+            if is_versioned && needs_epoch(cx, lease, record) {
+                record.version.epoch = lease;
             }
             (first, value.flatten())
         }
@@ -70,13 +72,17 @@ pub(super) fn write(
             if record.is_tombstone() {
                 record.expiry = Some(Expiry::at(cx.mesh.network_time(cx.now)));
             }
-            if is_versioned {
+            if is_versioned && !is_applied && !has_full_history(cx, lease, record) {
                 // A write whose condition fails is remembered too, or a late attempt could succeed. But
                 // it must not raise the value above one that the other side of a partition has written.
-                let is_current = is_applied || has_full_history(cx, base.epoch, record);
-                let epoch = record.version.epoch.max(if is_current { base.epoch } else { 0 });
-                let last = if record.version == Version::default() { base } else { record.version };
-                record.version = Version { epoch, counter: last.counter + 1 };
+                record.version.counter = record.version.counter.max(1);
+                if record.writers.is_empty() {
+                    record.tie = record.tie.max(id.writer >> 32);
+                }
+                record.amend(1);
+            } else if is_versioned {
+                let Version { epoch, counter } = record.version;
+                record.version = Version { epoch: epoch.max(lease), counter: counter + 1 };
                 record.tie = id.writer >> 32;
             } else {
                 // A legacy peer writes each table itself. The next version has to replace that.
@@ -161,8 +167,6 @@ pub(super) fn list(
     if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } }
 }
 
-/// A claim without a quorum takes the time as its epoch, and so skips more epochs than this.
-const FORCED_EPOCHS: u64 = 1_000;
 const MAX_KEYS: usize = 512;
 const MAX_BYTES: usize = 32 << 10;
 const MAX_SCANNED: usize = 8_192;

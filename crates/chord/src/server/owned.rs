@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use rs2p_wire::RawValue;
 
+use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
@@ -58,28 +59,36 @@ impl<'a> Owned<'a> {
         self.record().is_some_and(|record| record.version.epoch >= self.permit.lease().epoch)
     }
 
-    /// Writes the next version of the record: a value, or a deletion.
+    /// Writes the next version of the record.
     pub(crate) fn write(
         &mut self,
         cx: &mut Cx<'_>,
-        value: Option<(RawValue, Expiry)>,
+        value: RawValue,
+        expiry: Expiry,
     ) -> Result<(), Refusal> {
-        let mut record = self.record().cloned().unwrap_or_default();
-        let base = self.permit.base_version();
-        let last = if record.version == Version::default() { base } else { record.version };
-        record.version = Version { epoch: last.epoch.max(base.epoch), counter: last.counter + 1 };
-        (record.value, record.expiry) = value.unzip();
+        let record = Record { value: Some(value), expiry: Some(expiry), ..self.next_version(cx) };
+        self.accept(cx, record)
+    }
+
+    /// Deletes the value. With availability, another owner may have replaced it, and its write has to win.
+    pub(crate) fn delete(&mut self, cx: &mut Cx<'_>) -> Result<(), Refusal> {
         // A tombstone has the time of its deletion.
-        record.expiry.get_or_insert_with(|| Expiry::at(cx.mesh.network_time(cx.now)));
-        record.key.clone_from(&self.key);
-        // Distinct from the writers that this node is for its user and for legacy peers.
-        let id = WriteId { writer: cx.incarnation ^ 2, ..WriteId::default() };
-        record.tie = id.writer >> 32;
-        record.writers.insert(Execution::new(id, record.version, true, false));
-        self.permit.accept(cx, self.slot, record)?;
-        // Without an answer that waits for it, the round would leave with the next heartbeat.
-        self.permit.renew();
-        Ok(())
+        let now = cx.mesh.network_time(cx.now);
+        let record = match self.record().cloned() {
+            Some(mut record) if cx.config.partition == Partition::Availability => {
+                record.withdraw(now);
+                record
+            }
+            _ => Record { value: None, expiry: Some(Expiry::at(now)), ..self.next_version(cx) },
+        };
+        self.accept(cx, record)
+    }
+
+    /// See [`Record::amend`]. Only for a record with a small value.
+    pub(crate) fn amend(&mut self, cx: &mut Cx<'_>, steps: u64) -> Result<(), Refusal> {
+        let mut record = self.record().cloned().ok_or(Refusal::Invalid)?;
+        record.amend(steps);
+        self.accept(cx, record)
     }
 
     /// Sends an answer that depends on the record, once the replicas have it and the lease permits.
@@ -91,5 +100,25 @@ impl<'a> Owned<'a> {
     /// Makes this node claim its range again.
     pub(crate) fn request_epoch(&mut self) {
         self.permit.request_epoch_above(0);
+    }
+
+    fn next_version(&self, cx: &Cx<'_>) -> Record {
+        let mut record = self.record().cloned().unwrap_or_default();
+        let Version { epoch, counter } = record.version;
+        record.version =
+            Version { epoch: epoch.max(self.permit.lease().epoch), counter: counter + 1 };
+        record.key.clone_from(&self.key);
+        // Distinct from the writers that this node is for its user and for legacy peers.
+        let id = WriteId { writer: cx.incarnation ^ 2, ..WriteId::default() };
+        record.tie = id.writer >> 32;
+        record.writers.insert(Execution::new(id, record.version, true, false));
+        record
+    }
+
+    fn accept(&mut self, cx: &mut Cx<'_>, record: Record) -> Result<(), Refusal> {
+        self.permit.accept(cx, self.slot, record)?;
+        // Without an answer that waits for it, the round would leave with the next heartbeat.
+        self.permit.renew();
+        Ok(())
     }
 }

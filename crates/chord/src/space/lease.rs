@@ -46,3 +46,6 @@ impl Lease {
         }
     }
 }
+
+/// A claim without a quorum skips at least so many epochs.
+pub(crate) const FORCED_EPOCHS: u64 = 1_000;

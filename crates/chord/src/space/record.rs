@@ -28,7 +28,8 @@ pub struct Record {
     pub key: Option<Bytes>,
     /// The value. `None` in a tombstone, which records a deletion.
     pub value: Option<RawValue>,
-    /// Decides between equal versions, which separate rings and legacy peers can cause.
+    /// Decides between equal versions, which separate rings and legacy peers can cause. Its upper half counts
+    /// [amendments](Self::amend).
     pub(crate) tie: u64,
     pub(crate) writers: Writers,
     pub(crate) expiry: Option<Expiry>,
@@ -60,7 +61,23 @@ impl Record {
 
     /// Whether its last write is known to come from an rs2p node. Those of legacy peers raise the tie.
     pub(crate) fn is_native(&self) -> bool {
-        self.version.counter > 0 && self.writers.has_set_tie(self.tie)
+        self.version.counter > 0 && self.writers.has_set_tie(self.tie % AMENDMENT)
+    }
+
+    /// Raises the record above its other copies, but not above any later write, wherever that has taken place.
+    pub(crate) fn amend(&mut self, steps: u64) {
+        let steps = steps.min(MAX_AMENDMENTS - self.amendments());
+        self.tie = self.tie.saturating_add(steps * AMENDMENT);
+    }
+
+    pub(crate) fn amendments(&self) -> u64 {
+        self.tie % DELETION / AMENDMENT
+    }
+
+    /// Deletes the value by an amendment that is above all others.
+    pub(crate) fn withdraw(&mut self, now: Time) {
+        (self.value, self.expiry) = (None, Some(Expiry::at(now)));
+        self.tie = self.tie.saturating_add(DELETION);
     }
 
     /// Whether it is only the copy of a home's record. What a legacy peer or the author of a signed
@@ -88,11 +105,18 @@ pub(crate) struct Rank {
 }
 
 impl Rank {
-    /// Whether the two differ at most in their epochs, as after a read has made a record final.
+    /// Whether the two differ at most in their epochs, as after a read has made a record final, and in amendments.
     pub(crate) fn is_same_write(self, other: Self) -> bool {
-        self == Self { version: Version { epoch: self.version.epoch, ..other.version }, ..other }
+        let write =
+            |it: Self| (it.sequence, it.version.counter, it.tie % AMENDMENT, it.tie / DELETION);
+        write(self) == write(other)
     }
 }
+
+/// What an amendment adds to a tie.
+const AMENDMENT: u64 = 1 << 32;
+const DELETION: u64 = 1 << 62;
+const MAX_AMENDMENTS: u64 = DELETION / AMENDMENT - 1;
 
 wire_struct!(Version { epoch, counter });
 wire_struct!(Rank { sequence, version, tie });

@@ -87,6 +87,15 @@ impl Writers {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The last write of each writer.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.0.iter().map(|last| (last.writer, last.number))
+    }
+
     /// The write that gave the record this counter.
     pub(crate) fn latest(&self, counter: u64) -> Option<Execution> {
         self.0.iter().find(|last| last.counter == counter).copied()

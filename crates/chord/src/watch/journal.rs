@@ -34,7 +34,7 @@ impl Journal {
         let Written { slot, record, had_value, before } = written;
         let (rank, has_value, version) = (record.rank(), !record.is_tombstone(), record.version);
         // Legacy peers write without a new version.
-        let is_write = before == version
+        let is_write = before == version && !(has_value && had_value && record.is_native())
             || before.counter != version.counter && record.writers.has_applied(version.counter);
         let key = record.key.filter(|key| is_public(key) && (had_value || has_value))?;
         let value = record.value.filter(|value| value.len() <= MAX_VALUE);
