@@ -63,6 +63,8 @@ pub(crate) enum Timer {
     Locks,
     /// An owner counts the leases of its locks.
     Grants,
+    /// A member checks whether it does more harm than good.
+    Standing,
 }
 
 impl Cx<'_> {

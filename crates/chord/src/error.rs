@@ -159,8 +159,8 @@ pub enum Unavailable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// A replica has reached [`max_records`](crate::ChordConfig::max_records) or
-    /// [`max_bytes`](crate::ChordConfig::max_bytes), or its disk is full.
+    /// No majority of the replicas has room: they have reached [`max_records`](crate::ChordConfig::max_records) or
+    /// [`max_bytes`](crate::ChordConfig::max_bytes), or their disks are full.
     #[error(
         "a replica of the key is full: add members, make room on its disk, or raise --max-bytes and \
          --max-records (in Rust: max_bytes and max_records)"

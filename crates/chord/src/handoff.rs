@@ -21,11 +21,21 @@ pub(crate) struct Handoff {
     offers: BTreeMap<u64, u64>,
     bytes: usize,
     window: Window,
+    /// Heartbeats since this node has withdrawn from the ring.
+    withdrawn: Option<u32>,
 }
 
 impl Handoff {
+    /// A node that has withdrawn will probably return, or is still a replica, so it rarely offers its records.
+    pub(crate) fn on_heartbeat(&mut self, has_withdrawn: bool) {
+        self.withdrawn = has_withdrawn.then(|| self.withdrawn.unwrap_or(0).wrapping_add(1));
+        if self.withdrawn.is_none_or(|heartbeats| heartbeats.is_multiple_of(WITHDRAWN_EVERY)) {
+            self.begin();
+        }
+    }
+
     /// Begins a pass over all records, unless one is in progress.
-    pub(crate) fn begin(&mut self) {
+    fn begin(&mut self) {
         if self.offers.is_empty() && self.pass.is_none() {
             (self.pass, self.window) = (Some((Range::WHOLE, None)), Window::default());
         }
@@ -48,8 +58,9 @@ impl Handoff {
         peers: &Peers,
         calls: &mut Calls,
         replica: &mut Replica,
+        has_withdrawn: bool,
     ) {
-        if replica.take_regrouped() {
+        if replica.take_regrouped() && !has_withdrawn {
             self.begin();
         }
         if !self.can_offer() || peers.members().next().is_none() {
@@ -111,4 +122,5 @@ impl Handoff {
     }
 }
 
+const WITHDRAWN_EVERY: u32 = 12;
 const TIMEOUT: Duration = Duration::from_secs(5);

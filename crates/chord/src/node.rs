@@ -14,6 +14,7 @@ mod locks;
 mod operations;
 mod records;
 mod recovery;
+mod standing;
 mod view;
 mod watches;
 
@@ -24,6 +25,7 @@ use rs2p_wire::{MainFlag, SubFlag};
 pub use self::chord::{Chord, ChordNode};
 use self::health::Renewals;
 use self::lifecycle::Lifecycle;
+use self::standing::Standing;
 use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
@@ -34,7 +36,7 @@ use crate::locks::{Grants, Requests};
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::parked::Parked;
 use crate::replica::{REPLICA, Replica, ReplicaMessage};
-use crate::ring::{Member, Neighbours, Peers, RING, Reach};
+use crate::ring::{Member, Neighbours, Peers, RING, Reach, RingMessage};
 use crate::route::{
     self, Answer, Caller, Calls, Completed, Fingers, Locator, LockAnswer, NextHop, Op, REPLY,
     REQUEST, Reply, Request, Route,
@@ -52,6 +54,7 @@ struct Node {
     id: Option<NodeId>,
     lifecycle: Lifecycle,
     renewals: Renewals,
+    standing: Standing,
     client: Client,
     locks: Requests,
     grants: Grants,
@@ -80,10 +83,14 @@ impl Node {
         let is_direct =
             !is_broadcast && is_from_peer(cx, received) && self.peers.on_heard(cx.now, from);
         match received.sub_flag()? {
-            SubFlag::Other(RING) if is_direct => {
-                let message = Wire::read(packet)?;
-                self.lifecycle.on_message(cx, &mut self.member, &mut self.peers, from, message)
-            }
+            SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
+                RingMessage::Present { members } if self.peers.is_live_member(from) => {
+                    self.standing.on_present(&self.peers, members)
+                }
+                message => {
+                    self.lifecycle.on_message(cx, &mut self.member, &mut self.peers, from, message)
+                }
+            },
             SubFlag::Handshake if is_direct => {
                 self.peers.on_role(from, packet.text_bytes()? == b"0")
             }
@@ -307,7 +314,8 @@ impl Node {
                 self.unpark(cx);
                 let has_legacy = self.legacy.is_present();
                 self.replica.flush(cx, &mut self.peers, &self.member, has_legacy);
-                self.handoff.flush(cx, &self.peers, &mut self.calls, &mut self.replica);
+                let Self { handoff, peers, calls, replica, standing, .. } = self;
+                handoff.flush(cx, peers, calls, replica, standing.has_withdrawn());
                 self.mirrors.flush(cx, &mut self.calls, &mut self.replica, has_legacy);
                 self.watches.flush(cx, &mut self.calls);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
@@ -315,6 +323,7 @@ impl Node {
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
                     self.answer(cx, route, answer);
                 } else if !self.flush_legacy(cx) && !self.publisher.is_due(&mut self.replica) {
+                    self.standing.flush(cx, &self.replica);
                     self.grants.flush(cx, &self.replica);
                     return self.expiries.flush(cx, &self.replica);
                 }
@@ -352,6 +361,7 @@ impl Node {
             }
             Timer::Locks => self.locks.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),
+            Timer::Standing => self.review_standing(cx),
             Timer::Heartbeat => {
                 self.expiries.on_heartbeat();
                 self.lifecycle.admission.on_heartbeat(cx, peers);
@@ -359,7 +369,7 @@ impl Node {
                 legacy.on_heartbeat(cx);
                 let expired = self.tombstones.on_heartbeat(cx, replica);
                 replica.on_heartbeat(cx, peers, calls, expired);
-                self.handoff.begin();
+                self.handoff.on_heartbeat(self.standing.has_withdrawn());
                 self.mirrors.on_heartbeat(cx, replica);
                 self.publisher.on_heartbeat(cx.now, replica);
                 self.watches.on_heartbeat(cx);
@@ -370,13 +380,25 @@ impl Node {
         }
     }
 
+    fn review_standing(&mut self, cx: &mut Cx<'_>) {
+        let groups = self.groups();
+        if self.standing.on_tick(cx, &mut self.peers, &mut self.replica, groups) {
+            let problem = self.standing.problem(&self.replica).map(|it| it.to_string());
+            tracing::warn!(problem, "leaving this node's range to the other members");
+            self.member.leave(cx);
+            self.replica.resign();
+        }
+        self.lifecycle.has_withdrawn = self.standing.has_withdrawn();
+    }
+
     fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo) {
         let Some(handshake) = cx.mesh.link(peer.link).and_then(|link| link.peer()).cloned() else {
             return;
         };
         if peer.kind == PeerKind::Rs2p && handshake.can(CAPABILITY) {
-            self.peers.on_connected(cx, peer.id, handshake.address.clone());
+            self.peers.on_connected(cx, peer.id, &handshake);
             self.lifecycle.admission.introduce(cx, peer.id, false);
+            self.standing.on_connected(cx, &self.peers, peer.id);
             self.legacy.on_rs2p_connected(cx, peer.id);
         } else {
             self.legacy.on_connected(cx, peer, handshake.address.clone());

@@ -14,6 +14,7 @@ mod acceptor;
 mod backlog;
 mod claim;
 mod claimant;
+mod condition;
 mod copies;
 mod disk;
 mod intake;
@@ -85,11 +86,6 @@ impl Replica {
         self.owner.as_ref().map(|owner| owner.lease)
     }
 
-    /// Whether the ring assigns a range to this node.
-    pub(crate) fn is_assigned(&self) -> bool {
-        self.assigned.is_some()
-    }
-
     /// The replicas that have this node's range, beginning with itself.
     pub(crate) fn replicas(&self) -> Vec<NodeId> {
         let Some(owner) = &self.owner else { return Vec::new() };
@@ -148,6 +144,11 @@ impl Replica {
 
     pub(crate) fn recovered(&self) -> Option<Recovered> {
         self.claimant.recovery.result()
+    }
+
+    /// This node leaves the ring on purpose, so its groups need not keep it.
+    pub(crate) fn note_leaving(&mut self) {
+        self.acceptor.has_left = true;
     }
 
     /// Gives up the lease, although no other node has claimed it.
@@ -401,7 +402,8 @@ impl Replica {
     ) {
         let assigned = member.range();
         if mem::replace(&mut self.assigned, assigned) != assigned {
-            (self.claimant.is_due, self.acceptor.has_left) = (true, assigned.is_none());
+            self.claimant.is_due = true;
+            self.acceptor.has_left &= assigned.is_none();
         }
         self.claimant.is_due |=
             self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);

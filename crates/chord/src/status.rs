@@ -46,6 +46,12 @@ pub struct ChordStatus {
     pub bytes: usize,
     /// The `bytes` from which the node is full: see [`follows_disk`](crate::ChordOptions::follows_disk).
     pub max_bytes: usize,
+    /// The `records` from which it is full, deletions not included.
+    pub max_records: usize,
+    /// The used share of the limit that is nearest. From 1 on, the node is full.
+    pub fill: f64,
+    /// Whether it refuses new keys in its range, because no majority of the replicas has room.
+    pub is_full: bool,
     /// The memory that the [cache](crate::ChordOptions::cache_bytes) uses.
     pub cached_bytes: usize,
     /// Operations of this node's user in progress.
@@ -97,6 +103,25 @@ pub enum NotServing {
         "the replicas of this node's range answer, but no majority of them confirms its writes"
     )]
     Stalled,
+    /// Its disk fails, or takes seconds for a write. Other members take its range if they can.
+    #[error("this node cannot save its records, because its disk fails or does not answer")]
+    Unsaved,
+    /// It holds twice what its limits allow, and stores no more. Other members take its range if they can.
+    #[error("this node cannot store further records, because it has exceeded its limits")]
+    Overfull,
+    /// It has left its range to the other members, because it could not serve it. It returns by itself.
+    #[error("this node has withdrawn from the ring, because {}", withdrawal(.missing))]
+    Withdrawn {
+        /// The replicas that other members can reach, but this node cannot.
+        missing: Vec<NodeId>,
+    },
+}
+
+fn withdrawal(missing: &[NodeId]) -> String {
+    match missing {
+        [] => "it could not serve its range".to_owned(),
+        missing => format!("only other members can reach {}", names(missing)),
+    }
 }
 
 fn names(nodes: &[NodeId]) -> String {

@@ -14,7 +14,7 @@ use crate::config::{ChordConfig, ChordOptions};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::replica::REPLICA;
-use crate::ring::{RING, Ring};
+use crate::ring::{REVISED, RING, Ring};
 use crate::route::{REPLY, REQUEST};
 use crate::space::{Lease, RingSettings};
 use crate::status::{ChordCounts, ChordStatus, Membership};
@@ -124,6 +124,9 @@ impl Chord {
             tombstones: replica.store().tombstones(),
             bytes: replica.store().bytes(),
             max_bytes: replica.store().max_bytes(&self.config, &self.options),
+            max_records: self.config.max_records,
+            fill: replica.store().fill(&self.config, &self.options),
+            is_full: replica.is_full(&self.config, &self.options),
             cached_bytes: replica.store().cached_bytes(),
             operations: client.len(),
             counts: self.counts,
@@ -205,7 +208,7 @@ impl Protocol for Chord {
         self.rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
         init.seed = self.rng.next_u64();
         let mesh = &mut init.config;
-        mesh.capabilities.push(Self::CAPABILITY);
+        mesh.capabilities.extend([Self::CAPABILITY, REVISED]);
         mesh.relayed_above.push(SubFlag::Notify);
         mesh.relayed_above.extend([REQUEST, REPLY, RING, REPLICA].map(SubFlag::Other));
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);

@@ -7,6 +7,7 @@ use rs2p_mesh::Context;
 
 use super::Node;
 use super::chord::Chord;
+use super::standing::Groups;
 use crate::ring::Reach;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
@@ -89,7 +90,23 @@ impl Node {
         self.id == Some(id) || self.peers.reach(id) == Reach::Live
     }
 
+    /// The groups that a node which wants to be a member depends on.
+    pub(super) fn groups(&self) -> Option<Groups> {
+        let (own, mut blocking) = (self.replica.group(), self.blocking_groups());
+        let mut all = match self.member.range() {
+            Some(range) if own.is_empty() => self.replica.known_groups(range),
+            Some(_) => vec![own.clone()],
+            None => Vec::new(),
+        };
+        all.extend(blocking.iter().cloned());
+        blocking.extend((!own.is_empty() && !self.has_majority(&own)).then_some(own));
+        self.lifecycle.wants_to_join().then_some(Groups { all, blocking })
+    }
+
     pub(super) fn serves(&self) -> Result<(), NotServing> {
+        if let Some(problem) = self.standing.problem(&self.replica) {
+            return Err(problem);
+        }
         let Some(range) = self.member.range() else {
             let membership = self.lifecycle.membership(&self.member, &self.replica);
             let is_client = membership != Membership::Joining;
@@ -124,6 +141,7 @@ impl Node {
         let missing = self.member.range().and_then(|range| match self.replica.lease() {
             None => Some(range),
             Some(lease) if !range.exceeds(lease.range) => None,
+            Some(lease) if self.replica.detour(lease.range.to).is_some() => None,
             Some(lease) => Some(Range { from: lease.range.to, ..range }),
         });
         let mut groups = missing.map_or(Vec::new(), |range| self.replica.known_groups(range));

@@ -27,6 +27,8 @@ pub(super) struct Lifecycle {
     seeds: Option<usize>,
     /// Whether the user wants the node to be a member.
     wants_to_join: bool,
+    /// Whether it stays out of the ring all the same, because it is sick.
+    pub(super) has_withdrawn: bool,
     /// Whether the store is older than the settings of rings, and the node has not been a member since.
     is_migrating: bool,
     /// Whether something has happened on which redials depend.
@@ -130,6 +132,10 @@ impl Lifecycle {
         }
     }
 
+    pub(super) fn wants_to_join(&self) -> bool {
+        self.wants_to_join
+    }
+
     pub(super) fn is_leaving(&self) -> bool {
         self.leaving.is_some()
     }
@@ -194,7 +200,7 @@ impl Lifecycle {
         let request = cx.mesh.request_id();
         self.wants_to_join = false;
         self.redials.set_neighbours([]);
-        if member.ring().is_some() {
+        if member.ring().is_some() || self.has_withdrawn {
             tracing::info!("leaving the ring: handing over all records");
             self.leaving = Some(Leaving { requests: Vec::new(), deadline: cx.now + LEAVE_TIMEOUT });
         }
@@ -224,6 +230,9 @@ impl Lifecycle {
         if std::mem::take(&mut self.needs_redials) && self.wants_to_join && self.is_consistent() {
             self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
         }
+        if self.is_leaving() {
+            replica.note_leaving();
+        }
         let is_alone = || is_alone(peers);
         self.seeds.take_if(|_| peers.members().next().is_some());
         let handed_over =
@@ -244,7 +253,7 @@ impl Lifecycle {
         if self.leaving.is_some() {
             return cx.wake(Timer::Leave, HAND_OFF_EVERY);
         }
-        if member.ring().is_some() {
+        if member.ring().is_some() || self.has_withdrawn {
             return;
         }
         let is_elected = self.is_consistent() && self.admission.settings().id.is_none() && {

@@ -93,6 +93,12 @@ impl Backlog {
         self.feeds.iter().filter(|feed| feed.is_behind).map(|feed| feed.id)
     }
 
+    /// The replicas that have not acknowledged a round for so long that they are suspect.
+    pub(super) fn silent(&self) -> u8 {
+        let feeds = self.feeds.iter().enumerate();
+        feeds.fold(0, |all, (index, feed)| all | u8::from(feed.silent >= SILENT) << index)
+    }
+
     pub(super) fn leave_behind(&mut self, replica: NodeId) {
         self.feeds.iter_mut().for_each(|feed| feed.is_behind |= feed.id == replica);
     }
@@ -306,6 +312,7 @@ const MAX_QUEUED: usize = 2 << 20;
 const DELAY: Duration = Duration::from_millis(25);
 /// In ticks.
 const LATE: u32 = 2;
+const SILENT: u32 = 6;
 const POLL_EVERY: u32 = 8;
 /// For how many ticks a replica is polled with each one, and after which it is replaced.
 const LAGGING: u32 = 24;

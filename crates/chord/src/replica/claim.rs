@@ -52,6 +52,8 @@ pub(super) struct Claim {
     sufficed: Option<u32>,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
+    /// Whether records have moved. The reader resets it.
+    pub(super) has_progressed: bool,
 }
 
 /// What the planner has decided after the probe.
@@ -124,6 +126,7 @@ impl Claim {
             needs_reminder: false,
             sufficed: None,
             late: Vec::new(),
+            has_progressed: false,
         };
         claim.add_voters(nodes);
         claim
@@ -196,6 +199,7 @@ impl Claim {
             voter.behind.take_if(|it| is_done && *it == number);
         } else if number == self.number && !voter.is_done {
             (voter.is_done, self.ticks) = (is_done, 0);
+            self.has_progressed |= !is_done;
         }
     }
 
@@ -401,7 +405,7 @@ impl Claim {
     /// Fetches records. Returns the voters from which they are on their way.
     fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, acceptor: &mut Acceptor) -> Vec<NodeId> {
         if acceptor.transfers.take_progress(cx.id) {
-            self.ticks = 0;
+            (self.ticks, self.has_progressed) = (0, true);
         }
         // One at a time at first, because they have the same records.
         let at_once = if self.has_claimed() { MAX_VOTERS } else { 1 };

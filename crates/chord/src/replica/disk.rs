@@ -23,8 +23,12 @@ pub(super) struct Disk {
     pub(super) backup: u64,
     /// The last change that is on the disk; `None` if replies do not wait for one.
     saved: Option<u64>,
-    /// Replies that wait until a change is on the disk.
-    unsaved: VecDeque<(u64, NodeId, ReplicaMessage)>,
+    /// Replies that wait until a change is on the disk, each with the tick since which it does.
+    unsaved: VecDeque<(u64, NodeId, ReplicaMessage, u64)>,
+    ticks: u64,
+    /// Whether the last write has failed, and for how many ticks the last reply has waited.
+    has_failed: bool,
+    waited: u64,
 }
 
 /// It is saved together with the promises.
@@ -82,6 +86,23 @@ impl Disk {
         !self.unsaved.is_empty()
     }
 
+    /// For how many ticks replies wait; `u64::MAX` if the last write has failed.
+    pub(super) fn lag(&self) -> u64 {
+        let oldest = self.unsaved.front().map_or(0, |(.., since)| self.ticks - since);
+        if self.has_failed { u64::MAX } else { oldest.max(self.waited) }
+    }
+
+    /// If it `probes`, the disk gets something to write, so that its state becomes known.
+    pub(super) fn on_tick(&mut self, cx: &mut Cx<'_>, store: &mut Store, probes: bool) {
+        self.ticks += 1;
+        if probes && self.saved.is_some() && !self.is_awaited() {
+            store.touch();
+            // No lease has this epoch.
+            let reply = ReplicaMessage::Polled { number: 0, epoch: 0 };
+            self.reply_when_saved(cx, &mut Outbox::new(), store, cx.id, reply);
+        }
+    }
+
     pub(super) fn reply_when_saved(
         &mut self,
         cx: &mut Cx<'_>,
@@ -94,7 +115,7 @@ impl Disk {
             out.push_back((to, reply));
         } else if self.unsaved.len() < MAX_UNSAVED {
             cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
-            self.unsaved.push_back((store.head(), to, reply));
+            self.unsaved.push_back((store.head(), to, reply, self.ticks));
         } else {
             cx.counts.dropped += 1;
         }
@@ -103,9 +124,12 @@ impl Disk {
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        while let Some((_, to, mut reply)) =
+        self.has_failed = count.is_none();
+        let mut waited = None;
+        while let Some((_, to, mut reply, since)) =
             self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
         {
+            self.waited = *waited.get_or_insert(self.ticks - since);
             if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
             {
                 *is_saved = count.is_some();

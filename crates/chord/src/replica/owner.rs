@@ -108,8 +108,17 @@ impl Owner {
         if self.owed.is_empty() { self.end() } else { u64::MAX }
     }
 
-    pub(super) fn is_any_replica_full(&self) -> bool {
-        self.full != 0
+    /// Whether a replica is full, and those that have room and answer are no majority.
+    pub(super) fn lacks_room(&self, is_owner_full: bool) -> bool {
+        // The owner is the first replica.
+        let full = self.full & !1 | u8::from(is_owner_full);
+        let lacking = (full | self.backlog.silent()).count_ones() as usize;
+        full != 0 && self.group.replicas.len() - lacking < self.group.majority()
+    }
+
+    /// Whether rounds are in flight, and none has been completed for some ticks.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.stalled >= GRACE
     }
 
     /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.

@@ -55,16 +55,14 @@ impl Permit<'_> {
         self.intake.absorb(cx, self.store, Some(self.owner), slot, record).map(drop)
     }
 
-    /// As [`absorb`](Self::absorb), if all replicas have room for the record.
+    /// As [`absorb`](Self::absorb), if a majority of the replicas has room for the record.
     pub(crate) fn accept(
         &mut self,
         cx: &mut Cx<'_>,
         slot: Slot,
         record: Record,
     ) -> Result<(), Refusal> {
-        if (self.store.is_full(cx) || self.owner.is_any_replica_full())
-            && self.store.grows_by(slot, &record)
-        {
+        if self.owner.lacks_room(self.store.is_full(cx)) && self.store.grows_by(slot, &record) {
             cx.refuse(&limits::FULL, None);
             return Err(Refusal::Full);
         }

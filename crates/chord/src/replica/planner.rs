@@ -38,6 +38,11 @@ impl Planner {
         self.missing.iter().any(|id| peers.reach(*id) == Reach::Live)
     }
 
+    /// Whether a part of the range lacks a quorum.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocked.is_some()
+    }
+
     pub(super) fn is_pausing(&self) -> bool {
         self.pause > 0
     }

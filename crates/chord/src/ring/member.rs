@@ -131,6 +131,14 @@ impl Member {
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),
             RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),
+            RingMessage::Failing { is_failing } => peers.on_failing(from, is_failing),
+            RingMessage::Missing { ids } => peers.on_missing(cx, from, &ids),
+            RingMessage::GetTime { number } => {
+                let millis = cx.mesh.network_time(cx.now).as_millis();
+                cx.send(from, RING, &RingMessage::Time { number, millis })
+            }
+            // Other modules have asked for them.
+            RingMessage::Present { .. } | RingMessage::Time { .. } => {}
             RingMessage::Notify => self.on_notify(cx, peers, from),
             RingMessage::GetPlace => {
                 let ring = if let State::Member(ring) = &self.state { Some(ring) } else { None };

@@ -40,6 +40,27 @@ pub(crate) enum RingMessage {
         /// A random member, if the sender knows only a part of the ring.
         other: Option<Endpoint>,
     },
+    /// Whether the sender is unable to store records. This and the following messages are only for
+    /// [revised](super::Peers::is_revised) peers.
+    Failing {
+        is_failing: bool,
+    },
+    /// The sender needs these replicas, and cannot reach them.
+    Missing {
+        ids: Vec<NodeId>,
+    },
+    /// Those of them that are members, and answer the sender.
+    Present {
+        members: Vec<Contact>,
+    },
+    GetTime {
+        number: u64,
+    },
+    /// The network time of the sender, in milliseconds.
+    Time {
+        number: u64,
+        millis: u64,
+    },
 }
 
 /// The ring of a node, or its part in the creation of one.
@@ -92,6 +113,11 @@ wire_enum!(RingMessage {
     13 => Large {},
     14 => Receiving {},
     15 => Silent { id },
+    16 => Failing { is_failing },
+    17 => Missing { ids },
+    18 => Present { members },
+    19 => GetTime { number },
+    20 => Time { number, millis },
 });
 wire_enum!(Role {
     0 => Client {},

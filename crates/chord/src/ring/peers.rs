@@ -3,17 +3,23 @@
 //! A peer that owes a reply is pinged, and is *suspect* if it stays silent. The detector counts its
 //! own ticks instead of reading the clock, so a node that was paused suspects no peer for that.
 
+mod rings;
+mod sickness;
+
 use std::mem;
 use std::time::Duration;
 
 use rand::seq::SliceRandom as _;
-use rs2p_base::{Endpoint, NodeId, RequestId, Time, VecMap};
+use rs2p_base::{Capability, Endpoint, Handshake, NodeId, RequestId, Time, VecMap};
 
 use super::flow::Flow;
-use super::message::{Hello, RING, RingMessage, Role};
+use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
 use crate::limits;
-use crate::space::{Contact, RingSettings};
+use crate::space::Contact;
+
+/// What nodes announce that know the revision of the protocol with horizons, witnesses and common times.
+pub(crate) const REVISED: Capability = Capability::new(5);
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -50,6 +56,9 @@ struct Peer {
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
     is_dialled: bool,
+    is_revised: bool,
+    /// Whether it has announced that it cannot store records.
+    is_failing: bool,
 }
 
 #[derive(Debug)]
@@ -64,7 +73,7 @@ pub(crate) enum Reach {
     Live,
     /// There is no link yet.
     Pending,
-    /// It is suspect, cannot be dialled, or belongs to another ring.
+    /// It is suspect, cannot be dialled, belongs to another ring, or has withdrawn because it cannot store.
     Dead,
 }
 
@@ -99,6 +108,7 @@ impl Peers {
     pub(crate) fn reach(&self, id: NodeId) -> Reach {
         match self.peers.get(&id) {
             Some(peer) if peer.is_suspect() || peer.is_foreign => Reach::Dead,
+            Some(peer) if peer.is_failing && peer.is_member == Some(false) => Reach::Dead,
             Some(_) => Reach::Live,
             None if self.unreachable.contains_key(&id) => Reach::Dead,
             None => Reach::Pending,
@@ -262,11 +272,11 @@ impl Peers {
         }
     }
 
-    pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, address: Option<Endpoint>) {
+    pub(crate) fn on_connected(&mut self, cx: &mut Cx<'_>, id: NodeId, handshake: &Handshake) {
         let is_dialled = self.dials.remove(&id).is_some();
         let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
         let peer = Peer {
-            address,
+            address: handshake.address.clone(),
             is_member: None,
             was_member: false,
             hello: None,
@@ -278,6 +288,8 @@ impl Peers {
             flow: Flow::default(),
             needed,
             is_dialled,
+            is_revised: handshake.can(REVISED),
+            is_failing: false,
         };
         self.peers.insert(id, peer);
         self.unreachable.remove(&id);
@@ -442,62 +454,6 @@ impl Peers {
             self.unreachable.remove(&oldest);
         }
         self.has_changed |= self.unreachable.insert(id, now).is_none();
-    }
-}
-
-/// The rings of the peers.
-impl Peers {
-    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
-        self.peers.keys().copied()
-    }
-
-    pub(crate) fn hello(&self, id: NodeId) -> Option<&Hello> {
-        self.peers.get(&id)?.hello.as_ref()
-    }
-
-    pub(crate) fn hellos(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
-        self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.hello.as_ref()?)))
-    }
-
-    /// The rings of the peers that are members, or have been.
-    pub(crate) fn rings(&self) -> impl Iterator<Item = RingSettings> {
-        let held = |peer: &Peer| {
-            peer.hello.filter(|it| it.role == Role::Holder || peer.is_member == Some(true))
-        };
-        self.peers.values().filter_map(held).map(|it| it.ring).filter(|it| it.id.is_some())
-    }
-
-    /// The live peers that have the settings of this node, but no ring.
-    pub(crate) fn without_ring(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
-        self.hellos().filter(|(id, it)| it.ring.id.is_none() && self.reach(*id) == Reach::Live)
-    }
-
-    /// Whether the ring of a live peer is not known yet.
-    pub(crate) fn awaits_hello(&self) -> bool {
-        self.peers.values().any(|peer| !peer.is_introduced() && !peer.is_suspect())
-    }
-
-    /// Whether the messages of a peer count: it has stated that it is in no other ring.
-    pub(crate) fn is_admitted(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(Peer::is_admitted)
-    }
-
-    /// The peer is not admitted until the next call of [`admit`](Self::admit).
-    pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            let before = peer.hello.replace(hello);
-            peer.is_foreign |= before.is_none_or(|it| it.ring != hello.ring);
-            self.has_changed |= before != Some(hello);
-            peer.owes = peer.owes.filter(|_| peer.is_member.is_none());
-        }
-    }
-
-    /// Compares the rings of all peers with that of this node.
-    pub(crate) fn admit(&mut self, ours: &RingSettings) {
-        for peer in self.peers.values_mut() {
-            let is_foreign = peer.hello.is_some_and(|it| !ours.admits(&it.ring));
-            self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
-        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Which records a node accepts.
 
+use super::held::Held;
 use super::store::Store;
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
@@ -7,13 +8,32 @@ use crate::error::Refusal;
 use crate::space::{Record, Signed, Slot, ceiling};
 
 impl Store {
-    /// Whether owners should reject writes that make this store grow.
+    /// The used share of the limit that is nearest. From 1 on, the store is full.
+    pub(crate) fn fill(&self, config: &ChordConfig, options: &ChordOptions) -> f64 {
+        // Tombstones are soon purged, so only a flood of them counts.
+        let dead = self.dead();
+        let (free, free_bytes) = (dead.records.min(MAX_DEAD), dead.bytes.min(MAX_DEAD_BYTES));
+        // A limit that follows the disk does not bound the keys and small values in memory.
+        let max_own_bytes = config.max_records.saturating_mul(OWN_BYTES).max(config.max_bytes);
+        let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
+        share(self.len() - free, config.max_records)
+            .max(share(self.bytes() - free_bytes, self.max_bytes(config, options)))
+            .max(share(self.own_bytes() - free_bytes, max_own_bytes))
+    }
+
+    /// Whether owners should count this store as one without room.
     pub(crate) fn is_full(&self, cx: &Cx<'_>) -> bool {
-        self.has_reached(cx, 1)
+        self.fill(cx.config, cx.options) >= 1.0
+    }
+
+    /// A full node still has to replace failed replicas, and to store what a majority has room for. But not from here on.
+    pub(crate) fn is_overfull(&self, cx: &Cx<'_>) -> bool {
+        self.fill(cx.config, cx.options) >= 2.0
     }
 
     pub(crate) fn grows_by(&self, slot: Slot, record: &Record) -> bool {
-        self.get(slot).is_none_or(|held| held.size() < record.size())
+        let revives = |held: Held<'_>| held.is_tombstone() && !record.is_tombstone();
+        self.get(slot).is_none_or(|held| held.size() < record.size() || revives(held))
     }
 
     /// The bytes of keys and values from which the store is full.
@@ -32,8 +52,7 @@ impl Store {
         {
             return Err(Refusal::TooLarge);
         }
-        // A full node still has to replace failed replicas, and to store writes that are on their way.
-        if self.has_reached(cx, 2) && self.grows_by(slot, record) {
+        if self.is_overfull(cx) && self.grows_by(slot, record) {
             return Err(Refusal::Full);
         }
         let is_valid = version.epoch.max(version.counter) <= ceiling(cx.now)
@@ -43,17 +62,10 @@ impl Store {
             });
         if is_valid { Ok(()) } else { Err(Refusal::Invalid) }
     }
-
-    /// Whether the store has reached a multiple of one of its limits.
-    fn has_reached(&self, cx: &Cx<'_>, times: usize) -> bool {
-        let config = cx.config;
-        // A limit that follows the disk does not bound the keys and small values in memory.
-        let max_own_bytes = config.max_records.saturating_mul(OWN_BYTES).max(config.max_bytes);
-        self.len() / times >= config.max_records
-            || self.bytes() / times >= self.max_bytes(config, cx.options)
-            || self.own_bytes() / times >= max_own_bytes
-    }
 }
 
 /// Bytes of keys and small values for each of `max_records`.
 const OWN_BYTES: usize = 256;
+/// Tombstones that do not count, and the bytes of their keys.
+const MAX_DEAD: usize = 1 << 20;
+const MAX_DEAD_BYTES: usize = 128 << 20;

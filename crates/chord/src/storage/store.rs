@@ -23,7 +23,10 @@ pub(crate) struct Store {
     head: u64,
     /// Bytes of keys and small values.
     own_bytes: usize,
-    tombstones: usize,
+    /// The changes that have stored a tombstone.
+    tombstones: BTreeSet<u64>,
+    /// Bytes of their keys.
+    dead_bytes: usize,
     highest_epoch: u64,
     last_row: u64,
     pub(super) values: Values,
@@ -33,6 +36,11 @@ pub(crate) struct Store {
     pub(super) unsaved: Option<Unsaved>,
     /// `None` if all values stay in memory.
     pub(super) disk: Option<Disk>,
+}
+
+pub(super) struct Dead {
+    pub(super) records: usize,
+    pub(super) bytes: usize,
 }
 
 impl Store {
@@ -98,7 +106,12 @@ impl Store {
     }
 
     pub(crate) fn tombstones(&self) -> usize {
-        self.tombstones
+        self.tombstones.len()
+    }
+
+    /// The records that no user reads.
+    pub(super) fn dead(&self) -> Dead {
+        Dead { records: self.tombstones(), bytes: self.dead_bytes }
     }
 
     /// The number of the last change.
@@ -216,7 +229,10 @@ impl Store {
         self.touch();
         self.last_row = self.last_row.max(row);
         self.note_epoch(record.version.epoch);
-        self.tombstones += usize::from(record.is_tombstone());
+        if record.is_tombstone() {
+            self.tombstones.insert(self.head);
+            self.dead_bytes += record.size();
+        }
         self.expiring.extend(record.expiry().filter(|_| slot.is_home()).map(|it| (it, self.head)));
         let entry = Entry { slot, record, large, change: self.head, row };
         self.own_bytes += entry.own_bytes();
@@ -238,7 +254,9 @@ impl Store {
             self.expiring.remove(&(expiry, entry.change));
         }
         self.own_bytes -= entry.own_bytes();
-        self.tombstones -= usize::from(entry.record.is_tombstone());
+        if self.tombstones.remove(&entry.change) {
+            self.dead_bytes -= entry.own_bytes();
+        }
         entry.large.iter().for_each(|large| self.values.release(large.id));
     }
 }

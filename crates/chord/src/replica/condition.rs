@@ -1,0 +1,51 @@
+//! Whether this node can do its part as an owner and as a replica.
+
+use std::mem;
+
+use super::Replica;
+use super::owner::Owner;
+use crate::config::{ChordConfig, ChordOptions};
+use crate::context::Cx;
+
+impl Replica {
+    /// Whether the ring assigns a range to this node.
+    pub(crate) fn is_assigned(&self) -> bool {
+        self.assigned.is_some()
+    }
+
+    /// Whether this node refuses writes that need more room.
+    pub(crate) fn is_full(&self, config: &ChordConfig, options: &ChordOptions) -> bool {
+        let is_full = self.store.fill(config, options) >= 1.0;
+        self.owner.as_ref().is_some_and(|owner| owner.lacks_room(is_full))
+    }
+
+    /// For how many calls of [`tick_disk`](Self::tick_disk) replies wait for the disk; `u64::MAX` if it fails.
+    pub(crate) fn disk_lag(&self) -> u64 {
+        self.acceptor.disk.lag()
+    }
+
+    /// If it `probes`, an idle disk gets something to write.
+    pub(crate) fn tick_disk(&mut self, cx: &mut Cx<'_>, probes: bool) {
+        self.acceptor.disk.on_tick(cx, &mut self.store, probes);
+    }
+
+    /// Whether a round or a claim is in progress.
+    pub(crate) fn is_working(&self) -> bool {
+        self.claimant.needs_ticks() || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
+    }
+
+    /// Whether no node serves the range of this member, although it has a quorum, and no records have moved since
+    /// the last call.
+    pub(crate) fn is_stuck(&mut self) -> bool {
+        let claim = self.claimant.claim.as_mut();
+        let has_claimed = claim.as_ref().is_some_and(|it| it.has_claimed());
+        let has_progressed = claim.is_some_and(|it| mem::take(&mut it.has_progressed));
+        let planner = &self.claimant.planner;
+        let is_served = match (&self.owner, self.assigned) {
+            (Some(owner), _) => !owner.is_stalled(),
+            (None, Some(range)) => !has_claimed && planner.owner_of(range.from).is_some(),
+            (None, None) => true,
+        };
+        !is_served && !has_progressed && !planner.is_blocked()
+    }
+}

@@ -1,0 +1,64 @@
+//! The rings to which the peers belong.
+
+use std::mem;
+
+use rs2p_base::NodeId;
+
+use super::{Peer, Peers, Reach};
+use crate::ring::message::{Hello, Role};
+use crate::space::RingSettings;
+
+impl Peers {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.keys().copied()
+    }
+
+    pub(crate) fn hello(&self, id: NodeId) -> Option<&Hello> {
+        self.peers.get(&id)?.hello.as_ref()
+    }
+
+    pub(crate) fn hellos(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
+        self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.hello.as_ref()?)))
+    }
+
+    /// The rings of the peers that are members, or have been.
+    pub(crate) fn rings(&self) -> impl Iterator<Item = RingSettings> {
+        let held = |peer: &Peer| {
+            peer.hello.filter(|it| it.role == Role::Holder || peer.is_member == Some(true))
+        };
+        self.peers.values().filter_map(held).map(|it| it.ring).filter(|it| it.id.is_some())
+    }
+
+    /// The live peers that have the settings of this node, but no ring.
+    pub(crate) fn without_ring(&self) -> impl Iterator<Item = (NodeId, &Hello)> {
+        self.hellos().filter(|(id, it)| it.ring.id.is_none() && self.reach(*id) == Reach::Live)
+    }
+
+    /// Whether the ring of a live peer is not known yet.
+    pub(crate) fn awaits_hello(&self) -> bool {
+        self.peers.values().any(|peer| !peer.is_introduced() && !peer.is_suspect())
+    }
+
+    /// Whether the messages of a peer count: it has stated that it is in no other ring.
+    pub(crate) fn is_admitted(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(Peer::is_admitted)
+    }
+
+    /// The peer is not admitted until the next call of [`admit`](Self::admit).
+    pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            let before = peer.hello.replace(hello);
+            peer.is_foreign |= before.is_none_or(|it| it.ring != hello.ring);
+            self.has_changed |= before != Some(hello);
+            peer.owes = peer.owes.filter(|_| peer.is_member.is_none());
+        }
+    }
+
+    /// Compares the rings of all peers with that of this node.
+    pub(crate) fn admit(&mut self, ours: &RingSettings) {
+        for peer in self.peers.values_mut() {
+            let is_foreign = peer.hello.is_some_and(|it| !ours.admits(&it.ring));
+            self.has_changed |= mem::replace(&mut peer.is_foreign, is_foreign) != is_foreign;
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! What peers tell each other about members that are only half broken.
+
+use std::mem;
+use std::time::Duration;
+
+use rs2p_base::NodeId;
+
+use super::{Peers, last_heard};
+use crate::config::ChordConfig;
+use crate::context::Cx;
+use crate::ring::message::{RING, RingMessage};
+
+impl Peers {
+    /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
+    pub(crate) fn is_revised(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_revised)
+    }
+
+    /// Whether a peer is a member that answers, and can store records.
+    pub(crate) fn is_sound(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_live_member() && !peer.is_failing)
+    }
+
+    /// Some revised members, beginning with those that replicate this node's range.
+    pub(crate) fn witnesses(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
+        self.members_before(me).filter(|id| self.is_revised(*id)).take(WITNESSES)
+    }
+
+    pub(crate) fn announce_failing(&self, cx: &mut Cx<'_>, to: NodeId, is_failing: bool) {
+        if self.is_revised(to) {
+            cx.send(to, RING, &RingMessage::Failing { is_failing });
+        }
+    }
+
+    pub(in crate::ring) fn on_failing(&mut self, id: NodeId, is_failing: bool) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            self.has_changed |= mem::replace(&mut peer.is_failing, is_failing) != is_failing;
+        }
+    }
+
+    /// Tells a peer which of its replicas are alive, and tells those that the peer cannot reach them.
+    pub(in crate::ring) fn on_missing(&mut self, cx: &mut Cx<'_>, from: NodeId, ids: &[NodeId]) {
+        let mut members = Vec::new();
+        for &id in ids.iter().take(2 * ChordConfig::MAX_REPLICAS) {
+            if !self.is_sound(id) {
+                continue;
+            }
+            self.ping(cx, id);
+            if cx.now.since(last_heard(cx, id)) <= RECENT {
+                members.extend(self.contact(id));
+                cx.send(id, RING, &RingMessage::Silent { id: from });
+            }
+        }
+        cx.send(from, RING, &RingMessage::Present { members });
+    }
+}
+
+const WITNESSES: usize = 4;
+/// Less than the time after which the peer has suspected a member that has failed.
+const RECENT: Duration = Duration::from_secs(1);
