@@ -65,6 +65,8 @@ pub(crate) enum Timer {
     Grants,
     /// A member checks whether it does more harm than good.
     Standing,
+    /// An owner purges further tombstones.
+    Purge,
 }
 
 impl Cx<'_> {

@@ -6,14 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::Time;
 
+use crate::clocks::{Agreed, Clocks, FRESH};
 use crate::context::{Cx, Timer};
 use crate::replica::Replica;
-use crate::route::Op;
+use crate::ring::Peers;
+use crate::route::{Change, Op};
 use crate::server::Owned;
 use crate::space::{Expiry, Slot};
+use crate::storage::Held;
 
 #[derive(Debug, Default)]
 pub(crate) struct Expiries {
+    pub(crate) clocks: Clocks,
     /// Of the lease under which the cursor has moved.
     epoch: u64,
     /// Records before this place in the store's order of expiries are deleted, or belong to other owners.
@@ -22,18 +26,53 @@ pub(crate) struct Expiries {
     is_behind: bool,
 }
 
+/// The other members have not told their time yet.
+pub(crate) struct UnknownTime;
+
 impl Expiries {
-    /// Deletes the value of an operation first if it is due, however far the timer is behind. Returns its key.
-    pub(crate) fn before(cx: &mut Cx<'_>, replica: &mut Replica, op: &Op) -> Option<Bytes> {
-        let (Op::Get { slot, .. } | Op::Write { slot, .. }) = op else { return None };
-        let ((first, _), _) = replica.store().expiring(start()).next()?;
-        let now = cx.mesh.network_time(cx.now);
-        first.has_passed(now).then(|| expire(cx, replica, *slot, now))?
+    /// Prepares an operation: deletes its value if that is due, however far the timer is behind, and turns a time to live
+    /// into an expiry. Returns the key of a deleted value, or an error while the time is unknown.
+    pub(crate) fn before(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        replica: &mut Replica,
+        op: &mut Op,
+    ) -> Result<Option<Bytes>, UnknownTime> {
+        let (Op::Get { slot, .. } | Op::Write { slot, .. }) = *op else { return Ok(None) };
+        if !replica.lease().is_some_and(|lease| lease.range.contains(slot.point())) {
+            return Ok(None);
+        }
+        if let Op::Write { change, .. } = op
+            && let Change::SetExpiring { millis, is_relative, .. }
+            | Change::Replace { millis: Some(millis), is_relative, .. } = change
+            && *is_relative
+        {
+            let now =
+                self.clocks.agreed(cx, peers, 3 * cx.config.stabilise()).ok_or(UnknownTime)?;
+            (*millis, *is_relative) = (millis.saturating_add(now.latest.as_millis()), false);
+        }
+        let store = replica.store();
+        let is_due = |expiry: Expiry| expiry.has_passed(self.clocks.estimate(cx));
+        if !(store.expiring(start()).next().is_some_and(|((first, _), _)| is_due(first))
+            && store.get(slot).and_then(Held::expiry).is_some_and(is_due))
+        {
+            return Ok(None);
+        }
+        let now = self.clocks.agreed(cx, peers, FRESH).ok_or(UnknownTime)?;
+        Ok(expire(cx, replica, slot, now.earliest))
     }
 
     /// Returns the keys that have expired.
-    pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) -> Vec<Bytes> {
-        let (now, Some(lease)) = (cx.mesh.network_time(cx.now), replica.lease()) else {
+    pub(crate) fn on_timer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        replica: &mut Replica,
+    ) -> Vec<Bytes> {
+        let (Some(lease), Some(Agreed { earliest: now, .. })) =
+            (replica.lease(), self.clocks.agreed(cx, peers, FRESH))
+        else {
             return Vec::new();
         };
         let due = replica.store().expiring(self.cursor.unwrap_or_else(start));
@@ -53,18 +92,24 @@ impl Expiries {
     }
 
     /// Finds the records that have arrived behind the cursor, because their time had passed already.
-    pub(crate) fn on_heartbeat(&mut self) {
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, replica: &Replica) {
         self.cursor = self.cursor.filter(|_| self.is_behind);
+        self.clocks.on_heartbeat(cx);
+        // This node's clock may be behind.
+        let first = replica.store().expiring(start()).next();
+        if first.is_some_and(|((expiry, _), _)| expiry != Expiry::LOCK) {
+            self.clocks.agreed(cx, peers, cx.config.stabilise());
+        }
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
         let Some(lease) = replica.lease() else { return };
         if self.epoch != lease.epoch {
-            *self = Self { epoch: lease.epoch, ..Self::default() };
+            (self.epoch, self.cursor, self.is_behind) = (lease.epoch, None, false);
         }
         let next = replica.store().expiring(self.cursor.unwrap_or_else(start)).next();
         if let Some(time) = next.and_then(|((expiry, _), _)| expiry.time()) {
-            cx.wake(Timer::Expiry, time.since(cx.mesh.network_time(cx.now)).max(PAUSE));
+            cx.wake(Timer::Expiry, time.since(self.clocks.estimate(cx)).max(PAUSE));
         }
     }
 }

@@ -1,15 +1,18 @@
 //! Moves misplaced records to their owners: after a join, a partition, or when this node leaves.
 //!
 //! No message makes a node delete a value. It decides itself that a record is misplaced, and deletes
-//! it when the owner has confirmed that its replicas have this record or a later one.
+//! it when the owner has confirmed that its replicas have this record or a later one. It withholds one
+//! that the owner rejects as outdated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::config::Partition;
 use crate::context::Cx;
+use crate::error::Refusal;
 use crate::replica::Replica;
 use crate::ring::Peers;
-use crate::route::{Answer, Caller, Calls, Completed, Op, Reply, Window};
+use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
 use crate::space::{Range, Slot, ZERO};
 use crate::storage::Unloaded;
 
@@ -107,18 +110,22 @@ impl Handoff {
         };
         self.bytes -= record.size();
         self.window.on_completed(TIMEOUT.saturating_sub(call.deadline.since(cx.now)));
-        let is_accepted =
-            matches!(call.result, Ok(Reply { answer: Answer::Accepted { is_replica: false }, .. }));
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
             && !replica.kept().iter().any(|it| it.contains(slot.point()));
-        if is_accepted
-            && is_misplaced
-            && replica.store().get(*slot).is_some_and(|held| held.rank() == record.rank())
-        {
-            replica.discard(*slot);
-            cx.counts.moved += 1;
+        if !is_misplaced || replica.store().get(*slot).is_none_or(|it| it.rank() != record.rank()) {
+            return;
         }
+        match call.result.as_ref().map(|reply| &reply.answer) {
+            Ok(Answer::Accepted { is_replica: false }) => cx.counts.moved += 1,
+            Ok(Answer::Refused { reason: Refusal::Invalid })
+                if slot.is_home() && cx.config.partition == Partition::Availability =>
+            {
+                replica.store_mut().retire(cx, *slot)
+            }
+            _ => return,
+        }
+        replica.discard(*slot);
     }
 }
 

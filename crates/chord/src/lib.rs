@@ -94,6 +94,7 @@
 
 // Modules depend on each other in one direction: see docs/architecture.md.
 mod client;
+mod clocks;
 mod config;
 mod context;
 mod deprecated;
@@ -122,6 +123,7 @@ mod status;
 mod storage;
 mod tombstones;
 mod watch;
+mod withheld;
 
 pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]

@@ -16,6 +16,7 @@ mod transfer;
 mod typed;
 mod walk;
 mod watch;
+mod withheld;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::{ChordBuilder, ChordStartError};

@@ -29,7 +29,7 @@ use self::standing::Standing;
 use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::expiries::Expiries;
+use crate::expiries::{Expiries, UnknownTime};
 use crate::handoff::Handoff;
 use crate::legacy::{Effect, Legacy};
 use crate::locks::{Grants, Requests};
@@ -45,6 +45,7 @@ use crate::server;
 use crate::space::Wire;
 use crate::tombstones::Tombstones;
 use crate::watch::{Publisher, Watches};
+use crate::withheld::Withheld;
 
 const CAPABILITY: Capability = Capability::new(2);
 
@@ -64,6 +65,7 @@ struct Node {
     parked: Parked,
     handoff: Handoff,
     tombstones: Tombstones,
+    withheld: Withheld,
     replica: Replica,
     mirrors: Mirrors,
     legacy: Legacy,
@@ -86,6 +88,9 @@ impl Node {
             SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
                 RingMessage::Present { members } if self.peers.is_live_member(from) => {
                     self.standing.on_present(&self.peers, members)
+                }
+                RingMessage::Time { number, millis } => {
+                    self.expiries.clocks.on_time(cx, from, number, millis)
                 }
                 message => {
                     self.lifecycle.on_message(cx, &mut self.member, &mut self.peers, from, message)
@@ -175,11 +180,13 @@ impl Node {
                 self.publisher.serve(cx, &self.peers, &mut self.replica, request.route, poll);
             }
             (NextHop::Local, _) => {
-                if let Some(key) = Expiries::before(cx, &mut self.replica, &request.op) {
-                    self.legacy.on_expired(cx, &key);
+                let Request { route, mut op, .. } = request;
+                match self.expiries.before(cx, &mut self.peers, &mut self.replica, &mut op) {
+                    Ok(expired) => expired.iter().for_each(|key| self.legacy.on_expired(cx, key)),
+                    Err(UnknownTime) => return self.answer(cx, route, Answer::NotReady),
                 }
                 let (legacy, _, view) = self.legacy();
-                if let Some((route, op)) = legacy.intercept(cx, view, request.route, request.op) {
+                if let Some((route, op)) = legacy.intercept(cx, view, route, op) {
                     self.serve(cx, route, op);
                 }
             }
@@ -272,6 +279,9 @@ impl Node {
             Caller::Replica if matches!(call.op, Op::Supersede { .. }) => {
                 self.replica.on_superseded(cx, &mut self.calls, &call)
             }
+            Caller::Replica if matches!(call.op, Op::Write { .. }) => {
+                self.withheld.on_completed(cx, &mut self.replica, call)
+            }
             Caller::Replica => self.handoff.on_completed(cx, &mut self.replica, &call),
             Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
             Caller::Watch => self.watches.on_completed(cx, call, self.legacy.is_present()),
@@ -316,6 +326,7 @@ impl Node {
                 self.replica.flush(cx, &mut self.peers, &self.member, has_legacy);
                 let Self { handoff, peers, calls, replica, standing, .. } = self;
                 handoff.flush(cx, peers, calls, replica, standing.has_withdrawn());
+                self.withheld.flush(cx, calls, replica, self.lifecycle.admission.settings().id);
                 self.mirrors.flush(cx, &mut self.calls, &mut self.replica, has_legacy);
                 self.watches.flush(cx, &mut self.calls);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
@@ -324,6 +335,7 @@ impl Node {
                     self.answer(cx, route, answer);
                 } else if !self.flush_legacy(cx) && !self.publisher.is_due(&mut self.replica) {
                     self.standing.flush(cx, &self.replica);
+                    self.tombstones.flush(cx, &self.replica);
                     self.grants.flush(cx, &self.replica);
                     return self.expiries.flush(cx, &self.replica);
                 }
@@ -355,20 +367,22 @@ impl Node {
             Timer::Leave => self.handoff.begin_with_full_window(),
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Expiry => {
-                for key in self.expiries.on_timer(cx, replica) {
+                for key in self.expiries.on_timer(cx, peers, replica) {
                     legacy.on_expired(cx, &key);
                 }
             }
             Timer::Locks => self.locks.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),
             Timer::Standing => self.review_standing(cx),
+            Timer::Purge => self.tombstones.purge(cx, peers, replica),
             Timer::Heartbeat => {
-                self.expiries.on_heartbeat();
+                self.expiries.on_heartbeat(cx, peers, replica);
                 self.lifecycle.admission.on_heartbeat(cx, peers);
                 self.renewals.on_heartbeat(cx.now, replica.lease());
                 legacy.on_heartbeat(cx);
-                let expired = self.tombstones.on_heartbeat(cx, replica);
-                replica.on_heartbeat(cx, peers, calls, expired);
+                replica.on_heartbeat(cx, peers, calls);
+                self.tombstones.on_heartbeat(cx, peers, replica);
+                self.withheld.on_heartbeat(replica);
                 self.handoff.on_heartbeat(self.standing.has_withdrawn());
                 self.mirrors.on_heartbeat(cx, replica);
                 self.publisher.on_heartbeat(cx.now, replica);

@@ -27,6 +27,7 @@ mod planner;
 mod promises;
 mod quorum;
 mod recovery;
+mod removal;
 mod transfer;
 
 use std::mem;
@@ -48,12 +49,13 @@ use self::planner::Planner;
 use self::promises::Group;
 pub use self::recovery::Recovered;
 pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
+use self::transfer::Page;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
-use crate::space::{Contact, Lease, Permission, Range, Record, Slot, Version};
+use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
 use crate::storage::{RestoreError, StorageChanges, Store};
 
 /// The records of this node, and its roles for them.
@@ -156,12 +158,6 @@ impl Replica {
         self.hand_over(Range::WHOLE);
     }
 
-    /// Drops all records, because legacy peers have taken them over.
-    pub(crate) fn clear(&mut self) {
-        let slots: Vec<_> = self.store.iter(Range::WHOLE, None).map(|(slot, _)| slot).collect();
-        slots.into_iter().for_each(|slot| self.store.remove(slot));
-    }
-
     /// `None` without a lease for the point, or while too many writes wait for the replicas.
     pub(crate) fn permit(&mut self, cx: &Cx<'_>, point: NodeId) -> Option<Permit<'_>> {
         let Self { owner: Some(owner), store, intake, answers, .. } = self else { return None };
@@ -207,11 +203,6 @@ impl Replica {
     /// Stores a record from another slot of its key. Returns whether it was new.
     pub(crate) fn absorb(&mut self, cx: &mut Cx<'_>, slot: Slot, record: Record) -> bool {
         self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record) == Ok(true)
-    }
-
-    /// Drops a record that is [spare](Record::is_spare), or that its owner has accepted.
-    pub(crate) fn discard(&mut self, slot: Slot) {
-        self.store.remove(slot);
     }
 
     pub(crate) fn on_message(
@@ -297,7 +288,9 @@ impl Replica {
                     since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
                 // Single copies move to a new owner, but not to its replicas.
                 let has_spares = from == range.from || intake.has_legacy_peers;
-                let changes = transfer::list_changes(store, number, range, since, has_spares);
+                let is_revised = peers.is_revised(from);
+                let changes =
+                    transfer::list_changes(store, number, range, since, has_spares, is_revised);
                 out.push_back((from, changes))
             }
             ReplicaMessage::FetchRecords { number, slots } => {
@@ -314,29 +307,41 @@ impl Replica {
                     claimant.on_recovery();
                 }
             }
-            ReplicaMessage::Changes { number, changes, until, is_last } => {
-                claimant.is_due |=
-                    acceptor.transfers.on_changes(store, (from, number), changes, until, is_last);
-                acceptor.prepare(cx, out, store, from);
+            ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
+                let page = Page { changes, until, is_last, horizons };
+                if acceptor.transfers.on_changes(store, (from, number), page) {
+                    self.on_transferred(cx, from);
+                }
             }
-            ReplicaMessage::Records { number, records, count } => {
+            ReplicaMessage::Records { number, mut records, count } => {
                 records.iter().for_each(|(slot, record)| store.repair(*slot, record));
                 let Some(range) = acceptor.transfers.requested_range((from, number)) else {
                     return;
                 };
                 cx.counts.transferred += records.len() as u64;
                 acceptor.copies.on_mixed(range);
-                let mut records =
-                    records.into_iter().filter(|(slot, _)| range.contains(slot.point()));
-                if records
-                    .all(|(slot, it)| intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok())
-                {
-                    acceptor.transfers.on_records((from, number), count);
-                    acceptor.prepare(cx, out, store, from);
-                    claimant.is_due = true;
+                records.retain(|(slot, it)| {
+                    range.contains(slot.point()) && !store.is_outdated(*slot, it.rank())
+                });
+                let received = Vec::from_iter(records.iter().map(|(slot, it)| (*slot, it.rank())));
+                let mut absorb = |(slot, it)| intake.absorb(cx, store, owner.as_mut(), slot, it);
+                if records.into_iter().all(|it| absorb(it).is_ok()) {
+                    acceptor.transfers.on_records(store, (from, number), &received, count);
+                    self.on_transferred(cx, from);
                 }
             }
         }
+    }
+
+    /// A transfer has taken a step.
+    fn on_transferred(&mut self, cx: &mut Cx<'_>, from: NodeId) {
+        for range in self.acceptor.transfers.settle(cx, &mut self.store) {
+            self.acceptor.copies.on_mixed(range);
+            // No round removes the records from its replicas, or tells its watchers.
+            self.owner.iter_mut().for_each(|it| it.is_outdated |= it.lease.range.overlaps(range));
+        }
+        self.acceptor.prepare(cx, &mut self.outbox, &mut self.store, from);
+        self.claimant.is_due = true;
     }
 
     /// Forgets an orphaned group in one range, and continues with the next range.
@@ -370,14 +375,7 @@ impl Replica {
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
     }
 
-    /// `expired`: tombstones within the lease that the group can remove.
-    pub(crate) fn on_heartbeat(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        calls: &mut Calls,
-        expired: Vec<(Slot, Version)>,
-    ) {
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, calls: &mut Calls) {
         if cx.config.partition == Partition::Availability {
             self.orphans(cx.id).report(cx, peers, calls);
         }
@@ -387,7 +385,7 @@ impl Replica {
         }
         self.acceptor.copies.on_heartbeat();
         if let Some(owner) = &mut self.owner {
-            owner.on_heartbeat(expired);
+            owner.on_heartbeat();
         }
         self.claimant.is_due = true;
     }
@@ -545,7 +543,7 @@ impl Replica {
                 && store.get(*slot).is_some_and(|it| intake.has_legacy_peers || !it.is_spare(*slot))
         };
         let owed = store.changes_after(head).map(|(_, slot)| slot).filter(is_owed).collect();
-        self.owner.insert(Owner::new(lease, group, behind, owed)).replicate_owed(&self.store);
+        self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
         self.claimant.is_due = true;
         cx.counts.leases += 1;
         cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });

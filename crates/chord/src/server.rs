@@ -21,7 +21,7 @@ use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Change, Op, Route};
-use crate::space::{Expiry, Record, Signed, Slot, Version, ceiling};
+use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, ceiling};
 
 /// When an answer may be sent.
 enum Outcome {
@@ -107,6 +107,9 @@ fn run(
                 _ => store.load_to_replace(slot, id),
             };
             let mut record = held.ok()?.map(Cow::into_owned).unwrap_or_default();
+            if store.has_purged(id) && !matches!(record.writers.lookup(id), Lookup::Executed(_)) {
+                return Some(Outcome::Now(Answer::Forgotten));
+            }
             let rank_before = store.get(slot).map(|held| held.rank());
             let is_versioned = slot.is_home() && key.is_some();
             record.key = record.key.or(key);
@@ -125,6 +128,10 @@ fn run(
         Op::Offer { slot, record } if permit.is_single_copy(slot, &record) => {
             let result = permit.accept(cx, slot, record);
             return Some(Outcome::Now(accepted(result, sender == Some(cx.id))));
+        }
+        Op::Offer { slot, record } if store.is_outdated(slot, record.rank()) => {
+            let is_final = cx.config.partition == Partition::Consistency || is_replica;
+            (Some(slot), accepted(is_final.then_some(()).ok_or(Refusal::Invalid), is_replica))
         }
         // The owner may have it as a single copy, which `write` replicates.
         Op::Offer { slot, record } if record.is_spare(slot) => {

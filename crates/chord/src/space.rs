@@ -2,10 +2,12 @@
 
 mod contact;
 mod expiry;
+mod horizon;
 mod lease;
 mod position;
 mod range;
 mod record;
+mod segments;
 mod settings;
 mod signed;
 mod slot;
@@ -14,6 +16,7 @@ mod writers;
 
 pub use contact::Contact;
 pub(crate) use expiry::{Expiry, LOCK_PREFIX, lock_key};
+pub(crate) use horizon::{HorizonList, Horizons};
 pub use lease::Lease;
 pub(crate) use lease::{FORCED_EPOCHS, Permission};
 pub use position::{Position, Table, distance};
@@ -21,6 +24,7 @@ pub use range::Range;
 pub(crate) use range::ZERO;
 pub(crate) use record::{Rank, ceiling};
 pub use record::{Record, Version};
+pub(crate) use segments::Segments;
 pub use settings::{OtherRing, OtherSettings, RingId, RingSettings};
 pub use signed::Signed;
 pub use slot::Slot;

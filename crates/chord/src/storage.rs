@@ -5,6 +5,7 @@
 //! | `store`, `held` | the index: records by slot, and in the order of their changes |
 //! | `values`, `cache` | large values, which the positions of a key share, and reads from the disk |
 //! | `capacity` | which records the node accepts |
+//! | `outdated` | purged tombstones, and copies of the records that they had deleted |
 //! | `persist`, `format`, `migration` | the entries of a storage |
 
 mod cache;
@@ -12,6 +13,7 @@ mod capacity;
 mod format;
 mod held;
 mod migration;
+mod outdated;
 mod persist;
 mod store;
 mod values;

@@ -1,24 +1,27 @@
-//! Finds the tombstones that an owner and its replicas can forget.
+//! Finds the tombstones that an owner and its replicas can purge: old ones, and all but the latest if there are many.
 //!
 //! Their age is counted in heartbeats, so a clock that jumps ahead does not expire them. Only for
 //! those from before the start does the time of their deletion count as well.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use rs2p_base::Time;
 
-use crate::context::Cx;
+use crate::context::{Cx, Timer};
 use crate::replica::Replica;
-use crate::space::{Slot, Version};
+use crate::ring::Peers;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
     heartbeats: u64,
-    /// The last change of the store at some earlier heartbeats.
+    /// The last change of the store at some earlier heartbeats, and at each of the latest.
     marks: VecDeque<(u64, u64)>,
-    /// Changes up to this one are old enough, and have been checked up to the cursor.
+    latest: [u64; LEAST_AGE],
+    /// Changes up to this one are old enough, and have been checked up to the cursor under the lease of this epoch.
     expired: u64,
     cursor: u64,
+    epoch: u64,
     /// The last change of the store at the first heartbeat.
     restored: u64,
     /// The network time, but it advances by at most one interval per heartbeat.
@@ -26,42 +29,82 @@ pub(crate) struct Tombstones {
 }
 
 impl Tombstones {
-    /// Returns some tombstones in the owned range that are older than `tombstone_age`.
-    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>, replica: &Replica) -> Vec<(Slot, Version)> {
-        let (store, Some(lease)) = (replica.store(), replica.lease()) else { return Vec::new() };
+    pub(crate) fn on_heartbeat(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
+        let store = replica.store();
         let (now, interval) = (cx.mesh.network_time(cx.now), cx.config.stabilise());
         let age = cx.config.tombstone_age.div_duration_f64(interval) as u64;
         if self.clock.is_none() {
             self.restored = store.head();
         }
-        let clock = *self.clock.insert(self.clock.map_or(now, |it| now.min(it + interval)));
+        self.clock = Some(self.clock.map_or(now, |it| now.min(it + interval)));
         self.heartbeats += 1;
+        let index = (self.heartbeats % LEAST_AGE as u64) as usize;
+        let settled = std::mem::replace(&mut self.latest[index], store.head());
         if store.tombstones() == 0 {
-            return Vec::new();
+            return;
         }
         if self.marks.back().is_none_or(|(at, _)| self.heartbeats - at > age / MARKS) {
             self.marks.push_back((self.heartbeats, store.head()));
         }
         while let Some((_, head)) = self.marks.pop_front_if(|(at, _)| self.heartbeats - *at > age) {
-            self.expired = head;
+            self.expired = self.expired.max(head);
         }
-        let old = store
-            .changes_after(std::mem::take(&mut self.cursor))
-            .take_while(|(it, _)| *it <= self.expired.max(self.restored));
-        let mut found = Vec::new();
-        for (change, slot) in old.take(MAX_SCANNED) {
-            self.cursor = change;
-            if let Some(held) = store.get(slot).filter(|it| it.is_tombstone())
-                && lease.range.contains(slot.point())
-                && (change <= self.expired
-                    || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age))
-            {
+        // A purge can need a new epoch, whose cost grows with the live records.
+        let live = store.len() - store.tombstones();
+        let many = live.max((cx.config.max_records / 4).min(FEW)).min(MANY);
+        if store.tombstones() > many && peers.members().all(|id| peers.is_revised(id)) {
+            self.expired = self.expired.max(settled);
+        }
+        self.purge(cx, peers, replica);
+    }
+
+    /// Checks some tombstones, and continues soon if it has found any.
+    pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
+        let (Some(lease), Some(first_change), Some(clock)) =
+            (replica.lease(), replica.purgeable(cx, peers), self.clock)
+        else {
+            return;
+        };
+        let cursor = std::mem::take(&mut self.cursor);
+        let cursor =
+            if std::mem::replace(&mut self.epoch, lease.epoch) == lease.epoch { cursor } else { 0 };
+        let old = replica.store().tombstones_after(cursor);
+        let old = old.take_while(|(change, ..)| *change <= self.expired.max(self.restored));
+        let (mut found, mut needs_epoch) = (Vec::new(), false);
+        for (scanned, (change, slot, held)) in (1..=MAX_SCANNED).zip(old) {
+            let is_old = change <= self.expired
+                || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
+            if is_old && lease.range.contains(slot.point()) {
+                if change > first_change {
+                    needs_epoch = true;
+                    break;
+                }
                 found.push((slot, held.version()));
             }
+            self.cursor = if scanned == MAX_SCANNED { change } else { 0 };
         }
-        found
+        if !found.is_empty() && self.cursor > 0 {
+            cx.wake(Timer::Purge, PAUSE);
+        }
+        // The rounds of the last ones have to reach the replicas first.
+        let needs_epoch = needs_epoch && found.is_empty();
+        replica.purge(found, needs_epoch);
+    }
+
+    /// Continues after the claim that it has requested.
+    pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
+        if self.epoch > 0 && replica.lease().is_some_and(|lease| lease.epoch != self.epoch) {
+            self.epoch = 0;
+            cx.wake(Timer::Purge, PAUSE);
+        }
     }
 }
 
 const MARKS: u64 = 16;
+/// In heartbeats: longer than a client repeats a write.
+const LEAST_AGE: usize = 3;
+/// Bounds for the number of tombstones from which they are purged early.
+const FEW: usize = 1 << 16;
+const MANY: usize = 1 << 19;
 const MAX_SCANNED: usize = 4_096;
+const PAUSE: Duration = Duration::from_millis(50);

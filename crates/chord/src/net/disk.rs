@@ -12,7 +12,7 @@ use crate::node::Chord;
 use crate::storage::{GROUPS, Storage, VALUES};
 
 impl Durable for Chord {
-    const FORMAT: u8 = 3;
+    const FORMAT: u8 = 4;
     const LOADS_IN_PARTS: bool = true;
     const PAGED: Option<&'static [u8]> = Some(&[VALUES]);
 

@@ -88,7 +88,7 @@ impl ChordSocket {
         }
     }
 
-    async fn pause(&self, time: Duration) {
+    pub(super) async fn pause(&self, time: Duration) {
         let node = self.mesh().node();
         node.within(time, node.stopped()).await;
     }
@@ -104,5 +104,5 @@ fn not_joined(error: MeshError) -> ChordError {
     }
 }
 
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
 const MAX_IDLE: Duration = Duration::from_secs(10);

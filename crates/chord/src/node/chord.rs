@@ -122,6 +122,7 @@ impl Chord {
             suspect_peers: peers.suspects(),
             records: replica.store().len(),
             tombstones: replica.store().tombstones(),
+            withheld: replica.store().withheld().len(),
             bytes: replica.store().bytes(),
             max_bytes: replica.store().max_bytes(&self.config, &self.options),
             max_records: self.config.max_records,

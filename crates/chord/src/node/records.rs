@@ -5,6 +5,7 @@ use rs2p_mesh::Context;
 
 use super::lifecycle::Saved;
 use super::{Chord, Node};
+use crate::error::WriteError;
 use crate::space::{Range, Record, Slot, Table};
 use crate::storage::{MIRRORS, RING, ReadEntry, RestoreError, StorageChanges, Store, find_state};
 
@@ -30,6 +31,33 @@ impl Chord {
     pub fn stored_keys(&self) -> impl Iterator<Item = &Bytes> {
         let live = self.store().iter(Range::WHOLE, None).filter(|(_, held)| !held.is_tombstone());
         live.filter_map(|(_, held)| held.key())
+    }
+
+    /// The keys whose old values this node keeps to itself, because the ring has deleted them while the node was away.
+    /// Only a ring with [availability](crate::Partition::Availability) has any.
+    pub fn withheld(&self) -> impl Iterator<Item = &Bytes> {
+        self.store().withheld().iter().filter_map(|slot| self.store().get(*slot)?.key())
+    }
+
+    /// Deletes the [withheld](Self::withheld) values on this node, and returns their number.
+    pub fn drop_withheld(&mut self) -> usize {
+        let slots = self.store().withheld().clone();
+        slots.iter().for_each(|slot| self.store_mut().remove(*slot));
+        slots.len()
+    }
+
+    /// Begins to write the [withheld](Self::withheld) values to those of their keys that have none, and returns their
+    /// number. [`withheld_offered`](Self::withheld_offered) has the result.
+    pub fn offer_withheld(&mut self) -> usize {
+        let Node { withheld, replica, .. } = &mut self.node;
+        withheld.offer(replica.store().withheld().iter().copied());
+        replica.store().withheld().len()
+    }
+
+    /// `None` until [`offer_withheld`](Self::offer_withheld) has ended. After an error, some values are still withheld.
+    #[must_use]
+    pub fn withheld_offered(&self) -> Option<Result<(), WriteError>> {
+        self.node.withheld.result()
     }
 
     /// Loads what an earlier run has saved, in any format. Call it before the node starts. The node answers from

@@ -207,15 +207,14 @@ impl Acceptor {
         {
             store.merge(cx, slot, record).inspect_err(|_| self.copies.on_mixed(range)).ok()?;
         }
-        for (slot, version) in batch.purged.iter().filter(|(slot, _)| range.contains(slot.point()))
-        {
-            if store
-                .get(*slot)
-                .is_some_and(|held| held.is_tombstone() && held.version() == *version)
-            {
-                store.remove(*slot);
-            }
+        // A replica that began the epoch without all records may still have some that they had deleted.
+        let is_complete = range.from == cx.id || self.copies.has_begun(range, epoch);
+        let mut purged = batch.purged;
+        purged.retain(|(slot, _)| range.contains(slot.point()) && (is_complete || !slot.is_home()));
+        if purged.iter().any(|(slot, _)| slot.is_home()) {
+            store.change_horizons(|it| it.on_purged(range, epoch));
         }
+        purged.into_iter().for_each(|(slot, version)| store.purge(slot, version));
         self.copies.on_rounds(range, epoch, batch.after..=round, (end, store.head()));
         Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
     }

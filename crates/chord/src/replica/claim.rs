@@ -228,7 +228,7 @@ impl Claim {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &mut Peers,
-        store: &Store,
+        store: &mut Store,
         acceptor: &mut Acceptor,
     ) -> Progress {
         if std::mem::take(&mut self.needs_reminder) && !self.has_claimed() {
@@ -300,7 +300,7 @@ impl Claim {
     }
 
     /// `None` if there is a next step.
-    fn end_step(&mut self, cx: &mut Cx<'_>, store: &Store) -> Option<Progress> {
+    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store) -> Option<Progress> {
         let reports = self.reports();
         match self.step {
             Step::Probe => {
@@ -313,6 +313,12 @@ impl Claim {
                 self.ticks = 0;
             }
             Step::Fetch => {
+                if self.has_claimed() && !self.is_forced() {
+                    let closed = reports.closed(self.range, self.group.epoch, cx.config.partition);
+                    store.change_horizons(|it| {
+                        closed.into_iter().for_each(|(range, span)| it.close(range, span))
+                    });
+                }
                 self.head = store.head_of(self.range);
                 self.begin(Step::Send);
             }

@@ -100,7 +100,7 @@ impl Claimant {
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         peers: &mut Peers,
-        store: &Store,
+        store: &mut Store,
         acceptor: &mut Acceptor,
         owner: Option<&Owner>,
     ) -> Option<Box<Claim>> {

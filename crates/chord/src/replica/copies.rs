@@ -63,6 +63,12 @@ impl Copies {
         self.confirmed().any(|(copy, _)| copy.range.from == owner)
     }
 
+    /// Whether this node had all records of a range when an epoch began.
+    pub(super) fn has_begun(&self, range: Range, epoch: u64) -> bool {
+        let is_meant = |it: &Replicated| (it.range.from, it.epoch) == (range.from, epoch);
+        self.0.iter().any(|it| is_meant(it) && it.rounds.is_some() && !range.exceeds(it.range))
+    }
+
     /// This node is a replica in a new epoch. `head`: the change of its store with which it had all
     /// records of the owner.
     pub(super) fn begin(&mut self, range: Range, epoch: u64, head: Option<u64>) {

@@ -4,7 +4,9 @@ use rs2p_base::NodeId;
 
 use super::copies::Checkpoint;
 use super::promises::{Group, Incarnation, Promise};
-use crate::space::{Contact, Range, Rank, Record, Slot, Version, wire_enum, wire_struct};
+use crate::space::{
+    Contact, HorizonList, Range, Rank, Record, Slot, Version, wire_enum, wire_struct,
+};
 
 /// The sub-flag of a [`ReplicaMessage`].
 pub(crate) const REPLICA: u64 = 0x2f;
@@ -84,12 +86,13 @@ pub(crate) enum ReplicaMessage {
         since: u64,
         checkpoints: Vec<Checkpoint>,
     },
-    /// The changes up to `until`. With `is_last`, there are no later ones.
+    /// The changes up to `until`. With `is_last`, there are no later ones. Only revised peers get `horizons`.
     Changes {
         number: u64,
         changes: Vec<(Slot, Rank)>,
         until: u64,
         is_last: bool,
+        horizons: Option<HorizonList>,
     },
     FetchRecords {
         number: u64,
@@ -165,7 +168,7 @@ wire_enum!(ReplicaMessage {
     7 => Replicate { number, end, epoch, batch },
     8 => Replicated { number, epoch, ack },
     9 => ListChanges { number, range, since, checkpoints },
-    10 => Changes { number, changes, until, is_last },
+    10 => Changes { number, changes, until, is_last; horizons },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
     14 => Recover { number, members, forced },

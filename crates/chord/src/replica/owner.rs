@@ -27,6 +27,10 @@ pub(super) struct Owner {
     pub(super) group: Group,
     /// Whether the range needs a new epoch, even with the same replicas.
     pub(super) is_outdated: bool,
+    /// The change of the store with which the lease began.
+    pub(super) first_change: u64,
+    /// Whether all replicas have every record from before the previous heartbeat.
+    pub(super) is_complete: bool,
     /// The incomplete rounds: first those in flight, then unsent ones.
     rounds: VecDeque<Round>,
     backlog: Backlog,
@@ -76,6 +80,7 @@ impl Owner {
         lease: Lease,
         group: Group,
         behind: impl IntoIterator<Item = NodeId>,
+        first_change: u64,
         owed: Vec<Slot>,
     ) -> Self {
         let mut backlog = Backlog::new(group.ids());
@@ -84,6 +89,8 @@ impl Owner {
             lease,
             group,
             is_outdated: false,
+            first_change,
+            is_complete: false,
             rounds: VecDeque::from([Round { is_urgent: true, ..Round::default() }]),
             backlog,
             owed,
@@ -291,18 +298,18 @@ impl Owner {
         self.backlog.on_tick(cx, peers, out, self.lease.epoch)
     }
 
-    /// Renews the lease with all replicas, and removes `expired` tombstones.
-    pub(super) fn on_heartbeat(&mut self, expired: Vec<(Slot, Version)>) {
+    /// Renews the lease with all replicas.
+    pub(super) fn on_heartbeat(&mut self) {
         if !self.is_busy() {
             self.renew();
         }
-        // A replica that has missed a deletion would bring the key back.
-        if !self.backlog.on_heartbeat() || self.is_busy() {
-            return;
-        }
-        for (slot, version) in expired {
+        self.is_complete = self.backlog.on_heartbeat();
+    }
+
+    pub(super) fn purge(&mut self, tombstones: Vec<(Slot, Version)>) {
+        for tombstone in tombstones {
             let round = self.open_round(0);
-            round.batch.purged.push((slot, version));
+            round.batch.purged.push(tombstone);
             round.is_urgent = true;
         }
     }
@@ -314,7 +321,7 @@ impl Owner {
     }
 
     /// Whether too much waits for the replicas to accept more requests.
-    fn is_busy(&self) -> bool {
+    pub(super) fn is_busy(&self) -> bool {
         self.rounds.len() >= MAX_INCOMPLETE
     }
 

@@ -7,7 +7,7 @@ use rs2p_base::NodeId;
 use rs2p_wire::{Element, MessageWriter};
 
 use crate::config::ChordConfig;
-use crate::space::{Contact, Range, Wire, ZERO, distance, wire_struct};
+use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};
 
 /// The replicas of a range during one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +32,9 @@ pub(crate) struct Promise {
     pub(super) proposed: Vec<Group>,
 }
 
-/// Divides the ring into segments. Each lasts from its point to that of the next one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Promises {
-    segments: Vec<(NodeId, Segment)>,
+    segments: Segments<Segment>,
     has_changed: bool,
     /// The highest epoch of which this node has forgotten a promise or a group.
     pub(super) forgotten: u64,
@@ -94,7 +93,7 @@ impl Promises {
 
     /// Whether the node has never been part of a ring.
     pub(super) fn is_empty(&self) -> bool {
-        self.segments.iter().all(|(_, segment)| segment.promise.epoch == 0)
+        self.segments.from(ZERO).all(|(_, segment)| segment.promise.epoch == 0)
     }
 
     /// Whether anything has changed since the last call.
@@ -103,18 +102,19 @@ impl Promises {
     }
 
     pub(super) fn at(&self, point: NodeId) -> &Promise {
-        &self.segments[self.index_of(point)].1.promise
+        &self.segments.at(point).promise
     }
 
     /// The first point of each segment.
     pub(super) fn bounds(&self) -> impl Iterator<Item = NodeId> {
-        self.segments.iter().map(|(start, _)| *start)
+        self.segments.bounds()
     }
 
     /// The segments that overlap a range, whole, and the one after them. Nodes that join at the same
     /// time pass on to each other in this way which group has their records.
     pub(super) fn report(&self, range: Range) -> Vec<(Range, Promise)> {
-        let segments = self.from(range.from).take(self.overlapping(range).count() + 1);
+        let segments =
+            self.segments.from(range.from).take(self.segments.overlapping(range).count() + 1);
         segments
             .filter(|(_, it)| it.promise.epoch > 0)
             .map(|(range, it)| (range, it.promise.clone()))
@@ -130,7 +130,7 @@ impl Promises {
 
     /// Remembers a committed group for the points of which nothing is known.
     pub(super) fn learn(&mut self, range: Range, group: &Group) {
-        if self.overlapping(range).all(|(_, it)| it.promise.epoch > 0) {
+        if self.segments.overlapping(range).all(|(_, it)| it.promise.epoch > 0) {
             return;
         }
         self.update(range, |Segment { promise, .. }| {
@@ -142,7 +142,7 @@ impl Promises {
 
     /// Grants an epoch to the node at the beginning of a range, unless that would break a promise.
     pub(super) fn grant(&mut self, range: Range, epoch: u64) -> bool {
-        let is_higher = self.overlapping(range).all(|(_, it)| it.promise.epoch < epoch);
+        let is_higher = self.segments.overlapping(range).all(|(_, it)| it.promise.epoch < epoch);
         if is_higher {
             self.update(range, |it| (it.promise.epoch, it.granted_to) = (epoch, Some(range.from)));
         }
@@ -153,7 +153,7 @@ impl Promises {
     pub(super) fn granted(&self, range: Range, epoch: u64) -> Option<Range> {
         let is_other =
             |it: &Segment| it.promise.epoch != epoch || it.granted_to != Some(range.from);
-        match self.overlapping(range).find(|(_, segment)| is_other(segment)) {
+        match self.segments.overlapping(range).find(|(_, segment)| is_other(segment)) {
             Some((other, _)) if other.contains(range.from) => None,
             Some((other, _)) => range.before(other.from),
             None => Some(range),
@@ -174,7 +174,10 @@ impl Promises {
             });
         }
         is_granted
-            && self.overlapping(range).all(|(_, it)| it.promise.groups().any(|it| it == group))
+            && self
+                .segments
+                .overlapping(range)
+                .all(|(_, it)| it.promise.groups().any(|it| it == group))
     }
 
     /// Commits a proposal of the node at the beginning of a range. Returns whether that is new.
@@ -203,7 +206,7 @@ impl Promises {
     /// this node. A replica that has forgotten a group no longer counts in its quorum.
     pub(super) fn trim(&mut self, me: NodeId) {
         while self.segments.len() > Self::MAX_SEGMENTS {
-            let known = self.from(me).skip(1).filter(|(_, it)| it.promise.epoch > 0);
+            let known = self.segments.from(me).skip(1).filter(|(_, it)| it.promise.epoch > 0);
             let dispensability = |(range, Segment { promise, .. }): &(Range, &Segment)| {
                 let is_of_others = promise
                     .committed
@@ -217,44 +220,9 @@ impl Promises {
         }
     }
 
-    fn index_of(&self, point: NodeId) -> usize {
-        (self.segments.partition_point(|(start, _)| *start <= point) + self.segments.len() - 1)
-            % self.segments.len()
-    }
-
-    /// All segments, clockwise from the one that contains a point.
-    fn from(&self, point: NodeId) -> impl Iterator<Item = (Range, &Segment)> {
-        let (first, count) = (self.index_of(point), self.segments.len());
-        (first..first + count).map(move |index| {
-            let (from, segment) = &self.segments[index % count];
-            (Range { from: *from, to: self.segments[(index + 1) % count].0 }, segment)
-        })
-    }
-
-    fn overlapping(&self, range: Range) -> impl Iterator<Item = (Range, &Segment)> {
-        self.from(range.from).take_while(move |(segment, _)| segment.overlaps(range))
-    }
-
-    fn update(&mut self, range: Range, mut change: impl FnMut(&mut Segment)) {
+    fn update(&mut self, range: Range, change: impl FnMut(&mut Segment)) {
         self.has_changed = true;
-        for point in [range.from, range.to] {
-            if let Err(index) = self.segments.binary_search_by_key(&point, |(start, _)| *start) {
-                self.segments.insert(index, (point, self.segments[self.index_of(point)].1.clone()));
-            }
-        }
-        for (_, segment) in self.segments.iter_mut().filter(|(start, _)| range.contains(*start)) {
-            change(segment);
-        }
-        self.segments.dedup_by(|(_, later), (_, earlier)| later == earlier);
-        if matches!(&self.segments[..], [(_, first), .., (_, last)] if first == last) {
-            self.segments.remove(0);
-        }
-    }
-}
-
-impl Default for Promises {
-    fn default() -> Self {
-        Self { segments: vec![(ZERO, Segment::default())], has_changed: false, forgotten: 0 }
+        self.segments.update(range, change);
     }
 }
 

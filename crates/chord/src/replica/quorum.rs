@@ -12,7 +12,8 @@ use rs2p_base::NodeId;
 use super::leases::{displaces, ticks_left};
 use super::message::Report;
 use super::promises::{Group, Incarnation, Promise};
-use crate::space::{Contact, Range, distance};
+use crate::config::Partition;
+use crate::space::{Contact, FORCED_EPOCHS, Range, distance};
 
 /// The reports that have arrived, by sender.
 pub(super) struct Reports<'a>(pub(super) Vec<(NodeId, &'a Report)>);
@@ -92,6 +93,31 @@ impl<'a> Reports<'a> {
         part.all(|group| {
             group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs)).any(|it| !it.is_partial)
         })
+    }
+
+    /// The spans of epochs of which these reports have every acknowledged write, once they have granted `epoch`.
+    pub(super) fn closed(
+        &self,
+        range: Range,
+        epoch: u64,
+        partition: Partition,
+    ) -> Vec<(Range, (u64, u64))> {
+        let has_disks = |group: &Group| {
+            group.replicas.iter().filter_map(|it| self.of(it, Trust::Disks)).count()
+                >= group.majority()
+        };
+        let span = |group: &Group| match partition {
+            Partition::Consistency => (1, epoch),
+            // The other side of a partition can have any epoch that is further away.
+            Partition::Availability => {
+                let first = if group.epoch < FORCED_EPOCHS { 1 } else { group.epoch };
+                (first, epoch.min(group.epoch + FORCED_EPOCHS))
+            }
+        };
+        let parts = self.parts(range).into_iter().filter(|part| part.all(has_disks));
+        parts
+            .flat_map(|part| part.groups.into_iter().map(move |it| (part.range, span(it))))
+            .collect()
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {

@@ -4,15 +4,18 @@
 //! The sender keeps no state. A transfer continues where it has stopped, so most records move while
 //! the range is in service, and only the last changes while it is not. It skips what the receiver's
 //! [checkpoints](Checkpoint) cover.
+//!
+//! If the sender has purged tombstones that the receiver may never have had, it lists the whole range. The receiver
+//! then retires the records that the sender's [`Horizons`] cover, and that were not listed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::NodeId;
 
 use super::copies::{Checkpoint, Copies};
 use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
-use crate::space::{Range, Rank, Slot};
+use crate::space::{HorizonList, Horizons, Range, Rank, Slot};
 use crate::storage::Store;
 
 /// By the sender, and the node that claims the range: the sender or this one.
@@ -36,6 +39,18 @@ struct Transfer {
     /// Ticks since it was last needed.
     idle: u32,
     has_progressed: bool,
+    /// Those of the last page, until the store has them.
+    horizons: Option<HorizonList>,
+    /// While the whole range is listed: the horizons at its beginning, and the slots for which the sender has records.
+    listing: Option<(Horizons, BTreeSet<Slot>)>,
+}
+
+/// The content of [`ReplicaMessage::Changes`].
+pub(super) struct Page {
+    pub(super) changes: Vec<(Slot, Rank)>,
+    pub(super) until: u64,
+    pub(super) is_last: bool,
+    pub(super) horizons: Option<HorizonList>,
 }
 
 impl Transfers {
@@ -70,6 +85,8 @@ impl Transfers {
             request: None,
             idle: 0,
             has_progressed: false,
+            horizons: None,
+            listing: None,
         };
         let transfer = self.transfers.entry((from, range.from)).or_insert_with(new);
         if range.exceeds(transfer.range) {
@@ -83,6 +100,7 @@ impl Transfers {
             let number = (cx.incarnation >> 16) + self.count;
             (transfer.request, transfer.checkpoints) =
                 (Some((number, 0)), copies.checkpoints(range));
+            transfer.checkpoints.retain(|_| transfer.listing.is_none());
             out.push_back((from, transfer.request(number)));
         }
         is_done
@@ -95,24 +113,33 @@ impl Transfers {
     }
 
     /// Returns `false` if the page was not requested.
-    pub(super) fn on_changes(
-        &mut self,
-        store: &Store,
-        reply: (NodeId, u64),
-        changes: Vec<(Slot, Rank)>,
-        until: u64,
-        is_last: bool,
-    ) -> bool {
-        let Some(transfer) = self.awaiting(reply).filter(|it| until > it.cursor) else {
+    pub(super) fn on_changes(&mut self, store: &Store, reply: (NodeId, u64), page: Page) -> bool {
+        let Some(transfer) = self.awaiting(reply).filter(|it| page.until > it.cursor) else {
             return false;
         };
-        let is_missing = |(slot, rank): &(Slot, Rank)| {
-            transfer.range.contains(slot.point())
-                && store.get(*slot).is_none_or(|held| held.rank() < *rank)
-        };
-        transfer.missing = changes.into_iter().filter(is_missing).map(|(slot, _)| slot).collect();
-        (transfer.cursor, transfer.is_last) = (until, is_last);
         (transfer.request, transfer.has_progressed) = (None, true);
+        let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
+        let is_news = |theirs: &Horizons| {
+            store.horizons().lack(theirs)
+                && transfer.listing.as_ref().is_none_or(|it| it.0.lack(theirs))
+        };
+        if let Some(theirs) = theirs.filter(is_news) {
+            (transfer.cursor, transfer.is_last, transfer.horizons) = (0, false, None);
+            transfer.listing = Some((theirs, BTreeSet::new()));
+            transfer.missing.clear();
+            return true;
+        }
+        transfer.missing.clear();
+        let range = transfer.range;
+        for (slot, rank) in page.changes.into_iter().filter(|it| range.contains(it.0.point())) {
+            if store.get(slot).is_some_and(|held| held.rank() >= rank) {
+                transfer.note_listed(slot, rank);
+            } else if !store.is_outdated(slot, rank) {
+                transfer.missing.push(slot);
+            }
+        }
+        (transfer.cursor, transfer.is_last, transfer.horizons) =
+            (page.until, page.is_last, page.horizons);
         true
     }
 
@@ -121,14 +148,40 @@ impl Transfers {
         self.awaiting(reply).map(|transfer| transfer.range)
     }
 
-    /// The first `count` of the requested records are stored.
-    pub(super) fn on_records(&mut self, reply: (NodeId, u64), count: u64) {
+    /// The first `count` of the requested records are stored, as far as the sender still had them.
+    pub(super) fn on_records(
+        &mut self,
+        store: &Store,
+        reply: (NodeId, u64),
+        received: &[(Slot, Rank)],
+        count: u64,
+    ) {
         if let Some(transfer) =
             self.awaiting(reply).filter(|it| (1..=it.missing.len() as u64).contains(&count))
         {
             transfer.missing.drain(..count as usize);
             (transfer.request, transfer.has_progressed) = (None, true);
+            for (slot, rank) in received.iter().filter(|(slot, _)| store.get(*slot).is_some()) {
+                transfer.note_listed(*slot, *rank);
+            }
         }
+    }
+
+    /// Gives the store the horizons of a sender whose records it has. Returns the ranges that have lost records by that.
+    pub(super) fn settle(&mut self, cx: &Cx<'_>, store: &mut Store) -> Vec<Range> {
+        let mut weeded = Vec::new();
+        for transfer in self.transfers.values_mut().filter(|it| it.is_last && it.missing.is_empty())
+        {
+            if let Some((horizons, listed)) = transfer.listing.take()
+                && store.weed(cx, transfer.range, &horizons, &listed) > 0
+            {
+                weeded.push(transfer.range);
+            }
+            if let Some(list) = transfer.horizons.take() {
+                store.change_horizons(|it| it.unite(&Horizons::of(transfer.range, &list)));
+            }
+        }
+        weeded
     }
 
     /// The peer may return as another incarnation, which numbers its changes anew.
@@ -179,6 +232,13 @@ impl Transfers {
 }
 
 impl Transfer {
+    fn note_listed(&mut self, slot: Slot, rank: Rank) {
+        // See `Store::is_outdated`.
+        if let Some((_, listed)) = self.listing.as_mut().filter(|_| rank.version.epoch > 0) {
+            listed.extend(slot.is_home().then_some(slot));
+        }
+    }
+
     fn request(&self, number: u64) -> ReplicaMessage {
         if self.missing.is_empty() {
             let (range, checkpoints) = (self.range, self.checkpoints.clone());
@@ -196,18 +256,21 @@ pub(super) fn list_changes(
     range: Range,
     since: u64,
     has_spares: bool,
+    is_revised: bool,
 ) -> ReplicaMessage {
-    let mut changes = Vec::new();
+    let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
     for (scanned, (change, slot)) in store.changes_after(since).enumerate() {
         if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
-            return ReplicaMessage::Changes { number, changes, until: change - 1, is_last: false };
+            (until, is_last) = (change - 1, false);
+            break;
         }
         if range.contains(slot.point()) {
             let record = store.get(slot).filter(|it| has_spares || !it.is_spare(slot));
             changes.extend(record.map(|record| (slot, record.rank())));
         }
     }
-    ReplicaMessage::Changes { number, changes, until: store.head(), is_last: true }
+    let horizons = is_revised.then(|| store.horizons().list(range));
+    ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }
 
 /// Answers `FetchRecords`.

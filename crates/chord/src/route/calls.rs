@@ -113,7 +113,11 @@ impl Calls {
         let mut step = Step::Operation;
         if let Op::Write { slot, key, id, change } = &mut op {
             // Each writer has one write per slot in progress.
-            let writer = cx.incarnation ^ u64::from(caller == Caller::Legacy);
+            let writer = match caller {
+                Caller::Legacy => cx.incarnation ^ 1,
+                Caller::Replica => cx.incarnation ^ 3,
+                _ => cx.incarnation,
+            };
             (id.writer, id.number) = (writer, self.count);
             if caller == Caller::Client
                 && change.needs_value()

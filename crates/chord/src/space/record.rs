@@ -105,6 +105,10 @@ pub(crate) struct Rank {
 }
 
 impl Rank {
+    pub(crate) fn is_signed(self) -> bool {
+        self.sequence.is_some()
+    }
+
     /// Whether the two differ at most in their epochs, as after a read has made a record final, and in amendments.
     pub(crate) fn is_same_write(self, other: Self) -> bool {
         let write =

@@ -15,6 +15,8 @@ pub struct Slot {
     point: NodeId,
     table: Table,
     high: u128,
+    /// Whether it keeps an outdated record of the home aside. No message has such a slot.
+    is_withheld: bool,
 }
 
 impl Slot {
@@ -25,12 +27,12 @@ impl Slot {
     }
 
     pub(crate) fn new(table: Table, position: Position) -> Self {
-        Self { point: position.point(), table, high: position.high() }
+        Self { point: position.point(), table, high: position.high(), is_withheld: false }
     }
 
     /// The first of all slots at a point of the ring.
     pub(crate) fn first_at(point: NodeId) -> Self {
-        Self { point, table: Table::Sha1, high: 0 }
+        Self { point, table: Table::Sha1, high: 0, is_withheld: false }
     }
 
     /// The point of the ring at which it lies.
@@ -54,7 +56,15 @@ impl Slot {
     /// Whether it is the home of its key, which orders all operations on the key.
     #[must_use]
     pub fn is_home(self) -> bool {
-        self.table == Table::HOME
+        self.table == Table::HOME && !self.is_withheld
+    }
+
+    pub(crate) fn is_withheld(self) -> bool {
+        self.is_withheld
+    }
+
+    pub(crate) fn withheld(self) -> Self {
+        Self { is_withheld: true, ..self }
     }
 
     /// The four slots of a key in the other tables.
@@ -66,7 +76,7 @@ impl Slot {
     /// The number of the table, the point, and what a SHA-512 has beyond the point.
     pub(crate) fn to_bytes(self) -> SmallVec<[u8; 96]> {
         let mut bytes = SmallVec::new();
-        bytes.push(self.table.index() as u8);
+        bytes.push(self.table.index() as u8 | if self.is_withheld { WITHHELD } else { 0 });
         bytes.extend_from_slice(&self.point.to_bytes());
         if self.high != 0 {
             bytes.extend_from_slice(&self.high.to_be_bytes());
@@ -80,8 +90,9 @@ impl Slot {
         let high = if high.is_empty() { 0 } else { u128::from_be_bytes(high.try_into().ok()?) };
         Some(Self {
             point: NodeId::from_bytes(*point),
-            table: *Table::ALL.get(usize::from(*table))?,
+            table: *Table::ALL.get(usize::from(table & !WITHHELD))?,
             high,
+            is_withheld: table & WITHHELD != 0,
         })
     }
 }
@@ -92,7 +103,7 @@ impl Wire for Slot {
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        Self::from_bytes(element.text_bytes()?)
+        Self::from_bytes(element.text_bytes()?).filter(|slot| !slot.is_withheld)
     }
 }
 
@@ -101,3 +112,6 @@ impl fmt::Debug for Slot {
         write!(f, "{} {}", self.table, self.position())
     }
 }
+
+/// Added to the number of the table.
+const WITHHELD: u8 = 0x80;

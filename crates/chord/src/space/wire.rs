@@ -53,16 +53,19 @@ macro_rules! wire_struct {
 }
 pub(crate) use wire_struct;
 
-/// Implements [`Wire`] for an enum with these numbers and variants.
+/// Implements [`Wire`] for an enum with these numbers and variants. A field after a semicolon is an `Option`, and is
+/// left out if it is `None`.
 macro_rules! wire_enum {
-    ($name:ident { $($number:literal => $variant:ident { $($field:ident),* },)* }) => {
+    ($name:ident { $($number:literal => $variant:ident { $($field:ident),* $(; $added:ident)? },)* }) => {
         impl $crate::space::Wire for $name {
             fn write(&self, writer: &mut rs2p_wire::MessageWriter) {
                 match self {
-                    $(Self::$variant { $($field),* } => {
-                        writer.array(["number", $(stringify!($field)),*].len(), |writer| {
+                    $(Self::$variant { $($field,)* $($added)? } => {
+                        let fields = ["number", $(stringify!($field)),*].len();
+                        writer.array(fields $(+ usize::from($added.is_some()))?, |writer| {
                             writer.unsigned($number);
                             $($crate::space::Wire::write($field, writer);)*
+                            $($added.iter().for_each(|it| $crate::space::Wire::write(it, writer));)?
                         })
                     })*
                 }
@@ -70,7 +73,7 @@ macro_rules! wire_enum {
 
             fn weight(&self) -> usize {
                 match self {
-                    $(Self::$variant { $($field),* } => 2 $(+ $crate::space::Wire::weight($field))*,)*
+                    $(Self::$variant { $($field,)* .. } => 2 $(+ $crate::space::Wire::weight($field))*,)*
                 }
             }
 
@@ -78,7 +81,8 @@ macro_rules! wire_enum {
                 let mut fields = element.as_array()?;
                 match fields.next()?.as_u64()? {
                     $($number => Some(Self::$variant {
-                        $($field: $crate::space::Wire::read(fields.next()?)?),*
+                        $($field: $crate::space::Wire::read(fields.next()?)?,)*
+                        $($added: fields.next().map_or(Some(None), $crate::space::Wire::read)?,)?
                     }),)*
                     _ => None,
                 }

@@ -26,8 +26,10 @@ pub(crate) const DISK: &[u8] = b"disk";
 pub(crate) const RING: &[u8] = b"ring";
 /// The name of the entry that shows whether the option `mirrors` was off.
 pub(crate) const MIRRORS: &[u8] = b"mirrors";
+/// The name of the entry with the horizons.
+pub(super) const HORIZONS: &[u8] = b"horizons";
 /// The names for [`Store::set_state`](super::Store::set_state).
-const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS];
+const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS, HORIZONS];
 /// The first byte of the names of large values.
 pub(crate) const VALUES: u8 = 0x10;
 const ROWS: u8 = 0x11;
@@ -68,7 +70,8 @@ impl<'a> Decoded<'a> {
             return Some(Self::Value { id, digest, bytes });
         }
         if let Some(row) = number(ROWS, name) {
-            let (slot, (record, value)): (_, (Record, Option<u64>)) = decode(entry)?;
+            let (slot, (record, value)): (Bytes, (Record, Option<u64>)) = decode(entry)?;
+            let slot = Slot::from_bytes(&slot)?;
             let is_valid = value.is_none() || !record.is_tombstone();
             return is_valid.then_some(Self::Row { row, slot, record, value });
         }

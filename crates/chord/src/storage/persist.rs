@@ -14,7 +14,7 @@ use super::held::{Entry, Held, Large};
 use super::store::Store;
 use crate::context::Cx;
 use crate::event::ChordEvent;
-use crate::space::{Range, Record, Slot, Wire};
+use crate::space::{Horizons, Range, Record, Slot, Wire};
 
 /// Entries of a [`Storage`] by their names; `None` for those that are to be removed.
 pub type StorageChanges = Vec<(Bytes, Option<Vec<u8>>)>;
@@ -161,6 +161,7 @@ impl Store {
             self.unsaved.replace(Unsaved::default()).unwrap_or_default();
         if all {
             slots.extend(self.iter(Range::WHOLE, None).map(|(slot, _)| slot));
+            slots.extend(self.withheld());
             states.extend(self.states.keys());
         }
         let mut changes: StorageChanges = removed.into_iter().map(|name| (name, None)).collect();
@@ -181,7 +182,7 @@ impl Store {
     ///
     /// With values on disk, the entries can come in several calls, in the order of their names.
     pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
-        let is_paged = self.disk.is_some();
+        let (is_paged, horizons) = (self.disk.is_some(), find_state(entries, format::HORIZONS)?);
         let (mut decoded, mut values) = (Vec::new(), BTreeMap::new());
         for (name, entry) in entries {
             let corrupt = || RestoreError { name: name.clone() };
@@ -234,6 +235,7 @@ impl Store {
             }
         }
         self.unsaved = Some(unsaved);
+        horizons.iter().for_each(|list| self.outdated.horizons = Horizons::of(Range::WHOLE, list));
         Ok(())
     }
 

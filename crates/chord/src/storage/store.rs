@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::cache::Unloaded;
 use super::held::{BySlot, Entry, Held, Large, placeholder};
+use super::outdated::Outdated;
 use super::persist::{Disk, Unsaved};
 use super::values::Values;
 use crate::context::Cx;
@@ -27,6 +28,7 @@ pub(crate) struct Store {
     tombstones: BTreeSet<u64>,
     /// Bytes of their keys.
     dead_bytes: usize,
+    pub(super) outdated: Outdated,
     highest_epoch: u64,
     last_row: u64,
     pub(super) values: Values,
@@ -96,8 +98,9 @@ impl Store {
         self.has_values_on_disk() && matches!(self.load(slot), Err(Unloaded::Pending))
     }
 
+    /// Withheld records do not count.
     pub(crate) fn len(&self) -> usize {
-        self.records.len()
+        self.records.len() - self.outdated.withheld.len()
     }
 
     /// Bytes of keys and values. A large value counts once for all positions of its key.
@@ -121,7 +124,9 @@ impl Store {
 
     /// The change up to which another node has to fetch a range; 0 if there is nothing to fetch.
     pub(crate) fn head_of(&self, range: Range) -> u64 {
-        if self.iter(range, None).next().is_some() { self.head } else { 0 }
+        let is_empty =
+            self.iter(range, None).next().is_none() && !self.horizons().has_purged(range);
+        if is_empty { 0 } else { self.head }
     }
 
     pub(crate) fn highest_epoch(&self) -> u64 {
@@ -146,7 +151,8 @@ impl Store {
         let before_zero = self.records.range((start.map(BySlot::probe), stop.map(BySlot::probe)));
         let after_zero =
             wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
-        before_zero.chain(after_zero).map(|it| (it.entry.slot, Held(&it.entry)))
+        let all = before_zero.chain(after_zero).map(|it| (it.entry.slot, Held(&it.entry)));
+        all.filter(|(slot, _)| !slot.is_withheld())
     }
 
     /// The homes whose values expire, in that order, from a place in it on.
@@ -162,6 +168,16 @@ impl Store {
         self.changes
             .range((Bound::Excluded(change), Bound::Unbounded))
             .map(|(number, entry)| (*number, entry.slot))
+            .filter(|(_, slot)| !slot.is_withheld())
+    }
+
+    /// The same, with only the tombstones.
+    pub(crate) fn tombstones_after(
+        &self,
+        change: u64,
+    ) -> impl Iterator<Item = (u64, Slot, Held<'_>)> {
+        let numbers = self.tombstones.range((Bound::Excluded(change), Bound::Unbounded));
+        numbers.filter_map(|it| self.changes.get(it)).map(|it| (it.change, it.slot, Held(it)))
     }
 
     /// Stores a record unless the slot has the same or a higher one. Returns whether it did.
@@ -189,6 +205,7 @@ impl Store {
         let Some(BySlot { entry, .. }) = self.records.take(&BySlot::probe(slot)) else { return };
         self.touch();
         self.note_removed(&entry);
+        self.outdated.withheld.remove(&slot);
         self.subtract(&entry);
     }
 
@@ -219,6 +236,17 @@ impl Store {
         self.insert_row(slot, row.unwrap_or(self.last_row + 1), record, large);
     }
 
+    /// Moves a record to a slot that is empty, without reading its value.
+    pub(super) fn rename(&mut self, from: Slot, to: Slot) {
+        let Some(Held(Entry { record, large, .. })) = self.get(from) else { return };
+        let (record, id) = (record.clone(), large.as_ref().map(|large| large.id));
+        let key = record.key.as_deref().unwrap_or_default();
+        let large = id.map(|id| Large::new(id, self.values.restore_user(key, id)));
+        self.remove(from);
+        self.insert_row(to, self.last_row + 1, record, large);
+        self.note_unsaved(to);
+    }
+
     pub(super) fn insert_row(
         &mut self,
         slot: Slot,
@@ -229,6 +257,7 @@ impl Store {
         self.touch();
         self.last_row = self.last_row.max(row);
         self.note_epoch(record.version.epoch);
+        self.outdated.withheld.extend(slot.is_withheld().then_some(slot));
         if record.is_tombstone() {
             self.tombstones.insert(self.head);
             self.dead_bytes += record.size();

@@ -1,0 +1,129 @@
+//! The time by which an owner sets and judges expiries. It asks other members for theirs, so that one wrong clock
+//! among three decides nothing.
+
+use std::time::Duration;
+
+use rs2p_base::{NodeId, Time, VecMap};
+
+use crate::context::Cx;
+use crate::ring::{Peers, RING, RingMessage};
+
+#[derive(Debug, Default)]
+pub(crate) struct Clocks {
+    witnesses: VecMap<NodeId, Witness>,
+    /// The last agreed time, and the time of this node then.
+    agreed: Option<(Time, Time)>,
+    /// Heartbeats for which a node without witnesses still counts on from there.
+    memory: u32,
+}
+
+#[derive(Debug, Default)]
+struct Witness {
+    asked: Option<Time>,
+    vote: Option<Vote>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Vote {
+    /// When it has arrived. After a jump of this node's clock, that seems long ago.
+    at: Time,
+    /// The clock of the witness was between these times then.
+    earliest: Time,
+    latest: Time,
+}
+
+/// The time is probably between these two. They only differ if two clocks disagree, and there is no third.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Agreed {
+    pub(crate) earliest: Time,
+    pub(crate) latest: Time,
+}
+
+impl Clocks {
+    /// What [`agreed`](Self::agreed) will probably return.
+    pub(crate) fn estimate(&self, cx: &Cx<'_>) -> Time {
+        self.agreed.map_or(cx.mesh.network_time(cx.now), |(time, at)| time + cx.now.since(at))
+    }
+
+    /// `None` while too few votes are younger than `max_age`. It requests new ones in time.
+    pub(crate) fn agreed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        max_age: Duration,
+    ) -> Option<Agreed> {
+        let (now, ids) = (cx.now, Vec::from_iter(peers.witnesses(cx.id)));
+        self.witnesses.retain(|id, _| ids.contains(id));
+        if ids.is_empty() {
+            return Some(self.alone(cx));
+        }
+        for id in ids {
+            let mut witness = self.witnesses.remove(&id).unwrap_or_default();
+            if witness.vote.is_none_or(|vote| now.since(vote.at) > max_age / 2)
+                && witness.asked.is_none_or(|at| now.since(at) >= ASK_AGAIN)
+            {
+                witness.asked = Some(now);
+                cx.send(id, RING, &RingMessage::GetTime { number: now.as_millis() });
+                peers.expect_reply(cx, id);
+            }
+            self.witnesses.insert(id, witness);
+        }
+        self.count_votes(cx, max_age)
+    }
+
+    /// `asked` is the number of the request.
+    pub(crate) fn on_time(&mut self, cx: &Cx<'_>, from: NodeId, asked: u64, millis: u64) {
+        let (took, earliest) = (cx.now.since(Time::from_millis(asked)), Time::from_millis(millis));
+        if let Some(witness) = self.witnesses.get_mut(&from).filter(|_| took <= LONGEST_ANSWER) {
+            witness.vote = Some(Vote { at: cx.now, earliest, latest: earliest + took });
+            self.count_votes(cx, FRESH);
+        }
+    }
+
+    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>) {
+        self.memory = self.memory.saturating_sub(1);
+        self.advance(cx);
+    }
+
+    fn count_votes(&mut self, cx: &Cx<'_>, max_age: Duration) -> Option<Agreed> {
+        let (now, own, count) = (cx.now, cx.mesh.network_time(cx.now), self.witnesses.len());
+        let votes = self.witnesses.values().filter_map(|it| it.vote);
+        let votes = votes.map(|it| (it, now.since(it.at))).filter(|(_, age)| *age <= max_age);
+        let mut times =
+            Vec::from_iter(votes.map(|(it, age)| own.clamp(it.earliest + age, it.latest + age)));
+        let agreeing = times.iter().filter(|it| it.since(own).max(own.since(**it)) <= TOLERANCE);
+        let agreed = if 2 * agreeing.count() >= count {
+            Agreed { earliest: own, latest: own }
+        } else if times.len() == count {
+            times.push(own);
+            times.sort_unstable();
+            Agreed { earliest: times[count / 2], latest: times[times.len() / 2] }
+        } else {
+            return None;
+        };
+        (self.agreed, self.memory) = (Some((agreed.earliest, now)), MEMORY);
+        Some(agreed)
+    }
+
+    /// A member that has lost its witnesses does not follow a jump of its clock.
+    fn alone(&mut self, cx: &Cx<'_>) -> Agreed {
+        self.advance(cx);
+        let time = self.estimate(cx);
+        Agreed { earliest: time, latest: time }
+    }
+
+    fn advance(&mut self, cx: &Cx<'_>) {
+        let longest = cx.config.stabilise().mul_f64(1.3);
+        let advanced = |(time, at)| (time + cx.now.since(at).min(longest), cx.now);
+        self.agreed = self.agreed.filter(|_| self.memory > 0).map(advanced);
+    }
+}
+
+/// The age of the votes by which a value is deleted: less than any jump of a clock.
+pub(crate) const FRESH: Duration = Duration::from_millis(900);
+/// Clocks that differ by less agree.
+const TOLERANCE: Duration = Duration::from_secs(1);
+const ASK_AGAIN: Duration = Duration::from_millis(250);
+const LONGEST_ANSWER: Duration = Duration::from_secs(10);
+/// In heartbeats.
+const MEMORY: u32 = 120;

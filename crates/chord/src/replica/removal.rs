@@ -1,0 +1,47 @@
+//! The ways in which records leave this node.
+
+use super::Replica;
+use crate::context::Cx;
+use crate::ring::Peers;
+use crate::space::{Range, Slot, Version, distance};
+
+impl Replica {
+    /// Drops all records, because legacy peers have taken them over.
+    pub(crate) fn clear(&mut self) {
+        let slots: Vec<_> = self.store.iter(Range::WHOLE, None).map(|(slot, _)| slot).collect();
+        slots.into_iter().for_each(|slot| self.store.remove(slot));
+        self.store.change_horizons(|it| it.clear(Range::WHOLE));
+    }
+
+    /// Drops a record that is [spare](crate::space::Record::is_spare), or that its owner has accepted.
+    pub(crate) fn discard(&mut self, slot: Slot) {
+        if slot.is_home() {
+            // From the end of one range that this node keeps to the beginning of the next.
+            let (kept, point) = (self.kept(), slot.point());
+            let from = kept.iter().map(|it| it.to).min_by_key(|end| distance(*end, point));
+            let to = kept.iter().map(|it| it.from).min_by_key(|start| distance(point, *start));
+            let gap = from.zip(to).map_or(Range::WHOLE, |(from, to)| Range { from, to });
+            self.store.change_horizons(|it| it.clear(gap));
+        }
+        self.store.remove(slot);
+    }
+
+    /// The last change from before the lease, if this node may purge tombstones now. A horizon only replaces those up
+    /// to there.
+    pub(crate) fn purgeable(&self, cx: &Cx<'_>, peers: &Peers) -> Option<u64> {
+        let owner = self.owner.as_ref().filter(|it| !it.is_busy() && !it.is_outdated)?;
+        let knows_horizons = |id| id == cx.id || peers.is_revised(id) || !peers.contains(id);
+        // Otherwise a replica that has missed a deletion would bring the key back.
+        let is_safe = owner.is_complete
+            || !self.intake.has_legacy_peers && owner.group.ids().all(knows_horizons);
+        is_safe.then_some(owner.first_change)
+    }
+
+    /// Removes tombstones from all replicas. With `needs_epoch`, later ones follow after the next claim.
+    pub(crate) fn purge(&mut self, tombstones: Vec<(Slot, Version)>, needs_epoch: bool) {
+        if let Some(owner) = &mut self.owner {
+            owner.purge(tombstones);
+            owner.is_outdated |= needs_epoch;
+        }
+    }
+}

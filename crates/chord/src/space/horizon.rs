@@ -1,0 +1,163 @@
+//! What remains of the tombstones that a node has purged.
+//!
+//! An epoch is *closed* for a point once a claim with a quorum has ended it. A node that has the records of that
+//! claim has the outcome of every write of the epoch. If it has no record in a slot, a copy from that epoch was
+//! deleted, or never acknowledged. So one horizon for a range replaces any number of tombstones, for ever.
+
+use rs2p_base::NodeId;
+
+use super::range::{Range, ZERO};
+use super::segments::Segments;
+use super::wire::wire_struct;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Horizon {
+    /// Ascending spans of closed epochs, each without its end. Another side of a partition may have used those between.
+    closed: Vec<(u64, u64)>,
+    /// The last epoch in which tombstones were purged. They are older than its lease.
+    purged: u64,
+}
+
+/// The horizons within a range, clockwise. Each lasts from its point to the next one.
+pub(crate) type HorizonList = Vec<(NodeId, Horizon)>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Horizons(Segments<Horizon>);
+
+impl Horizon {
+    fn close(&mut self, span: (u64, u64)) {
+        self.closed.extend((span.0 < span.1).then_some(span));
+        self.closed.sort_unstable();
+        self.closed.dedup_by(|later, earlier| {
+            let touches = later.0 <= earlier.1;
+            earlier.1 = earlier.1.max(if touches { later.1 } else { 0 });
+            touches
+        });
+        if self.closed.len() > MAX_SPANS {
+            // No partition lasts for so many others.
+            let (from, _) = self.closed.remove(0);
+            self.closed[0].0 = from;
+        }
+    }
+
+    fn unite(&mut self, other: &Self) {
+        other.closed.iter().take(MAX_SPANS).for_each(|span| self.close(*span));
+        self.purged = self.purged.max(other.purged);
+    }
+
+    /// Without the epochs that it does not cover.
+    fn in_effect(&self) -> Self {
+        let spans = self.closed.iter().map(|(from, to)| (*from, self.purged.min(*to)));
+        Self { closed: spans.filter(|(from, to)| from < to).collect(), purged: self.purged }
+    }
+}
+
+impl Horizons {
+    /// Takes back a [`list`](Self::list), as far as it lies within a range.
+    pub(crate) fn of(range: Range, list: &HorizonList) -> Self {
+        let mut horizons = Self::default();
+        for (from, horizon) in list.iter().take(MAX_SEGMENTS + 1).filter(|it| range.contains(it.0))
+        {
+            horizons.0.update(Range { from: *from, ..range }, |it| {
+                *it = Horizon::default();
+                it.unite(horizon);
+            });
+        }
+        horizons
+    }
+
+    pub(crate) fn list(&self, range: Range) -> HorizonList {
+        let mut starts: Vec<_> = self.0.bounds().filter(|it| range.contains(*it)).collect();
+        starts.push(range.from);
+        starts.sort_unstable_by_key(|point| (*point < range.from, *point));
+        starts.dedup();
+        starts.into_iter().map(|start| (start, self.0.at(start).clone())).collect()
+    }
+
+    /// Whether a node with these horizons would have a record of this epoch, unless it was deleted.
+    pub(crate) fn cover(&self, point: NodeId, epoch: u64) -> bool {
+        let Horizon { closed, purged } = self.0.at(point);
+        // Records of the epoch 0 come from legacy peers and from migrated stores, at any time.
+        (1..*purged).contains(&epoch)
+            && closed.iter().any(|(from, to)| (*from..*to).contains(&epoch))
+    }
+
+    pub(crate) fn has_purged(&self, range: Range) -> bool {
+        self.0.overlapping(range).any(|(_, it)| it.purged > 0)
+    }
+
+    /// Whether the others know of purges that these do not.
+    pub(crate) fn lack(&self, others: &Self) -> bool {
+        self.0.bounds().chain(others.0.bounds()).any(|point| {
+            let (ours, mut both) = (self.0.at(point), others.0.at(point).in_effect());
+            both.unite(&ours.in_effect());
+            both != ours.in_effect()
+        })
+    }
+
+    pub(crate) fn close(&mut self, range: Range, span: (u64, u64)) {
+        self.update(range, |it| it.close(span));
+    }
+
+    pub(crate) fn on_purged(&mut self, range: Range, epoch: u64) {
+        self.update(range, |it| it.purged = it.purged.max(epoch));
+    }
+
+    pub(crate) fn unite(&mut self, others: &Self) {
+        for (range, other) in others.0.from(ZERO) {
+            self.update(range, |it| it.unite(other));
+        }
+    }
+
+    /// The node no longer has all records of a range.
+    pub(crate) fn clear(&mut self, range: Range) {
+        self.update(range, |it| *it = Horizon::default());
+    }
+
+    fn update(&mut self, range: Range, change: impl FnMut(&mut Horizon)) {
+        self.0.update(range, change);
+        while self.0.len() > MAX_SEGMENTS {
+            let known = self.0.from(ZERO).filter(|(_, it)| **it != Horizon::default());
+            let Some((oldest, _)) = known.min_by_key(|(_, it)| it.closed.last()) else { return };
+            self.0.update(oldest, |it| *it = Horizon::default());
+        }
+    }
+}
+
+wire_struct!(Horizon { closed, purged });
+
+const MAX_SPANS: usize = 8;
+const MAX_SEGMENTS: usize = 128;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn point(number: u64) -> NodeId {
+        NodeId::from_words([number, 0, 0, 0, 0, 0])
+    }
+
+    proptest! {
+        #[test]
+        fn a_list_has_the_horizons_of_its_range_and_no_others(
+            purges in prop::collection::vec((0..8u64, 0..8u64, 1..12u64, 1..12u64), 0..6),
+            (from, to) in (0..8u64, 0..8u64),
+        ) {
+            let range = |from, to| Range { from: point(from), to: point(to) };
+            let mut all = Horizons::default();
+            for (from, to, closed, purged) in purges {
+                all.close(range(from, to), (closed, closed + 2));
+                all.on_purged(range(from, to), purged);
+            }
+            let part = Horizons::of(range(from, to), &all.list(range(from, to)));
+            for (at, epoch) in (0..8).flat_map(|at| (0..14).map(move |epoch| (point(at), epoch))) {
+                let expected = range(from, to).contains(at) && all.cover(at, epoch);
+                prop_assert_eq!(part.cover(at, epoch), expected);
+            }
+            prop_assert!(!all.lack(&part));
+            prop_assert_eq!(Horizons::default().lack(&part), all.has_purged(range(from, to)));
+        }
+    }
+}
