@@ -121,16 +121,17 @@ impl<L: Trial> Testbed<L> for Simulation<L> {
         let until = micros(at.min(self.ends_at));
         loop {
             let due = self.world.disks.next_at().filter(|due| *due <= until);
-            while let Some((node, event)) = self.world.sim.step(due.unwrap_or(until)) {
+            if let Some((node, event)) = self.world.sim.step(due.unwrap_or(until)) {
                 if let Err((rule, broken)) = self.layer.on_event(&self.world, node, event) {
                     return Err(violation(&self.world.sim, rule, broken));
                 }
+                // It can begin a write that ends before the next one that was due.
                 persist(&mut self.world, &mut self.layer, node);
-            }
-            if due.is_none() {
+            } else if due.is_some() {
+                handle_due(&mut self.world, &mut self.layer);
+            } else {
                 return if at > self.ends_at { Err(Stop::Finished) } else { Ok(()) };
             }
-            handle_due(&mut self.world, &mut self.layer);
         }
     }
 
