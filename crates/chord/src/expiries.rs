@@ -30,18 +30,17 @@ pub(crate) struct Expiries {
 pub(crate) struct UnknownTime;
 
 impl Expiries {
-    /// Prepares an operation: deletes its value if that is due, however far the timer is behind, and turns a time to live
-    /// into an expiry. Returns the key of a deleted value, or an error while the time is unknown.
+    /// Prepares an operation: deletes the values that it would show if they are due, and turns a time to live into an
+    /// expiry. Returns the keys that have expired.
     pub(crate) fn before(
         &mut self,
         cx: &mut Cx<'_>,
         peers: &mut Peers,
         replica: &mut Replica,
         op: &mut Op,
-    ) -> Result<Option<Bytes>, UnknownTime> {
-        let (Op::Get { slot, .. } | Op::Write { slot, .. }) = *op else { return Ok(None) };
-        if !replica.lease().is_some_and(|lease| lease.range.contains(slot.point())) {
-            return Ok(None);
+    ) -> Result<Vec<Bytes>, UnknownTime> {
+        if !replica.lease().is_some_and(|lease| lease.range.contains(op.point())) {
+            return Ok(Vec::new());
         }
         if let Op::Write { change, .. } = op
             && let Change::SetExpiring { millis, is_relative, .. }
@@ -53,14 +52,23 @@ impl Expiries {
             (*millis, *is_relative) = (millis.saturating_add(now.latest.as_millis()), false);
         }
         let store = replica.store();
-        let is_due = |expiry: Expiry| expiry.has_passed(self.clocks.estimate(cx));
-        if !(store.expiring(start()).next().is_some_and(|((first, _), _)| is_due(first))
-            && store.get(slot).and_then(Held::expiry).is_some_and(is_due))
-        {
-            return Ok(None);
+        let next = |from| store.expiring(from).next().map(|((expiry, _), _)| expiry);
+        let (expiry, slot) = match *op {
+            _ if next(start()).is_none() => (None, None),
+            Op::Get { slot, .. } | Op::Write { slot, .. } => {
+                (store.get(slot).and_then(Held::expiry), Some(slot))
+            }
+            Op::List { .. } | Op::Scan { .. } => (next(self.cursor.unwrap_or_else(start)), None),
+            _ => (None, None),
+        };
+        if !expiry.is_some_and(|it| it.has_passed(self.clocks.estimate(cx))) {
+            return Ok(Vec::new());
         }
         let now = self.clocks.agreed(cx, peers, FRESH).ok_or(UnknownTime)?;
-        Ok(expire(cx, replica, slot, now.earliest))
+        Ok(match slot {
+            Some(slot) => Vec::from_iter(expire(cx, replica, slot, now.earliest)),
+            None => self.on_timer(cx, peers, replica),
+        })
     }
 
     /// Returns the keys that have expired.

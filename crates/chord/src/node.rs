@@ -29,6 +29,7 @@ use self::standing::Standing;
 use crate::client::Client;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
+use crate::error::Refusal;
 use crate::expiries::{Expiries, UnknownTime};
 use crate::handoff::Handoff;
 use crate::legacy::{Effect, Legacy};
@@ -242,6 +243,12 @@ impl Node {
 
     fn answer(&mut self, cx: &mut Cx<'_>, route: Route, mut answer: Answer) {
         self.grants.name_holder(&mut answer);
+        if matches!(answer, Answer::Refused { reason: Refusal::Full })
+            && self.replica.store().is_overfull(cx)
+            && self.standing.may_withdraw(&self.peers)
+        {
+            answer = Answer::NotReady;
+        }
         let may_dial = route.hops.len() > 2 || matches!(answer, Answer::Found { .. });
         let address = cx.mesh.local().advertised().filter(|_| may_dial).cloned();
         self.deliver(cx, Reply { route, address, answer });
@@ -314,6 +321,7 @@ impl Node {
                 self.replica.on_peers_changed();
                 self.calls.on_peers_changed(cx, &self.peers);
             } else {
+                self.lifecycle.awaits_disk = self.standing.awaits_disk(cx, &mut self.replica);
                 self.lifecycle.review(
                     cx,
                     &mut self.member,

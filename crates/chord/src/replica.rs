@@ -63,6 +63,8 @@ use crate::storage::{RestoreError, StorageChanges, Store};
 pub(crate) struct Replica {
     /// The range that the ring assigns to this node; `None` unless it is a member.
     assigned: Option<Range>,
+    /// The predecessor, from the moment at which this node joins until it has a lease.
+    inherits_from: Option<NodeId>,
     store: Store,
     claimant: Claimant,
     /// `None` without a lease.
@@ -183,7 +185,10 @@ impl Replica {
 
     /// Lets the client try again, at the owner of the point if that is known.
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
-        let owner = self.claimant.planner.owner_of(point);
+        let heir = self
+            .inherits_from
+            .filter(|_| self.claimant.claim.as_ref().is_some_and(|it| it.is_probing()));
+        let owner = self.claimant.planner.owner_of(point).or(heir);
         self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
     }
 
@@ -308,6 +313,9 @@ impl Replica {
                 }
             }
             ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
+                // They can remove records.
+                let horizons =
+                    horizons.filter(|_| peers.is_live_member(from) || claimant.claim.is_some());
                 let page = Page { changes, until, is_last, horizons };
                 if acceptor.transfers.on_changes(store, (from, number), page) {
                     self.on_transferred(cx, from);
@@ -399,6 +407,9 @@ impl Replica {
         has_legacy_peers: bool,
     ) {
         let assigned = member.range();
+        if self.assigned.is_none() {
+            self.inherits_from = member.predecessor().map(|it| it.id);
+        }
         if mem::replace(&mut self.assigned, assigned) != assigned {
             self.claimant.is_due = true;
             self.acceptor.has_left &= assigned.is_none();
@@ -544,7 +555,7 @@ impl Replica {
         };
         let owed = store.changes_after(head).map(|(_, slot)| slot).filter(is_owed).collect();
         self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
-        self.claimant.is_due = true;
+        (self.claimant.is_due, self.inherits_from) = (true, None);
         cx.counts.leases += 1;
         cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
     }

@@ -20,11 +20,28 @@ const SEEDS: &str = "it runs the scenarios of today's crate with seeds that suit
     `cargo xtask test` runs them with today's";
 
 /// A test program, a part of the names of tests, and the reason.
-const TESTS: &[(&str, &str, &str)] = &[(
-    "rs2p-cli/cli",
-    "_opens_with_its_id_and_all_data",
-    "the values of other nodes in its samples of kad have expired, so it fails with the release, too",
-)];
+const TESTS: &[(&str, &str, &str)] = &[
+    (
+        "rs2p-cli/cli",
+        "_opens_with_its_id_and_all_data",
+        "the values of other nodes in its samples of kad have expired, so it fails with the release, too",
+    ),
+    (
+        "rs2p-chord/chord",
+        "an_expired_value_does_not_return_with_an_owner_whose_clock_is_behind",
+        "it expects that one wrong clock of four deletes a value",
+    ),
+    (
+        "rs2p-chord/chord",
+        "a_full_replica_stops_new_keys_until_deletions_make_room",
+        "it expects that one full replica of three refuses new keys",
+    ),
+    (
+        "rs2p-chord/chord",
+        "an_owner_fills_a_replica_to_twice_its_limit_at_most",
+        "it expects that tombstones fill a node",
+    ),
+];
 
 /// Why a whole program is left out.
 pub(super) fn program(name: &str) -> Option<&'static str> {

@@ -92,15 +92,15 @@ impl Node {
 
     /// The groups that a node which wants to be a member depends on.
     pub(super) fn groups(&self) -> Option<Groups> {
-        let (own, mut blocking) = (self.replica.group(), self.blocking_groups());
+        let (own, blocking) = (self.replica.group(), self.blocking_groups());
+        let is_blocked = !blocking.is_empty() || !own.is_empty() && !self.has_majority(&own);
         let mut all = match self.member.range() {
             Some(range) if own.is_empty() => self.replica.known_groups(range),
-            Some(_) => vec![own.clone()],
+            Some(_) => vec![own],
             None => Vec::new(),
         };
-        all.extend(blocking.iter().cloned());
-        blocking.extend((!own.is_empty() && !self.has_majority(&own)).then_some(own));
-        self.lifecycle.wants_to_join().then_some(Groups { all, blocking })
+        all.extend(blocking);
+        self.lifecycle.wants_to_join().then_some(Groups { all, is_blocked })
     }
 
     pub(super) fn serves(&self) -> Result<(), NotServing> {

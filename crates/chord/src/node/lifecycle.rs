@@ -29,6 +29,8 @@ pub(super) struct Lifecycle {
     wants_to_join: bool,
     /// Whether it stays out of the ring all the same, because it is sick.
     pub(super) has_withdrawn: bool,
+    /// Whether it may be sick, and should not take its range from another member yet.
+    pub(super) awaits_disk: bool,
     /// Whether the store is older than the settings of rings, and the node has not been a member since.
     is_migrating: bool,
     /// Whether something has happened on which redials depend.
@@ -200,7 +202,7 @@ impl Lifecycle {
         let request = cx.mesh.request_id();
         self.wants_to_join = false;
         self.redials.set_neighbours([]);
-        if member.ring().is_some() || self.has_withdrawn {
+        if member.ring().is_some() || self.has_withdrawn && !self.is_leaving() {
             tracing::info!("leaving the ring: handing over all records");
             self.leaving = Some(Leaving { requests: Vec::new(), deadline: cx.now + LEAVE_TIMEOUT });
         }
@@ -290,7 +292,7 @@ impl Lifecycle {
             if !has_history {
                 replica.create(cx);
             }
-        } else if !member.is_joining() {
+        } else if !member.is_joining() && !self.awaits_disk {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
         }

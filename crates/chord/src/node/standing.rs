@@ -3,9 +3,10 @@
 //! The ring assigns a range to every member that answers pings. One that cannot serve it becomes a client for some
 //! time, if the other replicas can do without it. It keeps its records and its promises.
 
+use std::mem;
 use std::time::Duration;
 
-use rs2p_base::{NodeId, VecMap};
+use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
@@ -14,32 +15,47 @@ use crate::ring::{Peers, RING, Reach, RingMessage};
 use crate::space::Contact;
 use crate::status::NotServing;
 
-/// All times are in ticks.
+/// Numbers are in ticks.
 #[derive(Debug, Default)]
 pub(super) struct Standing {
     ticks: u64,
-    /// For how long the node has been unable to store, as its peers know.
+    /// When the next one is due, and how many in a row have been late. A pause or a jump of the clock delays only one.
+    due: Option<Time>,
+    late: u32,
+    /// The leases that the node had obtained at the last one.
+    leases: u64,
+    /// For how long the peers have known that the node cannot store, and for how long it has been able to again.
     failing: u32,
+    healing: u32,
     is_overfull: bool,
+    has_started: bool,
+    is_untested: bool,
     /// For how long its range has not been served, although it has a quorum.
     stuck: u32,
     /// For how long it has lacked a majority.
     blocked: u32,
     /// Replicas that only other members can reach, each with the tick at which one has last said so.
     present: VecMap<NodeId, (Contact, u64)>,
-    /// While it has withdrawn: for how long it has had no reason to.
-    withdrawn: Option<u32>,
-    /// How long that has to last, and for how long the node has been back since.
+    /// While it has withdrawn: why, and for how long it has had no reason to.
+    withdrawn: Option<(Cause, u32)>,
+    /// How long that has to last, and when the node has last returned.
     hold: u32,
-    back: u32,
+    returned: Option<Time>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    Failing,
+    CutOff,
+    Stuck,
 }
 
 /// The groups from which a node needs a majority.
 pub(super) struct Groups {
     /// Those of its range.
     pub(super) all: Vec<Vec<NodeId>>,
-    /// Those of which it cannot reach a majority.
-    pub(super) blocking: Vec<Vec<NodeId>>,
+    /// Whether it cannot reach a majority of one.
+    pub(super) is_blocked: bool,
 }
 
 impl Standing {
@@ -49,15 +65,31 @@ impl Standing {
 
     /// Why the node cannot do its job, whether or not it has withdrawn.
     pub(super) fn problem(&self, replica: &Replica) -> Option<NotServing> {
-        let lag = replica.disk_lag();
-        if lag >= HUNG || self.has_withdrawn() && lag >= SLOW {
-            Some(NotServing::Unsaved)
-        } else if self.is_overfull && self.has_withdrawn() {
-            Some(NotServing::Overfull)
-        } else {
-            let missing = || self.present.keys().copied().collect();
-            self.withdrawn.map(|_| NotServing::Withdrawn { missing: missing() })
+        match self.withdrawn {
+            _ if replica.disk_lag() >= HUNG => Some(NotServing::Unsaved),
+            Some((Cause::Failing, _)) if self.is_overfull => Some(NotServing::Overfull),
+            Some((Cause::Failing, _)) if self.failing > 0 => Some(NotServing::Unsaved),
+            Some((cause, _)) => {
+                let missing = self.present.keys().copied().filter(|_| cause == Cause::CutOff);
+                Some(NotServing::Withdrawn { missing: missing.collect() })
+            }
+            None => None,
         }
+    }
+
+    /// Whether a failure of the node's storage is so new that it may still withdraw for that.
+    pub(super) fn may_withdraw(&self, peers: &Peers) -> bool {
+        self.failing < STUCK && peers.members().any(|id| peers.is_sound(id))
+    }
+
+    /// Whether a node that has restarted does not know yet that its disk works. Gives the disk something to write.
+    pub(super) fn awaits_disk(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) -> bool {
+        if !mem::replace(&mut self.has_started, true) && replica.has_history() {
+            self.is_untested = true;
+            replica.tick_disk(cx, true);
+        }
+        self.is_untested &= !replica.has_saved() && self.failing < STUCK;
+        self.is_untested
     }
 
     pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peers: &Peers, peer: NodeId) {
@@ -67,29 +99,24 @@ impl Standing {
     }
 
     pub(super) fn on_present(&mut self, peers: &Peers, members: Vec<Contact>) {
-        let is_wanted = self.blocked > 0 || self.has_withdrawn();
         for contact in members.into_iter().filter(|it| peers.reach(it.id) != Reach::Live) {
-            if is_wanted
-                && (self.present.len() < MAX_PRESENT || self.present.contains_key(&contact.id))
-            {
+            let has_room =
+                self.present.len() < MAX_PRESENT || self.present.contains_key(&contact.id);
+            if self.is_unwell() && has_room {
                 self.present.insert(contact.id, (contact, self.ticks));
             }
         }
     }
 
-    pub(super) fn flush(&self, cx: &mut Cx<'_>, replica: &Replica) {
-        let is_unwell =
-            self.failing > 0 || self.blocked > 0 || self.stuck > 0 || self.has_withdrawn();
-        if is_unwell
-            || replica.is_working()
-            || replica.awaits_disk()
-            || replica.store().is_overfull(cx)
-        {
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
+        let is_busy = replica.is_working() || replica.awaits_disk();
+        if self.is_unwell() || is_busy || replica.store().is_overfull(cx) {
+            self.due.get_or_insert(cx.now + TICK);
             cx.wake(Timer::Standing, TICK);
         }
     }
 
-    /// Returns whether the node has to withdraw now.
+    /// `groups` is `None` for a client. Returns whether the node has to withdraw now.
     pub(super) fn on_tick(
         &mut self,
         cx: &mut Cx<'_>,
@@ -97,79 +124,107 @@ impl Standing {
         replica: &mut Replica,
         groups: Option<Groups>,
     ) -> bool {
+        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= LATE);
+        self.late = if is_late { self.late.saturating_add(1) } else { 0 };
         self.ticks += 1;
         self.check_storage(cx, peers, replica);
         let Some(groups) = groups else {
             (self.withdrawn, self.stuck, self.blocked) = (None, 0, 0);
             return false;
         };
+        self.blocked = if groups.is_blocked { self.blocked.saturating_add(1) } else { 0 };
+        let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
+        let is_stuck = replica.is_stuck() && !groups.is_blocked && !has_lease;
+        self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.ask_witnesses(cx, peers, &groups);
-        let needed = |replicas: usize| match cx.config.partition {
-            Partition::Consistency => replicas / 2 + 1,
-            Partition::Availability => 1,
-        };
+
         let is_sound = |id: &NodeId| peers.is_sound(*id) || self.present.contains_key(id);
-        let others = peers.members().chain(self.present.keys().copied()).filter(is_sound).count();
-        let replicas = cx.config.replicas();
-        let has_others = others.min(replicas - 1) >= needed(replicas);
-        if let Some(well) = self.withdrawn {
-            let well = if self.failing == 0 && self.present.is_empty() { well + 1 } else { 0 };
-            self.withdrawn = (has_others && well < self.hold).then_some(well);
+        let sound = peers.members().chain(self.present.keys().copied()).filter(is_sound).count();
+        let needed = |cause, replicas: usize| match (cx.config.partition, cause) {
+            (Partition::Consistency, _) | (_, Cause::CutOff) => replicas / 2 + 1,
+            (Partition::Availability, _) => 1,
+        };
+        let has_others =
+            |cause| sound.min(cx.config.replicas() - 1) >= needed(cause, cx.config.replicas());
+        if let Some((cause, well)) = self.withdrawn {
+            let is_well = match cause {
+                Cause::Failing => self.failing == 0,
+                Cause::CutOff => self.present.is_empty(),
+                Cause::Stuck => !is_late,
+            };
+            let well = if is_well { well + 1 } else { 0 };
+            self.withdrawn = (has_others(cause) && well < self.hold).then_some((cause, well));
+            self.returned = Some(cx.now);
             return false;
         }
-        self.back = self.back.saturating_add(1);
-        self.stuck =
-            if replica.is_stuck() && groups.blocking.is_empty() { self.stuck + 1 } else { 0 };
-        let suffices = |group: &Vec<NodeId>| {
-            group.iter().filter(|id| is_sound(id)).count() >= needed(group.len())
+        let suffice = |cause: &Cause| {
+            let suffices = |group: &Vec<NodeId>| {
+                group.iter().filter(|id| is_sound(id)).count() >= needed(*cause, group.len())
+            };
+            has_others(*cause) && groups.all.iter().all(suffices)
         };
+        let Some(cause) = self.cause(peers, replica).filter(suffice) else { return false };
+        let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
+        self.hold = if has_relapsed { (2 * self.hold).min(LONGEST_HOLD) } else { FIRST_HOLD };
+        (self.withdrawn, self.stuck, self.blocked) = (Some((cause, 0)), 0, 0);
+        self.check_storage(cx, peers, replica);
+        true
+    }
+
+    fn is_unwell(&self) -> bool {
+        self.failing > 0
+            || self.blocked > 0
+            || self.stuck > 0
+            || self.late > 0
+            || self.has_withdrawn()
+    }
+
+    fn cause(&self, peers: &Peers, replica: &Replica) -> Option<Cause> {
         // The peers hear of a failure first, so that not all members withdraw at once.
-        let is_failing = self.failing > ANNOUNCED
-            && (self.is_overfull || replica.disk_lag() >= HUNG || self.stuck > ANNOUNCED);
-        let is_cut_off = self.blocked > ANNOUNCED && !self.present.is_empty();
-        let withdraws = (is_failing || is_cut_off || self.stuck >= STUCK)
-            && has_others
-            && groups.all.iter().all(suffices);
-        if withdraws {
-            let last = if self.back < RELAPSE { self.hold } else { 0 };
-            self.hold = (2 * last).clamp(FIRST_HOLD, LONGEST_HOLD);
-            (self.withdrawn, self.back, self.stuck, self.blocked) = (Some(0), 0, 0, 0);
+        let is_bad =
+            self.is_overfull || self.is_untested || replica.disk_lag() >= HUNG || self.stuck > SOON;
+        if self.failing > SOON && self.healing == 0 && is_bad {
+            Some(Cause::Failing)
+        } else if self.blocked > SOON && !self.present.is_empty() {
+            Some(Cause::CutOff)
+        } else {
+            // If others fail as well, the cause is probably not in this node.
+            let is_alone = peers.failing().next().is_none();
+            (is_alone && (self.stuck >= STUCK || self.late > SOON)).then_some(Cause::Stuck)
         }
-        withdraws
     }
 
     fn check_storage(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
         let is_due = self.ticks.is_multiple_of(PROBE_EVERY);
         replica.tick_disk(cx, is_due && (self.failing > 0 || self.has_withdrawn()));
         self.is_overfull = replica.store().is_overfull(cx);
-        let is_failing = self.is_overfull || replica.disk_lag() >= SLOW;
+        // No claim should wait for a node that was too slow for its own range.
+        let is_bad = self.is_overfull
+            || replica.disk_lag() >= SLOW
+            || matches!(self.withdrawn, Some((Cause::Stuck, well)) if well + HEALED < self.hold);
+        self.healing = if is_bad { 0 } else { self.healing.saturating_add(1) };
+        let is_failing = is_bad || self.failing > 0 && self.healing < HEALED;
         // A message can be lost with its link.
-        if is_failing != (self.failing > 0) || is_failing && self.ticks.is_multiple_of(STUCK.into())
-        {
+        if is_failing != (self.failing > 0) || is_failing && self.ticks.is_multiple_of(TESTIMONY) {
             peers.ids().for_each(|id| peers.announce_failing(cx, id, is_failing));
         }
         self.failing = if is_failing { self.failing.saturating_add(1) } else { 0 };
     }
 
-    /// Finds out whether missing replicas are dead, or only cut off from this node. With availability, it makes no
-    /// difference.
+    /// Finds out whether missing replicas are dead, or only cut off from this node.
     fn ask_witnesses(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, groups: &Groups) {
-        let is_blocked =
-            !groups.blocking.is_empty() && cx.config.partition == Partition::Consistency;
-        self.blocked = if is_blocked { self.blocked.saturating_add(1) } else { 0 };
-        let (ticks, is_wanted) = (self.ticks, is_blocked || self.has_withdrawn());
+        let (ticks, is_unwell) = (self.ticks, self.is_unwell());
         self.present.retain(|_, (contact, since)| {
-            is_wanted && ticks - *since < TESTIMONY && peers.want(cx, contact) != Reach::Live
+            is_unwell && ticks - *since < TESTIMONY && peers.want(cx, contact) != Reach::Live
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
-        for id in groups.blocking.iter().flatten().filter(|_| is_blocked) {
-            if *id != cx.id && peers.reach(*id) != Reach::Live && !ids.contains(id) {
+        for id in groups.all.iter().flatten().filter(|_| is_unwell) {
+            if *id != cx.id && peers.reach(*id) == Reach::Dead && !ids.contains(id) {
                 ids.push(*id);
             }
         }
-        if !ids.is_empty()
-            && (self.blocked.wrapping_sub(1) < STUCK || ticks.is_multiple_of(ASK_EVERY))
-        {
+        let is_due = (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(ASK_EVERY);
+        if is_due && !ids.is_empty() {
             let message = RingMessage::Missing { ids };
             peers.witnesses(cx.id).for_each(|id| cx.send(id, RING, &message));
         }
@@ -177,17 +232,19 @@ impl Standing {
 }
 
 const TICK: Duration = Duration::from_millis(250);
+const LATE: Duration = Duration::from_millis(750);
 /// How long a reply waits for a disk that is slow, and for one that counts as failed.
 const SLOW: u64 = 6;
 const HUNG: u64 = 20;
 const PROBE_EVERY: u64 = 4;
-const ANNOUNCED: u32 = 1;
-const STUCK: u32 = 12;
+const HEALED: u32 = 8;
+const SOON: u32 = 1;
+const STUCK: u32 = 10;
 const ASK_EVERY: u64 = 3;
 /// For how long the word of a witness holds.
 const TESTIMONY: u64 = 12;
 const FIRST_HOLD: u32 = 20;
-const LONGEST_HOLD: u32 = 100;
+const LONGEST_HOLD: u32 = 80;
 /// A node that withdraws again within this time stays away for longer.
-const RELAPSE: u32 = 240;
+const RELAPSE: Duration = Duration::from_secs(60);
 const MAX_PRESENT: usize = 16;

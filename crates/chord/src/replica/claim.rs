@@ -132,6 +132,11 @@ impl Claim {
         claim
     }
 
+    /// Whether a voter is late with its first report.
+    pub(super) fn is_probing(&self) -> bool {
+        self.step == Step::Probe && self.age > 0
+    }
+
     /// Whether the range is out of service.
     pub(super) fn has_claimed(&self) -> bool {
         self.group.epoch > 0
@@ -275,8 +280,10 @@ impl Claim {
         if !is_ready(&cx.id) || self.group.ids().filter(is_ready).count() < self.group.majority() {
             return false;
         }
+        let is_failing = |id: &NodeId| peers.failing().any(|it| it == *id);
+        let are_failing = awaited.iter().all(is_failing);
         if !self.has_claimed() {
-            let skips = self.step == Step::Send && self.terms.is_urgent;
+            let skips = self.step == Step::Send && (self.terms.is_urgent || are_failing);
             for voter in
                 self.voters.values_mut().filter(|it| skips && awaited.contains(&it.contact.id))
             {
@@ -286,11 +293,21 @@ impl Claim {
         }
         let mut others = self.reports();
         others.0.retain(|(id, _)| !awaited.contains(id));
-        if self.is_forced() || others.obtainable(self.range, Trust::Runs) != Some(self.range) {
+        let suffice = match self.terms.trust {
+            None => are_failing,
+            // A failing replica is as good as dead.
+            Some(trust) => {
+                let trust = if are_failing { trust } else { Trust::Runs };
+                others.obtainable(self.range, trust) == Some(self.range)
+            }
+        };
+        if !suffice {
             return false;
         }
         let waited = self.age - *self.sufficed.get_or_insert(self.age);
-        if waited < LATE && awaited.iter().any(|id| peers.reach(*id) == Reach::Live) {
+        if waited < LATE
+            && awaited.iter().any(|id| peers.reach(*id) == Reach::Live && !is_failing(id))
+        {
             return false;
         }
         self.voters.retain(|id, _| !awaited.contains(id));
@@ -313,7 +330,7 @@ impl Claim {
                 self.ticks = 0;
             }
             Step::Fetch => {
-                if self.has_claimed() && !self.is_forced() {
+                if self.has_claimed() {
                     let closed = reports.closed(self.range, self.group.epoch, cx.config.partition);
                     store.change_horizons(|it| {
                         closed.into_iter().for_each(|(range, span)| it.close(range, span))

@@ -24,6 +24,11 @@ impl Replica {
         self.acceptor.disk.lag()
     }
 
+    /// Whether the node has no disk, or has saved something in this run.
+    pub(crate) fn has_saved(&self) -> bool {
+        self.acceptor.disk.has_saved()
+    }
+
     /// If it `probes`, an idle disk gets something to write.
     pub(crate) fn tick_disk(&mut self, cx: &mut Cx<'_>, probes: bool) {
         self.acceptor.disk.on_tick(cx, &mut self.store, probes);

@@ -28,6 +28,7 @@ pub(super) struct Disk {
     ticks: u64,
     /// Whether the last write has failed, and for how many ticks the last reply has waited.
     has_failed: bool,
+    has_saved: bool,
     waited: u64,
 }
 
@@ -92,6 +93,10 @@ impl Disk {
         if self.has_failed { u64::MAX } else { oldest.max(self.waited) }
     }
 
+    pub(super) fn has_saved(&self) -> bool {
+        self.saved.is_none() || self.has_saved
+    }
+
     /// If it `probes`, the disk gets something to write, so that its state becomes known.
     pub(super) fn on_tick(&mut self, cx: &mut Cx<'_>, store: &mut Store, probes: bool) {
         self.ticks += 1;
@@ -124,7 +129,7 @@ impl Disk {
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        self.has_failed = count.is_none();
+        (self.has_failed, self.has_saved) = (count.is_none(), self.has_saved || count.is_some());
         let mut waited = None;
         while let Some((_, to, mut reply, since)) =
             self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))

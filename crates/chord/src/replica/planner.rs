@@ -83,6 +83,11 @@ impl Planner {
         is_recovering: bool,
     ) -> Option<Claim> {
         self.avoided.retain(|_, until| cx.now < *until);
+        // If most disks are slow, there are no better ones.
+        let sound = || peers.members().filter(|id| peers.is_sound(*id)).count();
+        for id in peers.failing().filter(|_| peers.failing().count() <= sound()) {
+            self.avoided.insert(id, cx.now + FAILING_FOR);
+        }
         let current =
             || owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
         // A replica whose link was reset stays while it is dialled again.
@@ -307,6 +312,8 @@ fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
 const DEAD_REPLICA: u32 = 8;
 /// The same if one is not known to be.
 const SLOW_REPLICA: u32 = 120;
+/// For how long a replica is avoided after it has last been unable to store.
+const FAILING_FOR: Duration = Duration::from_secs(2);
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
 /// Forced claims in a row that a returning replica can end.

@@ -102,9 +102,10 @@ impl<'a> Reports<'a> {
         epoch: u64,
         partition: Partition,
     ) -> Vec<(Range, (u64, u64))> {
+        // Every majority has to include one of them. Of two replicas, one is enough.
         let has_disks = |group: &Group| {
-            group.replicas.iter().filter_map(|it| self.of(it, Trust::Disks)).count()
-                >= group.majority()
+            let others = group.replicas.iter().filter(|it| self.of(it, Trust::Disks).is_none());
+            others.count() < group.majority()
         };
         let span = |group: &Group| match partition {
             Partition::Consistency => (1, epoch),

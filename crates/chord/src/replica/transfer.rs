@@ -270,6 +270,7 @@ pub(super) fn list_changes(
         }
     }
     let horizons = is_revised.then(|| store.horizons().list(range));
+    let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }
 

@@ -127,6 +127,7 @@ impl Member {
             }
             RingMessage::Pong { is_member } => peers.on_role(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
+            RingMessage::Silent { id } if id == cx.id => peers.on_complaint(cx, from),
             RingMessage::Silent { id } => peers.on_silent(cx, id),
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),

@@ -24,7 +24,7 @@ pub(crate) enum RingMessage {
     Large,
     /// Large messages of the receiver are arriving.
     Receiving,
-    /// A neighbour of the receiver does not answer the sender's pings.
+    /// The receiver, or one of its neighbours, does not answer the sender's pings.
     Silent {
         id: NodeId,
     },

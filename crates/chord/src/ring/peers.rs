@@ -59,6 +59,8 @@ struct Peer {
     is_revised: bool,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
+    /// Whether it has complained that this node does not answer. Only a pong shows that messages reach it.
+    is_deaf: bool,
 }
 
 #[derive(Debug)]
@@ -290,6 +292,7 @@ impl Peers {
             is_dialled,
             is_revised: handshake.can(REVISED),
             is_failing: false,
+            is_deaf: false,
         };
         self.peers.insert(id, peer);
         self.unreachable.remove(&id);
@@ -344,7 +347,7 @@ impl Peers {
         peer.heard = now;
         peer.flow.on_message();
         // Until its role and its ring are known, it owes those.
-        if peer.is_member.is_some() && peer.hello.is_some() {
+        if peer.is_member.is_some() && peer.hello.is_some() && !peer.is_deaf {
             self.has_changed |= peer.is_suspect();
             peer.owes = None;
         }
@@ -353,7 +356,9 @@ impl Peers {
 
     pub(crate) fn on_role(&mut self, id: NodeId, is_member: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            self.has_changed |= peer.is_member.replace(is_member) != Some(is_member);
+            self.has_changed |=
+                peer.is_member.replace(is_member) != Some(is_member) || peer.is_suspect();
+            peer.is_deaf = false;
             peer.is_stranger &= is_member;
             peer.was_member |= is_member;
             peer.owes = peer.owes.filter(|_| peer.hello.is_none());
@@ -436,6 +441,12 @@ impl Peers {
         if ticks == SUSPECT_AFTER {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
+        }
+        if peer.is_revised
+            && !peer.is_deaf
+            && (ticks == WARN_AFTER || ticks.is_multiple_of(SUSPECT_AFTER))
+        {
+            cx.send(id, RING, &RingMessage::Silent { id });
         }
         if [WARN_AFTER, SUSPECT_AFTER].contains(&ticks) && peer.is_member == Some(true) {
             let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());

@@ -1,6 +1,6 @@
 //! What remains of the tombstones that a node has purged.
 //!
-//! An epoch is *closed* for a point once a claim with a quorum has ended it. A node that has the records of that
+//! An epoch is *closed* for a point once a claim has ended it, whose voters no majority could do without. A node that has the records of that
 //! claim has the outcome of every write of the epoch. If it has no record in a slot, a copy from that epoch was
 //! deleted, or never acknowledged. So one horizon for a range replaces any number of tombstones, for ever.
 

@@ -108,10 +108,35 @@ fn an_expired_value_does_not_return_with_an_owner_whose_clock_is_behind() {
     let mut net = Net::settled(4, 4, &both_modes()[1]);
     let ring = net.ring_from("session");
     set_for(&mut net, ring[3], "session", 15 * SECOND);
-    net.sim.set_clock(ring[0], net.sim.clock_of(ring[0]) + 16 * SECOND);
+    // The owner and two of its three witnesses.
+    for node in [ring[0], ring[1], ring[2]] {
+        net.sim.set_clock(node, net.sim.clock_of(node) + 16 * SECOND);
+    }
     assert_eq!(net.get(ring[3], "session"), Ok(None));
     net.sim.crash(ring[0], Crash::Process);
     assert_eq!(net.get(ring[3], "session"), Ok(None));
+}
+
+#[test]
+fn one_wrong_clock_of_three_neither_sets_nor_judges_an_expiry() {
+    for (config, is_ahead) in
+        both_modes().into_iter().flat_map(|it| [(it.clone(), true), (it, false)])
+    {
+        let mut net = Net::settled(3, 4, &config);
+        let ring = net.ring_from("session");
+        set_for(&mut net, ring[1], "session", 1_800 * SECOND);
+        // A clock is behind if the two others jump.
+        for node in if is_ahead { &ring[..1] } else { &ring[1..] } {
+            net.sim.set_clock(*node, net.sim.clock_of(*node) + 3_000 * SECOND);
+        }
+        net.run_for(10 * SECOND);
+        assert_eq!(net.get(ring[1], "session").unwrap().is_some(), is_ahead);
+        set_for(&mut net, ring[1], "session", 30 * SECOND);
+        net.run_for(27 * SECOND);
+        assert!(net.get(ring[1], "session").unwrap().is_some());
+        net.run_for(5 * SECOND);
+        assert_eq!(copies_with_value(&net, "session"), 0);
+    }
 }
 
 #[test]

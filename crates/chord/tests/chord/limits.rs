@@ -76,15 +76,16 @@ fn a_large_value_in_a_reply_is_not_decoded() {
 }
 
 #[test]
-fn a_full_replica_stops_new_keys_until_deletions_make_room() {
+fn a_full_majority_stops_new_keys_until_deletions_make_room() {
     let [_, without_mirrors] = crate::chord::network::both_modes();
     let roomy = ChordConfig { tombstone_age: 20 * SECOND, ..without_mirrors };
     for small in [
         ChordConfig { max_records: 10, ..roomy.clone() },
         ChordConfig { max_bytes: 60, ..roomy.clone() },
     ] {
-        let mut net = Net::settled(2, 1, &roomy);
+        let mut net = Net::settled(1, 1, &roomy);
         let writer = net.ring()[0];
+        net.join(&small);
         net.join(&small);
         net.run_for(10 * SECOND);
         net.write_all(writer, 10, 0);
@@ -105,7 +106,8 @@ fn a_full_replica_stops_new_keys_until_deletions_make_room() {
 
 #[test]
 fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
-    for value in [encoded(1), NIL] {
+    // Tombstones have a limit of their own.
+    for (value, expected) in [(encoded(1), (20, 20)), (NIL, (40, 0))] {
         let mut bench = Bench::new(ChordConfig { max_records: 10, ..ChordConfig::default() });
         let owner = bench.client(101);
         bench.stores(owner, true);
@@ -114,7 +116,7 @@ fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
             let records = list![list![home(&key), record(&key, 9, 1, value.clone())]];
             bench.send(owner, REPLICA, list![7, 0, binary(id(100)), 9, list![records, list![]]]);
         }
-        assert_eq!((bench.chord().status().records, bench.counts().refused), (20, 20));
+        assert_eq!((bench.chord().status().records, bench.counts().refused), expected);
     }
 }
 

@@ -45,9 +45,8 @@ impl Progress {
         }
     }
 
-    /// With availability, a sick node can take any range by force, which excuses nothing.
     pub(super) fn on_leased(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord) {
-        if self.demand.is_some() && chord.ring_settings().partition == Partition::Consistency {
+        if self.demand.is_some() {
             self.note_group(world, ids, chord);
         }
     }
@@ -135,7 +134,9 @@ impl Progress {
             .nodes()
             .zip(ids)
             .filter(|(node, id)| world.is_core(*node) && group.contains(id));
-        if 2 * core.count() <= group.len() {
+        let core = core.count();
+        // With availability, sick nodes can take any range by force, which excuses nothing.
+        if 2 * core <= group.len() && (core > 0 || status.partition == Partition::Consistency) {
             self.excused.extend(chord.lease().map(|lease| lease.range));
         }
     }

@@ -70,7 +70,9 @@ impl Watches {
                     watch.writes.clear();
                 }
                 let name = change.key.clone();
-                watch.apply(change, truth).map_err(|seen| format!("for {name:?}, {seen}"))
+                watch
+                    .apply(change, truth, is_disturbed)
+                    .map_err(|seen| format!("for {name:?}, {seen}"))
             }
             WatchEvent::Missed { reason } => Err(format!("missed events: {reason}")),
             _ => Ok(()),
@@ -97,12 +99,18 @@ impl Watches {
 }
 
 impl Watch {
-    fn apply(&mut self, Change { key, value, .. }: Change, truth: &Truth) -> Result<(), String> {
+    fn apply(
+        &mut self,
+        Change { key, value, .. }: Change,
+        truth: &Truth,
+        is_disturbed: bool,
+    ) -> Result<(), String> {
         let key = Key::of(&key).filter(|key| key.text().starts_with(self.prefix));
         let key = key.ok_or("a key that it does not watch")?;
         let Some(value) = value else {
             self.values.remove(&key);
-            return if truth.has_deletion(key) {
+            // The other side of a partition may not have the key.
+            return if is_disturbed || truth.has_deletion(key) {
                 Ok(())
             } else {
                 Err("a deletion by no user".into())

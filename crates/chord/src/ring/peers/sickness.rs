@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rs2p_base::NodeId;
 
-use super::{Peers, last_heard};
+use super::{PING_AFTER, Peers, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
@@ -19,6 +19,11 @@ impl Peers {
     /// Whether a peer is a member that answers, and can store records.
     pub(crate) fn is_sound(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.is_live_member() && !peer.is_failing)
+    }
+
+    /// The peers that have announced that they cannot store records.
+    pub(crate) fn failing(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.is_failing).map(|(id, _)| *id)
     }
 
     /// Some revised members, beginning with those that replicate this node's range.
@@ -35,6 +40,14 @@ impl Peers {
     pub(in crate::ring) fn on_failing(&mut self, id: NodeId, is_failing: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
             self.has_changed |= mem::replace(&mut peer.is_failing, is_failing) != is_failing;
+        }
+    }
+
+    /// A peer has no answer to its pings, although this node receives them.
+    pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
+        self.ping(cx, id);
+        if let Some(peer) = self.peers.get_mut(&id) {
+            (peer.is_deaf, peer.owes) = (true, peer.owes.max(Some(PING_AFTER)));
         }
     }
 

@@ -142,7 +142,12 @@ impl Search {
                 continue;
             };
             let enables = |it: Condition| !it.holds(prefix.state) && it.holds(state);
-            let is_useful = step.ended < NEVER || required().any(|(_, it)| enables(it.condition));
+            // A write without a result can be followed by the expiry of its value.
+            let is_deleted =
+                |it: &Step| it.condition == Condition::Is(state) && it.writes == Some(None);
+            let is_useful = step.ended < NEVER
+                || required().any(|(_, it)| enables(it.condition))
+                || pending.iter().any(|(_, it)| is_deleted(it));
             let name = state.filter(|value| is_later(&self.named_until, *value));
             let kind = (step.condition, state.is_some(), name);
             if is_useful && !kinds.contains(&kind) {
