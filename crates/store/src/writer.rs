@@ -32,7 +32,8 @@ impl Default for WriterConfig {
 ///
 /// If a write fails, the writer keeps the latest value of each key and retries: after 100 ms, then
 /// with a backoff of up to 5 s, and sooner if a caller waits for the result. It logs the start and
-/// the end of the condition, and [`problems`](Self::problems) reports it.
+/// the end of the condition, and [`problems`](Self::problems) reports it. A write that takes longer
+/// than 10 s counts as failed until it ends.
 ///
 /// Clones are handles to the same thread. It ends after the last one is dropped, in the background;
 /// [`close`](Self::close) waits for that.
@@ -64,6 +65,8 @@ struct State {
     is_closed: bool,
     waiting: Changes,
     writing: Arc<Changes>,
+    /// For how many looks of the watchdog the current write has lasted.
+    lasts: Option<u32>,
     /// How often changes were handed over.
     submitted: u64,
     /// Somebody waits for the next attempt.
@@ -94,6 +97,7 @@ impl Writer {
             is_closed: false,
             waiting: Changes::new(),
             writing: Arc::default(),
+            lasts: None,
             submitted: 0,
             is_awaited: false,
             closing_since: None,
@@ -107,12 +111,15 @@ impl Writer {
             progress: watch::Sender::default(),
             problem: watch::Sender::default(),
         });
-        let thread = Arc::clone(&shared);
-        std::thread::Builder::new()
-            .name("rs2p-store".to_owned())
-            .spawn(move || thread.run())
-            .map_err(|source| StoreError::io(&shared.path, source))?;
-        Ok(Self { _last: Arc::new(CloseOnDrop(Arc::clone(&shared))), shared })
+        let writer = Self { _last: Arc::new(CloseOnDrop(Arc::clone(&shared))), shared };
+        for run in [Shared::run, Shared::watch_disk] {
+            let shared = Arc::clone(&writer.shared);
+            std::thread::Builder::new()
+                .name("rs2p-store".to_owned())
+                .spawn(move || run(&shared))
+                .map_err(|source| StoreError::io(writer.path(), source))?;
+        }
+        Ok(writer)
     }
 
     /// The file.
@@ -357,8 +364,12 @@ impl Shared {
                     store.write(&changes)
                 }
             });
+            self.state().lasts = None;
             match written {
-                Ok(()) => self.succeed(changes.len(), number, failing.take()),
+                Ok(()) => {
+                    failing = None;
+                    self.succeed(changes.len(), number);
+                }
                 Err(error) => {
                     let pause = failing.get_or_insert_default();
                     self.fail(changes, &store, error, pause);
@@ -397,15 +408,14 @@ impl Shared {
                 return None;
             }
         }
-        state.is_awaited = false;
+        (state.is_awaited, state.lasts) = (false, Some(0));
         state.writing = Arc::new(mem::take(&mut state.waiting));
         Some((Arc::clone(&state.writing), state.submitted))
     }
 
-    fn succeed(&self, changes: usize, number: u64, failing: Option<Pause>) {
+    fn succeed(&self, changes: usize, number: u64) {
         self.state().writing = Arc::default();
-        if failing.is_some() {
-            self.problem.send_replace(None);
+        if self.problem.send_if_modified(|problem| problem.take().is_some()) {
             let path = self.path.display();
             tracing::info!(%path, changes, "the store can be written again, and nothing is missing");
         }
@@ -433,6 +443,29 @@ impl Shared {
         changes.append(mem::take(&mut state.waiting));
         state.waiting = changes;
         drop(state);
+        self.report(error);
+    }
+
+    /// A second thread, because a disk that hangs reports nothing. It counts its looks, so a pause of the process is no
+    /// failure.
+    fn watch_disk(&self) {
+        let mut state = self.state();
+        while !state.is_closed {
+            (state, _) =
+                self.closed.wait_timeout(state, LOOK_EVERY).unwrap_or_else(PoisonError::into_inner);
+            state.lasts = state.lasts.map(|looks| looks.saturating_add(1));
+            // Under the lock, so that the end of the write comes afterwards.
+            if state.lasts > Some(LONGEST_WRITE) && !state.writing.is_empty() {
+                let why = format!("a write has not ended within {LONGEST_WRITE} s");
+                self.report(StoreError::io(
+                    &self.path,
+                    io::Error::new(io::ErrorKind::TimedOut, why),
+                ));
+            }
+        }
+    }
+
+    fn report(&self, error: StoreError) {
         let error = Arc::new(error);
         self.problem.send_if_modified(|problem| {
             if problem.is_none() {
@@ -510,6 +543,9 @@ fn timed<R>(act: impl FnOnce() -> R) -> (R, Duration) {
 /// Between a failed attempt and the next.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// In looks.
+const LONGEST_WRITE: u32 = 10;
 /// How often an idle writer looks whether its file is still there.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 /// After so long without changes, a compaction that was put off probably delays none.
