@@ -89,7 +89,7 @@ impl Broadcast {
         kind: MainFlag,
         payload: &[Value],
     ) -> Result<Receipt, SendError> {
-        cx.clock.update(now, || peers.links(&cx.links), &mut cx.problems);
+        cx.clock.update(now, cx.has_key, || peers.links(&cx.links), &mut cx.problems);
         let message = self.encode_broadcast(cx, peers, now, kind, payload)?;
         Ok(self.send_own(cx, peers, now, message))
     }

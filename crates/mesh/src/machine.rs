@@ -231,7 +231,12 @@ impl Mesh {
         let limits = cx.local().config().limits;
         let is_broadcast = message.kind() == MainFlag::Broadcast;
         if cx.clock.disagrees_with(now, &message) {
-            cx.clock.update(now, || membership.peers().links(&cx.links), &mut cx.problems);
+            cx.clock.update(
+                now,
+                cx.has_key,
+                || membership.peers().links(&cx.links),
+                &mut cx.problems,
+            );
         }
         if is_broadcast && !is_expected(cx, now, link, &message) {
             return None;

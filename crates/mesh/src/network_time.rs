@@ -6,8 +6,8 @@
 //!
 //! Anyone can connect and send a wrong time. Only peers that this node has dialled have a vote, one for each
 //! [group of addresses](Group). Machines without a battery start years behind, so larger differences than an
-//! hour are corrected as well, but only if three quarters of at least three peers agree; else they are only
-//! reported.
+//! hour are corrected as well, but only if three quarters of at least three peers agree, or of two in a network with a
+//! key; else they are only reported.
 //!
 //! In a small network, a node may have dialled nobody. So it also follows three quarters of all peers, two at
 //! least, whichever side has connected, if no peer agrees with its own clock. If its clock is correct, a single
@@ -23,7 +23,7 @@ use crate::status::Problems;
 
 /// Clocks that differ by less, in seconds, are left alone.
 const TOLERATED: u64 = 20;
-const JUDGED_EVERY: Duration = Duration::from_secs(5);
+const JUDGED_EVERY: Duration = Duration::from_secs(1);
 /// Larger differences, in seconds, are only corrected if peers agree: an hour, and what clocks differ by.
 const MAX_CORRECTION: u64 = 3_600 + TOLERATED;
 
@@ -55,11 +55,11 @@ impl Clock {
         message.time().abs_diff(self.network_time(now).as_secs()) > TOLERATED
     }
 
-    /// Compares this node's clock with the median of those of its peers and itself, at most once in a few
-    /// seconds.
+    /// Compares this node's clock with the median of those of its peers and itself, at most once per second.
     pub(crate) fn update<'a, L: Iterator<Item = &'a Link>>(
         &mut self,
         now: Time,
+        has_key: bool,
         peers: impl Fn() -> L,
         problems: &mut Problems,
     ) {
@@ -80,7 +80,8 @@ impl Clock {
         let median = if lower.unsigned_abs() < upper.unsigned_abs() { lower } else { upper };
         let difference = if median.unsigned_abs() <= TOLERATED { 0 } else { median };
         let agreeing = peers.values().filter(|ahead| ahead.abs_diff(median) <= TOLERATED).count();
-        let do_most_agree = peers.len() >= 3 && 4 * agreeing >= 3 * peers.len();
+        let do_most_agree =
+            peers.len() >= if has_key { 2 } else { 3 } && 4 * agreeing >= 3 * peers.len();
         // Two clocks that are wrong by different amounts can make one of them the median.
         let is_confirmed = agreeing >= 2;
         let is_followed =

@@ -34,12 +34,14 @@ impl Scope {
 ///
 /// A stranger could otherwise make this node connect to other programs in its network. Local addresses are
 /// therefore only taken from peers in a local network, and those of this machine from peers on it. Host
-/// names are not taken at all: a name leads wherever its owner wants. The address of a key leads to its owner.
-pub(crate) fn is_credible(address: &Endpoint, teller: &Endpoint) -> bool {
+/// names lead wherever their owners want, so they are only taken in a network that `has_key`, which has no strangers.
+/// The address of a key leads to its owner.
+pub(crate) fn is_credible(address: &Endpoint, teller: &Endpoint, has_key: bool) -> bool {
     if address.key().is_some() {
         return teller.key().is_some();
     }
-    let (Some(ip), port) = (ip(address), address.port()) else { return false };
+    let port = address.port();
+    let Some(ip) = ip(address) else { return has_key && port != 0 };
     let teller = self::ip(teller).map_or(Scope::Public, Scope::of);
     port != 0 && !ip.is_unspecified() && !ip.is_multicast() && Scope::of(ip) <= teller
 }
@@ -116,11 +118,13 @@ mod tests {
             ("localhost:6379", [false; 3]),
             ("example.org:4444", [false; 3]),
         ] {
-            let found = tellers.map(|by| is_credible(&endpoint(address), &endpoint(by)));
+            let found = tellers.map(|by| is_credible(&endpoint(address), &endpoint(by), false));
             assert_eq!(found, expected, "{address}");
         }
         let (one, other) = (Endpoint::for_key([1; 32]), Endpoint::for_key([2; 32]));
-        assert!(is_credible(&one, &other) && !is_credible(&one, &endpoint("8.8.8.8:1")));
+        let stranger = endpoint("8.8.8.8:1");
+        assert!(is_credible(&one, &other, false) && !is_credible(&one, &stranger, true));
+        assert!(is_credible(&endpoint("example.org:4444"), &stranger, true));
     }
 
     #[test]

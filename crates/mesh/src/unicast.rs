@@ -186,7 +186,9 @@ impl Unicast {
         } else {
             let link = peers.get(&id).and_then(|peer| cx.links.get(peer.link()));
             let address = link.and_then(|link| Some((link.peer()?.address.as_ref()?, link)));
-            address.filter(|(it, link)| is_credible(it, link.remote())).map(|(it, _)| it.clone())
+            address
+                .filter(|(it, link)| is_credible(it, link.remote(), cx.has_key))
+                .map(|(it, _)| it.clone())
         };
         let Some(address) = address else { return };
         // Other nodes give the same answer, and one copy is enough.
@@ -212,7 +214,7 @@ impl Unicast {
     ) {
         let Some(teller) = cx.links.get(link).map(|link| link.remote().clone()) else { return };
         if let Some((request, (address, id))) = read_answer(cx, message)
-            && is_credible(&address, &teller)
+            && is_credible(&address, &teller, cx.has_key)
         {
             self.on_found(cx, membership, now, &request, id, address);
         }

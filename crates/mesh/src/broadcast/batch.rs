@@ -21,7 +21,7 @@ impl Broadcast {
         // With another kind of key, the network can contain nodes that cannot verify it.
         let is_allowed = cx.local().key_kind() == KeyKind::Signing;
         let signer = self.signer.as_ref().filter(|_| is_allowed && payloads.len() >= 2)?;
-        cx.clock.update(now, || peers.links(&cx.links), &mut cx.problems);
+        cx.clock.update(now, cx.has_key, || peers.links(&cx.links), &mut cx.problems);
         let (limits, encoding) = (cx.local().config().limits, peers.broadcast_encoding());
         let encode = |payload| cx.encode(now, MainFlag::Broadcast, encoding, payload).ok();
         let mut messages: Vec<_> = payloads.map(encode).collect::<Option<_>>()?;

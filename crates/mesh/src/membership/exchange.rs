@@ -68,7 +68,7 @@ impl Membership {
             let can_talk = is_rs2p || link.is_rs2p() || link.encoding() == encoding;
             let address = link.peer()?.address.as_ref().filter(|_| can_talk)?;
             // Others would not believe it either.
-            if !is_credible(address, link.remote()) {
+            if !is_credible(address, link.remote(), cx.has_key) {
                 return None;
             }
             Some((id, address))
@@ -108,7 +108,7 @@ impl Membership {
         self.read_observed(cx, link, message);
         let Some(via) = cx.links.get(link) else { return };
         let (teller, is_outgoing) = (via.remote().clone(), via.origin().is_outgoing());
-        listed.retain(|(address, _)| is_credible(address, &teller));
+        listed.retain(|(address, _)| is_credible(address, &teller, cx.has_key));
         let source = Group::of(&teller);
         let mut is_any_new = false;
         for (address, id) in &listed {

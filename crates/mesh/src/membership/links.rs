@@ -160,7 +160,7 @@ impl Membership {
         if via.origin().is_outgoing() && remote == address {
             let kind = PeerKind::of(via);
             self.book.met(now, address, id, kind);
-        } else if is_credible(address, remote) {
+        } else if is_credible(address, remote, cx.has_key) {
             self.book.claimed(now, address, id, Group::of(remote));
         }
     }

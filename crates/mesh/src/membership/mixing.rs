@@ -48,7 +48,8 @@ impl Membership {
         };
         let is_there = self.peers.get(&peer.id).is_some_and(|it| it.link != link);
         let dialled = self.dialled.get(&link).map(|dialled| &dialled.to);
-        let claimed = peer.address.as_ref().filter(|address| is_credible(address, remote));
+        let claimed =
+            peer.address.as_ref().filter(|address| is_credible(address, remote, cx.has_key));
         if let Some(address) = dialled.or(claimed).filter(|_| !is_there) {
             self.lost_peers.note(now, address, peer.id, &mut cx.rng);
             cx.timers.set(Timer::LostPeers, self.lost_peers.next());
