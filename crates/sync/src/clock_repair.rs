@@ -72,6 +72,17 @@ impl ClockRepair {
     }
 }
 
+/// Forgets that values have expired whose time has not come, so that the next comparison fetches them again.
+pub(crate) fn revive(cx: &mut Cx<'_>, store: &mut Store) {
+    let clock = clock(cx);
+    let is_early = |it: &Record| it.is_expired() && it.stamp.expiry().is_some_and(|at| at > clock);
+    for key in store.table.keys_where(is_early) {
+        store.table.remove(&key);
+        store.journal.note(&key);
+    }
+    store.expire(cx);
+}
+
 fn write_again(store: &mut Store, latest: u64, is_meant: impl Fn(&Record) -> bool) {
     let is_ahead = |record: &Record| record.stamp.time > latest && is_meant(record);
     for key in store.table.keys_where(is_ahead) {

@@ -69,6 +69,7 @@ mod event;
 mod fit;
 mod horizon;
 mod journal;
+mod jumps;
 mod key;
 mod leases;
 mod legacy;

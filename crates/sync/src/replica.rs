@@ -16,7 +16,7 @@ use rs2p_base::{
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
-use crate::clock_repair::ClockRepair;
+use crate::clock_repair::{self, ClockRepair};
 use crate::compare::Comparisons;
 use crate::config::SyncConfig;
 use crate::context::Timer;
@@ -99,6 +99,7 @@ impl Replica {
     #[must_use]
     pub fn status(&self) -> SyncStatus {
         SyncStatus {
+            is_full: self.store.is_full(),
             keys: self.store.table.len(),
             tombstones: self.store.table.dead(),
             bytes: self.store.table.live_bytes(),
@@ -249,7 +250,11 @@ impl Protocol for Replica {
         if self.store.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
             self.store.expire(cx);
         }
-        if self.clock_repair.is_corrected(cx) {
+        let is_corrected = self.clock_repair.is_corrected(cx);
+        if is_corrected {
+            clock_repair::revive(cx, &mut self.store);
+        }
+        if self.store.jumps.take_new() || is_corrected {
             // Until now, this node has dropped writes of others as too old or too new.
             self.comparisons.compare_with_all(cx, &mut self.store);
         }

@@ -22,6 +22,8 @@ pub struct SyncStatus {
     pub same_as_peer: Option<Time>,
     /// Old records that this node sends to no peer: see [`Replica::withheld`](crate::Replica::withheld).
     pub withheld: usize,
+    /// Whether a limit would refuse a new key of the average size.
+    pub is_full: bool,
     /// The peers whose replicas keep differing from this one, and why.
     pub differences: Vec<Difference>,
     /// Counters since the start.

@@ -16,6 +16,7 @@ use crate::error::WriteError;
 use crate::event::{Meta, SyncEvent};
 use crate::horizon::Horizon;
 use crate::journal::Journal;
+use crate::jumps::Jumps;
 use crate::key::{Key, position, to_bytes};
 use crate::messages::store_message;
 use crate::owner::{Owner, Owners};
@@ -45,6 +46,7 @@ pub(crate) struct Store {
     /// Whether nothing has been missing at some time.
     pub(crate) was_complete: bool,
     pub(crate) dates: Dates,
+    pub(crate) jumps: Jumps,
     /// Own writes that have to be made again.
     pub(crate) repetitions: Vec<Repetition>,
     /// Keys whose record [waits for a signature](Record::is_merged), and for how many rounds it has.
@@ -136,6 +138,7 @@ impl Store {
             peer_limits: VecMap::new(),
             was_complete: false,
             dates: Dates::default(),
+            jumps: Jumps::default(),
             repetitions: Vec::new(),
             merged: BTreeMap::new(),
             synced: 0,
@@ -302,6 +305,11 @@ impl Store {
         self.check_room(keys, if counts { bytes + around } else { bytes })
     }
 
+    /// Whether this node would refuse a new key of the average size.
+    pub(crate) fn is_full(&self) -> bool {
+        self.check_own_room(1, self.table.live_bytes().div_ceil(self.table.len().max(1))).is_err()
+    }
+
     /// This node may have written or deleted a key without knowing of an earlier write, because it had just joined or
     /// was cut off. If that one left the key free, the later write counts: this node makes it again. So it does if
     /// another node has leased a value that this one had replaced within the same term. A placeholder is only
@@ -406,10 +414,10 @@ impl Store {
     pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) {
         let clock = clock(cx);
         while let Some((expiry, key)) = self.table.next_expiry() {
-            if expiry > clock {
-                let wait = Duration::from_secs(expiry - clock);
-                cx.set_timer(Timer::Expire, wait);
-                return;
+            if let Some(wait) =
+                self.jumps.wait(cx, Duration::from_secs(expiry.saturating_sub(clock)))
+            {
+                return cx.set_timer(Timer::Expire, wait);
             }
             let is_lock = self.table.live(&key).is_some_and(placeholder::is);
             self.table.expire(&key);
@@ -420,6 +428,7 @@ impl Store {
             }
             self.forget_deletions();
         }
+        self.jumps.rest();
         cx.cancel_timer(Timer::Expire);
     }
 
