@@ -32,21 +32,17 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: rs2p_health_state{job="rs2p",instance="good",state="no_majority"}
-        values: 0 1 1 0x37
-      - series: rs2p_health_state{job="rs2p",instance="good",state="ready"}
+      - series: rs2p_ready{job="rs2p",instance="good"}
         values: 1 0 0 1x37
-      - series: rs2p_health_state{job="rs2p",instance="bad",state="no_majority"}
-        values: 1x40
-      - series: rs2p_health_state{job="rs2p",instance="bad",state="ready"}
+      - series: rs2p_ready{job="rs2p",instance="bad"}
         values: 0x40
     alert_rule_test:
       - alertname: Rs2pNotReady
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {severity: critical, job: rs2p, instance: bad, state: no_majority}
+          - exp_labels: {severity: critical, job: rs2p, instance: bad}
             exp_annotations:
-              summary: "bad cannot serve: no_majority"
+              summary: "bad cannot serve"
               description: "`rs2p health` on that node names the cause and a remedy."
       # A restart causes none.
       - alertname: Rs2pNotReady
@@ -56,12 +52,12 @@ tests:
     input_series:
       - series: rs2p_store_failing{job="rs2p",instance="good"}
         values: 0x40
-      - series: rs2p_health_state{job="rs2p",instance="good",state="disk_failing"}
-        values: 0x40
+      - series: rs2p_ready{job="rs2p",instance="good"}
+        values: 1x40
       - series: rs2p_store_failing{job="rs2p",instance="bad"}
         values: 1x40
-      - series: rs2p_health_state{job="rs2p",instance="bad",state="disk_failing"}
-        values: 1x40
+      - series: rs2p_ready{job="rs2p",instance="bad"}
+        values: 0x40
     alert_rule_test:
       - alertname: Rs2pStoreFailing
         eval_time: 30m
@@ -174,10 +170,8 @@ tests:
         values: 80x40
       - series: rs2p_chord_max_bytes{job="rs2p",instance="good"}
         values: 100x40
-      - series: rs2p_chord_bytes{job="rs2p",instance="chord"}
-        values: 95x40
-      - series: rs2p_chord_max_bytes{job="rs2p",instance="chord"}
-        values: 100x40
+      - series: rs2p_chord_fill_ratio{job="rs2p",instance="chord"}
+        values: 0.95x40
       - series: rs2p_sync_bytes{job="rs2p",instance="good"}
         values: 80x40
       - series: rs2p_sync_max_bytes{job="rs2p",instance="good"}
@@ -201,15 +195,15 @@ tests:
           - exp_labels: {severity: warning, job: rs2p, instance: chord}
             exp_annotations:
               summary: "chord is over 90 % full"
-              description: "A full node refuses writes. Delete keys, raise --max-bytes or --max-keys, or add members to a ring."
+              description: "A full node refuses writes. Delete keys, raise --max-bytes, --max-keys or --max-records, or add members to a ring."
           - exp_labels: {severity: warning, job: rs2p, instance: bytes}
             exp_annotations:
               summary: "bytes is over 90 % full"
-              description: "A full node refuses writes. Delete keys, raise --max-bytes or --max-keys, or add members to a ring."
+              description: "A full node refuses writes. Delete keys, raise --max-bytes, --max-keys or --max-records, or add members to a ring."
           - exp_labels: {severity: warning, job: rs2p, instance: keys}
             exp_annotations:
               summary: "keys is over 90 % full"
-              description: "A full node refuses writes. Delete keys, raise --max-bytes or --max-keys, or add members to a ring."
+              description: "A full node refuses writes. Delete keys, raise --max-bytes, --max-keys or --max-records, or add members to a ring."
 
   - interval: 1m
     input_series:

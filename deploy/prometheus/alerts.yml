@@ -21,12 +21,12 @@ groups:
           description: "Start the node, or check that Prometheus can reach its --http address."
 
       - alert: Rs2pNotReady
-        expr: rs2p_health_state{state!~"ready|disk_failing"} == 1
+        expr: rs2p_ready == 0 unless rs2p_store_failing == 1
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot serve: {{ $labels.state }}"
+          summary: "{{ $labels.instance }} cannot serve"
           description: "`rs2p health` on that node names the cause and a remedy."
 
       - alert: Rs2pStoreFailing
@@ -83,7 +83,7 @@ groups:
           description: "`rs2p status` names the peer, the cause and a remedy."
 
       - alert: Rs2pKeysWithheld
-        expr: rs2p_sync_withheld_keys > 0
+        expr: rs2p_sync_withheld_keys > 0 or rs2p_chord_withheld_keys > 0
         for: 10m
         labels:
           severity: warning
@@ -93,7 +93,8 @@ groups:
 
       - alert: Rs2pNearlyFull
         expr: |-
-          rs2p_chord_bytes / rs2p_chord_max_bytes > 0.9
+          rs2p_chord_fill_ratio > 0.9
+          or rs2p_chord_bytes / rs2p_chord_max_bytes > 0.9
           or rs2p_sync_bytes / rs2p_sync_max_bytes > 0.9
           or rs2p_sync_keys / rs2p_sync_max_keys > 0.9
         for: 10m
@@ -101,7 +102,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is over 90 % full"
-          description: "A full node refuses writes. Delete keys, raise --max-bytes or --max-keys, or add members to a ring."
+          description: "A full node refuses writes. Delete keys, raise --max-bytes, --max-keys or --max-records, or add members to a ring."
 
       - alert: Rs2pClockWrong
         expr: rs2p_clock_offset_seconds != 0

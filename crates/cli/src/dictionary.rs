@@ -1,6 +1,7 @@
 //! The commands on keys and values, the same for each layer that holds a dictionary.
 
 mod condition;
+pub(crate) mod withheld;
 
 use std::path::Path;
 use std::time::Duration;

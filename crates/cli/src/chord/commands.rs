@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::ChordNode;
 use super::place::{NO_RING, standing};
 use crate::classify::Classify as _;
+use crate::dictionary::withheld::{self, Decision};
 use crate::dictionary::{
     Answer, Condition, Conditional, Dictionary, Item, Replicas, count_of_keys, duration, on,
     on_key, parse_key, read, written,
@@ -54,6 +55,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     plain("join", "store data for the network"),
     plain("unjoin", "stop storing, and hand the data to other nodes"),
     super::recover::COMMAND,
+    withheld::COMMAND,
     on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1))),
     plain("ring", "show this node's position on the ring, and its neighbours"),
 ];
@@ -63,6 +65,17 @@ const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
 }
 
 impl ChordNode {
+    /// `withheld [drop|offer]`
+    pub(super) async fn withheld(&self, words: &[String]) -> Answer {
+        let Some(decision) = Decision::parse(words)? else {
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
+        };
+        Ok(decision.done(match decision {
+            Decision::Drop => self.socket.drop_withheld()?,
+            Decision::Offer => self.socket.offer_withheld().await.map_err(refused)?,
+        }))
+    }
+
     /// `set` with an option.
     pub(super) async fn set_expiring(&self, words: &[String]) -> Answer {
         let (key, value) = (parse_key(&words[0])?, words::value(&words[1])?);

@@ -198,6 +198,7 @@ impl Layer for ChordNode {
             "join" => self.join().await,
             "unjoin" => self.unjoin().await,
             "recover" => self.recover(words).await,
+            "withheld" => self.withheld(words).await,
             "explain" => self.explain(words).await,
             "ring" => self.ring(),
             "entries" => self.entries(call).await,

@@ -8,6 +8,7 @@ use rs2p_mesh::MeshSocket;
 
 use super::ChordNode;
 use super::place::{cause, ids, place, remedy};
+use crate::dictionary::withheld;
 use crate::monitor::metrics::{events, set};
 use crate::monitor::{self, Description, Health, Lease, Monitored, Role, State};
 
@@ -36,8 +37,13 @@ impl Monitored for ChordNode {
         } else if is_cut_off {
             health.warn("this node serves alone: none of the nodes to connect to is reachable");
         }
-        if status.bytes >= status.max_bytes {
-            health.warn("this node is full, and refuses new records");
+        if status.is_full {
+            health.warn("this node refuses new keys, because it or its replicas are full");
+        } else if status.fill >= 1.0 {
+            health.warn("this node is full, and stores only what its other replicas have room for");
+        }
+        if status.withheld > 0 {
+            health.warn(withheld::problem(status.withheld as u64).0);
         }
         if health.state() != State::Refused {
             status.other_rings.iter().for_each(|other| health.warn(other));
@@ -80,6 +86,9 @@ impl Monitored for ChordNode {
         set("rs2p_chord_tombstones", status.tombstones as f64);
         set("rs2p_chord_bytes", status.bytes as f64);
         set("rs2p_chord_max_bytes", status.max_bytes as f64);
+        set("rs2p_chord_max_records", status.max_records as f64);
+        set("rs2p_chord_fill_ratio", status.fill);
+        set("rs2p_chord_withheld_keys", status.withheld as f64);
         set("rs2p_chord_share_ratio", share(&status));
         set("rs2p_chord_replicas", status.replicas.len() as f64);
         set("rs2p_chord_replicas_wanted", wanted);
@@ -100,6 +109,8 @@ fn state(problem: &NotServing) -> State {
         NotServing::OtherRing(_) => State::Refused,
         NotServing::NoMajority { .. } | NotServing::Stalled => State::NoMajority,
         NotServing::Syncing => State::CatchingUp,
+        NotServing::Unsaved => State::DiskFailing,
+        NotServing::Overfull => State::Refused,
         _ => State::Connecting,
     }
 }

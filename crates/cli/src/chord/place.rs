@@ -5,6 +5,7 @@ use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Path, di
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
+use crate::dictionary::withheld;
 use crate::dictionary::{self, Answer, parse_key};
 use crate::session::{Output, Span, Style, name, row};
 
@@ -106,6 +107,9 @@ impl ChordNode {
             "tombstones": status.tombstones,
             "bytes": status.bytes,
             "max_bytes": status.max_bytes,
+            "max_records": status.max_records,
+            "full": status.is_full,
+            "withheld": status.withheld,
             "cached_bytes": status.cached_bytes,
             "operations": status.operations,
             // Fields of earlier releases.
@@ -145,7 +149,9 @@ impl ChordNode {
         self.mesh.status(|output| {
             let output = output.field("chord", json).line(row("ring", standing(&status)));
             let others = status.other_rings.iter().map(|other| row("conflict", other.to_string()));
+            let withheld = (status.withheld > 0).then(|| withheld::problem(status.withheld as u64));
             Ok(others
+                .chain(withheld.map(|(what, remedy)| row("withheld", format!("{what}; {remedy}"))))
                 .fold(output, Output::line)
                 .line(row("settings", status.ring.to_string()))
                 .line(row("lease", lease(&status)))
@@ -238,6 +244,12 @@ pub(super) fn remedy(problem: &NotServing) -> &'static str {
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => "start those members, or restore the links to them",
         NotServing::Stalled => "check the disks of the replicas, and the links to them",
+        NotServing::Unsaved => "make room on the disk, or repair it; the node returns by itself",
+        NotServing::Overfull => "make room on the disk, or raise --max-records and --max-bytes",
+        NotServing::Withdrawn { missing } if !missing.is_empty() => {
+            "restore the links to those members; the node returns by itself"
+        }
+        NotServing::Withdrawn { .. } => "check its load and its links; it returns within 30 s",
         _ => "this usually ends within seconds",
     }
 }

@@ -145,8 +145,11 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
         let advice = "data is kept in memory until it can be written";
         report.wrong(name, format!("data is not saved: {problem}"), advice);
     }
-    for (text, advice) in
-        status.get("sync").map(crate::sync::replicas::problems).unwrap_or_default()
+    for (text, advice) in status
+        .get("sync")
+        .or(status.get("chord"))
+        .map(crate::sync::replicas::problems)
+        .unwrap_or_default()
     {
         report.wrong(name, text, advice);
     }

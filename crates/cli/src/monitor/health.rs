@@ -48,6 +48,10 @@ impl Health {
         }
     }
 
+    pub(crate) fn forget(&mut self, state: State) {
+        self.obstacle.take_if(|obstacle| obstacle.state == state);
+    }
+
     /// Records that the node waits for its first peer.
     pub(crate) fn lacks_peers(&mut self) {
         let remedy = "start one of them, or check the way to it with `rs2p doctor HOST:PORT`";

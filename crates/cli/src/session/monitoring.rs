@@ -23,6 +23,8 @@ impl Host {
         }
         if let Some(problem) = &*self.layer.store_problems().borrow() {
             let remedy = "make room on the disk, or repair it; the node keeps trying to save";
+            // The store knows more about it than the layer.
+            health.forget(State::DiskFailing);
             health.fail(State::DiskFailing, format!("data is not saved: {problem}"), remedy);
         }
         self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));

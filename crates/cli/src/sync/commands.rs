@@ -18,7 +18,7 @@ use crate::dictionary::{
     self, Answer, Condition, Conditional, Dictionary, Item, Replicas, duration, no_such_key,
     on_key, parse_key, remark, value_text,
 };
-use crate::session::{Ahead, Call, CommandError, CommandSpec, Completes, ErrorKind, row};
+use crate::session::{Ahead, Call, CommandError, CommandSpec, ErrorKind, row};
 use crate::settings::{Lease, expiry};
 use crate::{json, key, words};
 
@@ -34,14 +34,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))),
     on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))),
     on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))),
-    CommandSpec::new(
-        "withheld",
-        "withheld [drop|offer]",
-        "list, drop or offer old keys that may have been deleted",
-        (0, Some(1)),
-        Completes::Nothing,
-    )
-    .needs_network(),
+    crate::dictionary::withheld::COMMAND,
 ];
 
 /// Options of a write.

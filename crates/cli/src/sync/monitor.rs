@@ -3,7 +3,7 @@
 use rs2p_mesh::MeshSocket;
 
 use super::SyncNode;
-use super::replicas::withholding;
+use crate::dictionary::withheld;
 use crate::monitor::metrics::{events, set};
 use crate::monitor::{self, Description, Health, Monitored, State};
 
@@ -24,7 +24,10 @@ impl Monitored for SyncNode {
             health.fail(State::CatchingUp, reason, "wait: the time depends on its size");
         }
         if status.withheld > 0 {
-            health.warn(withholding(status.withheld as u64).0);
+            health.warn(withheld::problem(status.withheld as u64).0);
+        }
+        if status.is_full {
+            health.warn("this node is full, and refuses new keys");
         }
         status.differences.iter().for_each(|difference| health.warn(difference));
         health

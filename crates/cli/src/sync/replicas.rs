@@ -4,32 +4,21 @@ use rs2p_sync::{Difference, SyncStatus};
 use serde_json::{Value as Json, json};
 
 use super::SyncNode;
-use crate::dictionary::{Answer, remark};
-use crate::key;
-use crate::session::{CommandError, ErrorKind, Output, Style, row};
+use crate::dictionary::Answer;
+use crate::dictionary::withheld::{self, Decision};
+use crate::session::{Output, row};
 
 impl SyncNode {
     /// `withheld [drop|offer]`
     pub(super) async fn withheld(&self, words: &[String]) -> Answer {
-        let (field, done, result) = match words.first().map(String::as_str) {
-            None => return self.list_withheld(),
-            Some("drop") => ("dropped", "deleted on this node", self.socket.drop_withheld().await),
-            Some("offer") => ("offered", "sent to all nodes", self.socket.offer_withheld().await),
-            Some(word) => {
-                let text = format!("`{word}` is not an option of `withheld`: use drop or offer");
-                return Err(CommandError::new(ErrorKind::Usage, text));
-            }
+        let Some(decision) = Decision::parse(words)? else {
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
         };
-        let count = result.map_err(|error| self.refused(error))?;
-        let output = Output::reply("withheld").field(field, count);
-        Ok(output.line([remark(format!("withheld keys {done}: {count}"))]))
-    }
-
-    fn list_withheld(&self) -> Answer {
-        let keys = self.socket.withheld(usize::MAX)?;
-        let list: Json = keys.iter().map(|it| key::to_json(it)).collect();
-        let output = Output::reply("withheld").field("keys", list);
-        Ok(keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))])))
+        let result = match decision {
+            Decision::Drop => self.socket.drop_withheld().await,
+            Decision::Offer => self.socket.offer_withheld().await,
+        };
+        Ok(decision.done(result.map_err(|error| self.refused(error))?))
     }
 }
 
@@ -50,7 +39,7 @@ pub(super) fn to_json(differences: &[Difference]) -> Json {
 /// Adds the lines of `status` about withheld records and differences.
 pub(super) fn with_lines(mut output: Output, status: &SyncStatus) -> Output {
     if status.withheld > 0 {
-        let (what, remedy) = withholding(status.withheld as u64);
+        let (what, remedy) = withheld::problem(status.withheld as u64);
         output = output.line(row("withheld", format!("{what}; {remedy}")));
     }
     // Records that this node withholds make it differ from every peer.
@@ -66,15 +55,5 @@ pub(crate) fn problems(sync: &Json) -> Vec<(String, String)> {
     let differences = sync["differences"].as_array().into_iter().flatten();
     let differences = differences.filter(|it| withheld.is_none() || it["local"] != true);
     let texts = |it: &Json| Some((it["what"].as_str()?.into(), it["remedy"].as_str()?.into()));
-    withheld.map(withholding).into_iter().chain(differences.filter_map(texts)).collect()
-}
-
-pub(super) fn withholding(keys: u64) -> (String, String) {
-    let what = format!(
-        "this node has missed deletions that its peers have forgotten, and withholds old records \
-         that may have been deleted: {keys}"
-    );
-    let remedy = "`rs2p withheld` lists them; `rs2p withheld drop` deletes them here, and \
-                  `rs2p withheld offer` sends them to all nodes";
-    (what, remedy.to_owned())
+    withheld.map(withheld::problem).into_iter().chain(differences.filter_map(texts)).collect()
 }
