@@ -161,7 +161,9 @@ impl Standing {
             let suffices = |group: &Vec<NodeId>| {
                 group.iter().filter(|id| is_sound(id)).count() >= needed(*cause, group.len())
             };
-            has_others(*cause) && groups.all.iter().all(suffices)
+            // A node without a lease serves nothing, and the claims of others would wait for it.
+            let is_useless = *cause == Cause::Failing && replica.lease().is_none();
+            has_others(*cause) && (is_useless || groups.all.iter().all(suffices))
         };
         let Some(cause) = self.cause(peers, replica).filter(suffice) else { return false };
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
@@ -181,8 +183,10 @@ impl Standing {
 
     fn cause(&self, peers: &Peers, replica: &Replica) -> Option<Cause> {
         // The peers hear of a failure first, so that not all members withdraw at once.
-        let is_bad =
-            self.is_overfull || self.is_untested || replica.disk_lag() >= HUNG || self.stuck > SOON;
+        let is_bad = self.is_overfull
+            || self.is_untested
+            || replica.disk_lag() >= HUNG
+            || self.stuck.max(self.blocked) > SOON;
         if self.failing > SOON && self.healing == 0 && is_bad {
             Some(Cause::Failing)
         } else if self.blocked > SOON && !self.present.is_empty() {
