@@ -6,7 +6,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use crate::chord::network::{Net, SECOND, both_modes};
 
 /// A ring of nodes with disks.
-fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
+pub(crate) fn ring(nodes: usize, seed: u64, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
     let mut net = Net::new(seed);
     for _ in 0..nodes {
         let node = net.join(config);

@@ -9,7 +9,7 @@ use rs2p_wire::Value;
 
 use crate::chord::network::{Net, SECOND, both_modes};
 
-fn set_for(net: &mut Net, node: NodeIndex, key: &str, ttl: Duration) {
+pub(crate) fn set_for(net: &mut Net, node: NodeIndex, key: &str, ttl: Duration) {
     let (value, options) = (Value::Map(Vec::new()), WriteOptions::new().expire_after(ttl));
     net.change(node, |chord, cx| chord.set_with(cx, key, &value, options)).unwrap();
 }
@@ -115,6 +115,19 @@ fn an_expired_value_does_not_return_with_an_owner_whose_clock_is_behind() {
     assert_eq!(net.get(ring[3], "session"), Ok(None));
     net.sim.crash(ring[0], Crash::Process);
     assert_eq!(net.get(ring[3], "session"), Ok(None));
+}
+
+#[test]
+fn an_idle_member_that_was_cut_off_deletes_no_value_that_has_replaced_its_own() {
+    let mut net = Net::settled(3, 5, &both_modes()[0]);
+    let ring = net.ring();
+    (0..20).for_each(|number| set_for(&mut net, ring[0], &format!("key {number}"), 20 * SECOND));
+    let cut = net.sim.partition_between(&ring[..2], &ring[2..]);
+    net.write_all(ring[0], 20, 100);
+    net.run_for(30 * SECOND);
+    net.sim.heal(cut);
+    net.run_for(40 * SECOND);
+    net.read_all(&ring, 20, 100);
 }
 
 #[test]

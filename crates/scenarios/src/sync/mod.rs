@@ -208,6 +208,7 @@ impl Trial for SyncLayer {
         "sync/old-disks",
         "sync/pauses",
         "sync/three",
+        "sync/swarm",
     ];
 
     fn new(options: &Options, seed: u64, bug: Option<&str>) -> Self {

@@ -352,6 +352,16 @@ fn chord_chaos_holds() {
 }
 
 #[test]
+fn chord_swarm_holds() {
+    assert_holds("chord/swarm", 3, 1..13);
+}
+
+#[test]
+fn sync_swarm_holds() {
+    assert_holds("sync/swarm", 3, 1..13);
+}
+
+#[test]
 fn chord_byzantine_holds() {
     assert_holds("chord/byzantine", 4, 1..9);
     assert_holds("chord/byzantine", 16, 1..3);

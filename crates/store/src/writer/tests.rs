@@ -260,3 +260,15 @@ async fn a_file_that_is_deleted_under_the_writer_is_written_again() {
     assert_eq!(store.get(b"a").unwrap().unwrap(), b"1");
     assert_eq!(store.get(b"b").unwrap().unwrap(), b"2");
 }
+
+#[tokio::test]
+async fn a_disk_that_stands_still_fails_until_it_goes_on() {
+    let bench = bench();
+    let (writer, first) = bench.busy_writer(WriterConfig::default());
+    let error = in_time(writer.saved(first)).await.unwrap_err();
+    assert!(error.to_string().contains("has not ended within 10 s"), "{error}");
+    assert!(writer.problems().borrow().is_some());
+    bench.disk.go_on();
+    in_time(writer.problems().wait_for(Option::is_none)).await.unwrap();
+    in_time(writer.saved(first)).await.unwrap();
+}

@@ -89,3 +89,22 @@ fn what_others_wrote_while_all_clocks_were_ahead_is_written_again_after_a_while(
         bench.del("deleted");
     }
 }
+
+#[test]
+fn a_clock_that_jumps_ahead_on_one_of_three_nodes_lets_no_value_expire() {
+    for mut sim in networks(3, &SyncConfig::default()) {
+        let wrong = NodeIndex(2);
+        let options = rs2p_sync::WriteOptions::new().expire_after(1_800 * SECOND);
+        call(&mut sim, NodeIndex(0), |sync, cx| sync.set_with(cx, "session", "alive", &options))
+            .unwrap()
+            .unwrap();
+        sim.run_for(10 * SECOND);
+        sim.set_clock(wrong, sim.now() + 3_000 * SECOND);
+        for _ in 0..60 {
+            sim.run_for(SECOND);
+            assert!(sim.all(|node| node.get("session").is_some()));
+        }
+        sim.run_for(1_750 * SECOND);
+        assert!(sim.all(|node| node.get("session").is_none()));
+    }
+}

@@ -1,0 +1,79 @@
+//! Deleted keys stay deleted when their tombstones are gone.
+
+use rs2p_chord::{ChordConfig, Partition};
+use rs2p_simnet::{Crash, NodeIndex};
+
+use crate::chord::disks::ring;
+use crate::chord::expiry::set_for;
+use crate::chord::network::{Net, SECOND, both_modes};
+
+/// A member returns after the others have deleted all keys, purged their tombstones, and restarted.
+fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..config.clone() };
+    let (mut net, members) = ring(nodes, nodes as u64, &config);
+    let (absent, others) = (members[0], &members[1..]);
+    net.write_all(others[0], 30, 0);
+    net.run_for(SECOND);
+    net.sim.crash(absent, Crash::Host);
+    net.run_for(15 * SECOND);
+    for number in 0..30 {
+        net.change(others[0], |chord, cx| chord.del(cx, format!("key {number}"))).unwrap();
+    }
+    net.run_for(60 * SECOND);
+    for node in others {
+        assert_eq!(net.chord(*node).status().records, 0);
+        net.sim.crash(*node, Crash::Host);
+        net.restart(*node, &config, &net.disks[node].saved.clone());
+        net.run_for(20 * SECOND);
+    }
+    net.restart(absent, &config, &net.disks[&absent].saved.clone());
+    net.run_for(40 * SECOND);
+    assert!(net.is_one_ring());
+    for node in members {
+        assert_eq!(net.keys(node), [""; 0], "{nodes} members, {:?}", config.partition);
+    }
+    (net, absent)
+}
+
+#[test]
+fn with_consistency_an_outdated_copy_is_dropped() {
+    for nodes in [3, 4, 6] {
+        let (net, _) = after_absence(nodes, &both_modes()[1]);
+        assert!(net.sim.all(|chord| chord.status().records + chord.status().withheld == 0));
+    }
+}
+
+#[test]
+fn with_availability_it_is_withheld_until_an_operator_decides() {
+    let config = ChordConfig { partition: Partition::Availability, ..ChordConfig::default() };
+    for (nodes, offers) in [(2, true), (3, true), (3, false)] {
+        let (mut net, node) = after_absence(nodes, &config);
+        net.sim.crash(node, Crash::Host);
+        net.restart(node, &config, &net.disks[&node].saved.clone());
+        net.run_for(20 * SECOND);
+        assert_eq!(net.chord(node).withheld().count(), 30);
+        net.set(node, "key 0", "new").unwrap();
+        let decided = net.call(node, |chord, _| match offers {
+            true => chord.offer_withheld(),
+            false => chord.drop_withheld(),
+        });
+        net.run_for(5 * SECOND);
+        assert_eq!((decided, net.chord(node).withheld_offered()), (Some(30), Some(Ok(()))));
+        assert_eq!(net.chord(node).withheld().count(), 0);
+        assert_eq!(net.keys(node).len(), if offers { 30 } else { 1 });
+        assert_eq!(net.get(node, "key 0"), Ok(Some("new".into())));
+    }
+}
+
+#[test]
+fn memory_follows_the_live_keys_after_ten_times_the_limit_of_short_lived_ones() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 1, &ChordConfig { max_records: 200, ..config });
+        let writer = net.ring()[0];
+        for number in 0..2_000 {
+            set_for(&mut net, writer, &format!("session {number}"), SECOND);
+        }
+        net.run_for(60 * SECOND);
+        assert!(net.sim.all(|chord| chord.status().records <= 50));
+    }
+}

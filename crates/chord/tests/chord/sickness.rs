@@ -1,0 +1,94 @@
+//! A member that is half broken does no more harm than a dead one.
+
+use rs2p_chord::{ChordConfig, LockState, NotServing};
+use rs2p_simnet::Crash;
+
+use crate::chord::disks::ring;
+use crate::chord::network::{Net, SECOND, both_modes};
+
+#[test]
+fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() {
+    for (config, nodes) in both_modes().into_iter().flat_map(|it| [(it.clone(), 3), (it, 5)]) {
+        let (mut net, members) = ring(nodes, 1, &config);
+        let (sick, sound) = (members[0], &members[1..]);
+        net.disks.get_mut(&sick).unwrap().is_full = true;
+        net.write_all(sound[0], 30, 0);
+        net.run_for(3 * SECOND);
+        assert_eq!(net.chord(sick).serves(), Err(NotServing::Unsaved));
+        assert_eq!(net.chord(sick).lease(), None);
+        let replica = members[nodes - 1];
+        net.sim.crash(replica, Crash::Host);
+        net.restart(replica, &config, &net.disks[&replica].saved.clone());
+        net.run_for(15 * SECOND);
+        net.write_all(sound[0], 30, 100);
+        net.disks.get_mut(&sick).unwrap().is_full = false;
+        net.run_for(30 * SECOND);
+        assert!(net.is_one_ring() && net.sim.all(|chord| chord.serves().is_ok()));
+        net.read_all(&members, 30, 100);
+    }
+}
+
+#[test]
+fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
+    for config in both_modes() {
+        let mut net = Net::settled(5, 2, &config);
+        let ring = net.ring();
+        let cut = net.sim.partition_between(&ring[..2], &ring[3..]);
+        net.write_all(ring[2], 50, 0);
+        let Err(NotServing::Withdrawn { missing }) = net.chord(ring[0]).serves() else {
+            panic!("{:?}", net.chord(ring[0]).serves())
+        };
+        assert_eq!(missing.len(), 2);
+        net.run_for(60 * SECOND);
+        net.write_all(ring[2], 50, 100);
+        assert!(net.sim.all(|chord| chord.status().counts.forced == 0));
+        net.sim.heal(cut);
+        net.run_for(60 * SECOND);
+        assert!(net.is_one_ring() && net.sim.all(|chord| chord.serves().is_ok()));
+        net.read_all(&ring, 50, 100);
+    }
+}
+
+#[test]
+fn one_full_replica_has_no_veto() {
+    let [_, roomy] = both_modes();
+    let mut net = Net::settled(2, 3, &roomy);
+    let writer = net.ring()[0];
+    let small = net.join(&ChordConfig { max_records: 10, ..roomy });
+    net.run_for(10 * SECOND);
+    net.write_all(writer, 15, 0);
+    net.run_for(SECOND);
+    let status = net.chord(small).status();
+    assert!(status.fill >= 1.0 && !status.is_full && status.serves.is_ok());
+    net.write_all(writer, 100, 100);
+    net.run_for(5 * SECOND);
+    assert_eq!(net.chord(small).serves(), Err(NotServing::Overfull));
+    net.read_all(&[writer], 100, 100);
+}
+
+#[test]
+fn the_lock_of_a_dead_holder_ends_although_a_member_keeps_restarting() {
+    // The owner of the lock, and its predecessor.
+    for position in [0, 3] {
+        let [_, config] = both_modes();
+        let (mut net, _) = ring(4, 4, &config);
+        let ring = net.ring_from("rs2p:lock/job");
+        let lock = |net: &mut Net| {
+            net.call(ring[1], |chord, cx| chord.lock(cx, "job", 20 * SECOND, None))
+                .unwrap()
+                .unwrap()
+        };
+        let first = lock(&mut net);
+        net.run_for(SECOND);
+        net.call(ring[1], |chord, cx| chord.abandon_lock(cx, first)).unwrap();
+        let (second, begin) = (lock(&mut net), net.sim.elapsed());
+        while net.chord(ring[1]).lock_state(second) == LockState::Waiting {
+            assert!(net.sim.elapsed() - begin < 45 * SECOND, "position {position}");
+            net.sim.crash(ring[position], Crash::Host);
+            net.restart(ring[position], &config, &net.disks[&ring[position]].saved.clone());
+            net.run_for(5 * SECOND);
+        }
+        assert!(net.sim.elapsed() - begin >= 19 * SECOND);
+        assert!(matches!(net.chord(ring[1]).lock_state(second), LockState::Held { .. }));
+    }
+}
