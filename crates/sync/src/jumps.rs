@@ -11,7 +11,7 @@ pub(crate) struct Jumps {
     /// When the next look at the values is due.
     due: Option<Time>,
     holds_until: Time,
-    is_new: bool,
+    needs_times: bool,
 }
 
 impl Jumps {
@@ -20,10 +20,12 @@ impl Jumps {
         // Fewer cannot outvote this node.
         let (now, has_peers) = (cx.now(), cx.mesh().peer_count() >= 2);
         if self.due.take().is_some_and(|due| has_peers && now.since(due) > TOLERATED) {
-            (self.holds_until, self.is_new) = (now + HOLD, true);
+            self.holds_until = now + HOLD;
         }
-        let wait = left.max(self.holds_until.since(now));
-        let wait = if has_peers { wait.min(LOOK_EVERY) } else { wait };
+        self.needs_times = now < self.holds_until;
+        let usual = if has_peers { left.min(LOOK_EVERY) } else { left };
+        // The mesh judges the clock at most once per second, and only when a message arrives.
+        let wait = if self.needs_times { ASK_EVERY } else { usual };
         self.due = (!wait.is_zero()).then(|| now + wait);
         self.due.map(|_| wait)
     }
@@ -33,13 +35,14 @@ impl Jumps {
         self.due = None;
     }
 
-    /// Whether the clock has jumped since the last call. The peers tell their time with any message.
-    pub(crate) fn take_new(&mut self) -> bool {
-        std::mem::take(&mut self.is_new)
+    /// Whether the peers should tell their time, which they do with any message.
+    pub(crate) fn take_needs_times(&mut self) -> bool {
+        std::mem::take(&mut self.needs_times)
     }
 }
 
 /// The mesh corrects no smaller difference.
 const TOLERATED: Duration = Duration::from_secs(15);
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+const ASK_EVERY: Duration = Duration::from_millis(1_500);
 const HOLD: Duration = Duration::from_secs(5);

@@ -254,7 +254,7 @@ impl Protocol for Replica {
         if is_corrected {
             clock_repair::revive(cx, &mut self.store);
         }
-        if self.store.jumps.take_new() || is_corrected {
+        if self.store.jumps.take_needs_times() || is_corrected {
             // Until now, this node has dropped writes of others as too old or too new.
             self.comparisons.compare_with_all(cx, &mut self.store);
         }
