@@ -32,11 +32,11 @@ pub struct ChordConfig {
     pub stabilise: Duration,
     /// Additional links to owners that lookups have found. Default 16.
     pub shortcuts: usize,
-    /// How long a deletion is remembered. A replica that was offline for longer can bring the key
-    /// back. Default one day.
+    /// How long a deletion keeps its record, unless there are many. Default one day.
     pub tombstone_age: Duration,
-    /// Records from which the node rejects new keys. It holds up to twice as many to replace failed
-    /// replicas. Each replica and each [mirror](ChordOptions::mirrors) of a key is a record.
+    /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
+    /// replicas has room, so a node holds up to twice as many. Each replica and each
+    /// [mirror](ChordOptions::mirrors) of a key is a record.
     /// Default 2,000,000.
     pub max_records: usize,
     /// The same for the bytes of all keys and values. Default 512 MiB; with a store, it

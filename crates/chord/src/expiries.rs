@@ -1,5 +1,5 @@
 //! The owner deletes the values whose time has come. Such a deletion is replicated like any other write, so no other
-//! node compares an expiry with its clock.
+//! node judges an expiry.
 
 use std::time::Duration;
 
@@ -61,7 +61,9 @@ impl Expiries {
             Op::List { .. } | Op::Scan { .. } => (next(self.cursor.unwrap_or_else(start)), None),
             _ => (None, None),
         };
-        if !expiry.is_some_and(|it| it.has_passed(self.clocks.estimate(cx))) {
+        // The estimate follows a jump of this node's clock only when the witnesses have answered.
+        let latest = self.clocks.estimate(cx).max(cx.mesh.network_time(cx.now));
+        if !expiry.is_some_and(|it| it.has_passed(latest)) {
             return Ok(Vec::new());
         }
         let now = self.clocks.agreed(cx, peers, FRESH).ok_or(UnknownTime)?;
