@@ -23,6 +23,8 @@ fn impossible(layer: &str) -> &'static [&'static str] {
 
 fn possible(layer: &str) -> BTreeSet<&'static str> {
     let kinds = Fault::KINDS.iter().copied();
+    // A chaos has these only if it names them.
+    let kinds = kinds.filter(|kind| !["bridge", "hang"].contains(kind));
     kinds.filter(|kind| !impossible(layer).contains(kind)).collect()
 }
 

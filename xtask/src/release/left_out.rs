@@ -41,6 +41,16 @@ const TESTS: &[(&str, &str, &str)] = &[
         "an_owner_fills_a_replica_to_twice_its_limit_at_most",
         "it expects that tombstones fill a node",
     ),
+    (
+        "rs2p-chord/chord",
+        "random_steps_break_nothing_and_reach_claims_transfers_and_limits",
+        "it counts tombstones towards the limits",
+    ),
+    (
+        "rs2p-cli/cli",
+        "a_store_of_a_later_format_is_refused_and_left_unchanged",
+        "its later format of a ring is today's",
+    ),
 ];
 
 /// Why a whole program is left out.

@@ -216,7 +216,12 @@ impl Run {
 
     fn check(&self) {
         let status = self.bench.chord().status();
-        assert!(status.records <= 2 * RECORDS && status.bytes <= 2 * (BYTES + LARGEST));
+        // Tombstones have a limit of their own.
+        let dead = self.bench.chord().records().filter(|(_, record)| record.value.is_none());
+        let dead: usize =
+            dead.map(|(_, record)| record.key.as_ref().map_or(0, |key| key.len())).sum();
+        assert!(status.records - status.tombstones <= 2 * RECORDS);
+        assert!(status.bytes - dead <= 2 * (BYTES + LARGEST));
         assert!(status.operations <= OPERATIONS && self.bench.dials().len() <= 64 + 16);
         assert!(status.lease.is_none_or(|lease| lease.range.from == self.bench.own_id()));
         let (mut records, mut tombstones, mut bytes) = (0, 0, 0);

@@ -38,8 +38,15 @@ fn after_absence(nodes: usize, config: &ChordConfig) -> (Net, NodeIndex) {
 #[test]
 fn with_consistency_an_outdated_copy_is_dropped() {
     for nodes in [3, 4, 6] {
-        let (net, _) = after_absence(nodes, &both_modes()[1]);
-        assert!(net.sim.all(|chord| chord.status().records + chord.status().withheld == 0));
+        let (mut net, _) = after_absence(nodes, &both_modes()[1]);
+        assert!(net.sim.all(|chord| chord.stored_keys().count() == 0));
+        // A purge that was not saved before a restart is repeated.
+        net.run_for(60 * SECOND);
+        for node in net.ring() {
+            let chord = net.chord(node);
+            assert_eq!(Vec::from_iter(chord.records()), [], "{node} of {nodes}");
+            assert_eq!(chord.withheld().count(), 0);
+        }
     }
 }
 

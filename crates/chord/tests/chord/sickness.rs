@@ -19,6 +19,8 @@ fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() 
         let replica = members[nodes - 1];
         net.sim.crash(replica, Crash::Host);
         net.restart(replica, &config, &net.disks[&replica].saved.clone());
+        // Otherwise it has no disk in this run, and counts towards no majority.
+        net.call(replica, |chord, _| chord.acknowledge_saved()).unwrap();
         net.run_for(15 * SECOND);
         net.write_all(sound[0], 30, 100);
         net.disks.get_mut(&sick).unwrap().is_full = false;

@@ -282,7 +282,7 @@ fn a_store_of_a_later_format_is_refused_and_left_unchanged() {
     for (command, kind) in [
         ("sync", "rs2p-sync 3: sync1"),
         ("sync", "rs2p-sync 3 signed: sync1"),
-        ("chord", "rs2p-chord 4: chord"),
+        ("chord", "rs2p-chord 5: chord"),
         ("mesh", "rs2p-mesh 2: mesh"),
     ] {
         let machine = Machine::new(&[command, "--name", "later"]);
