@@ -70,7 +70,7 @@ impl Tombstones {
             if std::mem::replace(&mut self.epoch, lease.epoch) == lease.epoch { cursor } else { 0 };
         let old = replica.store().tombstones_after(cursor);
         let old = old.take_while(|(change, ..)| *change <= self.expired.max(self.restored));
-        let (mut found, mut needs_epoch) = (Vec::new(), false);
+        let (mut found, mut missed, mut needs_epoch) = (Vec::new(), Vec::new(), false);
         for (scanned, (change, slot, held)) in (1..=MAX_SCANNED).zip(old) {
             let is_old = change <= self.expired
                 || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
@@ -80,6 +80,8 @@ impl Tombstones {
                     break;
                 }
                 found.push((slot, held.version()));
+            } else if is_old {
+                missed.push((slot, held.version()));
             }
             self.cursor = if scanned == MAX_SCANNED { change } else { 0 };
         }
@@ -89,6 +91,7 @@ impl Tombstones {
         // The rounds of the last ones have to reach the replicas first.
         let needs_epoch = needs_epoch && found.is_empty();
         replica.purge(found, needs_epoch);
+        replica.repeat_purges(peers, missed);
     }
 
     /// Continues after the claim that it has requested.

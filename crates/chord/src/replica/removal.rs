@@ -44,4 +44,17 @@ impl Replica {
             owner.is_outdated |= needs_epoch;
         }
     }
+
+    /// Removes those old tombstones of other owners that a horizon replaces. A restart can undo their purge, and
+    /// the owner, which no longer has them, does not repeat it.
+    pub(crate) fn repeat_purges(&mut self, peers: &Peers, tombstones: Vec<(Slot, Version)>) {
+        if self.intake.has_legacy_peers || !peers.members().all(|id| peers.is_revised(id)) {
+            return;
+        }
+        for (slot, version) in tombstones {
+            if slot.is_home() && self.store.horizons().cover(slot.point(), version.epoch) {
+                self.store.purge(slot, version);
+            }
+        }
+    }
 }
