@@ -207,7 +207,9 @@ impl Replica {
 
     /// Stores a record from another slot of its key. Returns whether it was new.
     pub(crate) fn absorb(&mut self, cx: &mut Cx<'_>, slot: Slot, record: Record) -> bool {
-        self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record) == Ok(true)
+        !self.store.is_outdated(slot, record.rank())
+            && self.intake.absorb(cx, &mut self.store, self.owner.as_mut(), slot, record)
+                == Ok(true)
     }
 
     pub(crate) fn on_message(
@@ -339,17 +341,6 @@ impl Replica {
                 }
             }
         }
-    }
-
-    /// A transfer has taken a step.
-    fn on_transferred(&mut self, cx: &mut Cx<'_>, from: NodeId) {
-        for range in self.acceptor.transfers.settle(cx, &mut self.store) {
-            self.acceptor.copies.on_mixed(range);
-            // No round removes the records from its replicas, or tells its watchers.
-            self.owner.iter_mut().for_each(|it| it.is_outdated |= it.lease.range.overlaps(range));
-        }
-        self.acceptor.prepare(cx, &mut self.outbox, &mut self.store, from);
-        self.claimant.is_due = true;
     }
 
     /// Forgets an orphaned group in one range, and continues with the next range.

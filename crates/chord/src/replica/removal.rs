@@ -1,5 +1,7 @@
 //! The ways in which records leave this node.
 
+use rs2p_base::NodeId;
+
 use super::Replica;
 use crate::context::Cx;
 use crate::ring::Peers;
@@ -24,6 +26,17 @@ impl Replica {
             self.store.change_horizons(|it| it.clear(gap));
         }
         self.store.remove(slot);
+    }
+
+    /// A transfer has taken a step. With the last one, it retires the records that are outdated.
+    pub(super) fn on_transferred(&mut self, cx: &mut Cx<'_>, from: NodeId) {
+        for range in self.acceptor.transfers.settle(cx, &mut self.store) {
+            self.acceptor.copies.on_mixed(range);
+            // No round removes the records from its replicas, or tells its watchers.
+            self.owner.iter_mut().for_each(|it| it.is_outdated |= it.lease.range.overlaps(range));
+        }
+        self.acceptor.prepare(cx, &mut self.outbox, &mut self.store, from);
+        self.claimant.is_due = true;
     }
 
     /// The last change from before the lease, if this node may purge tombstones now. A horizon only replaces those up

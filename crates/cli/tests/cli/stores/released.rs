@@ -94,6 +94,9 @@ impl Sample {
             let reply = node.ask(&format!("get {key}"));
             assert!(reply["reply"] == "get" && reply["value"].is_null(), "{reply}");
         }
+        if let Some(keys) = self.expected.get("withheld") {
+            assert_eq!(node.ask("withheld")["keys"], *keys);
+        }
         if let Some(expiry) = self.expected.get("expiry") {
             let export = run(&mut node.command(&["export"]));
             let mut records = export.lines().map(|it| serde_json::from_str::<Value>(it).unwrap());
@@ -202,6 +205,11 @@ fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
 #[test]
 fn a_chord_store_of_format_3_opens_with_its_id_and_all_data() {
     every_store_opens_twice("chord-3", 1);
+}
+
+#[test]
+fn a_chord_store_of_format_4_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("chord-4", 1);
 }
 
 #[test]
