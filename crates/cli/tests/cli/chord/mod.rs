@@ -2,5 +2,6 @@
 
 mod commands;
 mod ring;
+mod sickness;
 mod store;
 mod text;
