@@ -11,7 +11,8 @@
 //!
 //! In a small network, a node may have dialled nobody. So it also follows three quarters of all peers, two at
 //! least, whichever side has connected, if no peer agrees with its own clock. If its clock is correct, a single
-//! honest peer is therefore enough to prevent a wrong correction.
+//! honest peer is therefore enough to prevent a wrong correction. A correction stays while one peer confirms it, and
+//! none the node's own clock: a peer that fails does not undo it.
 
 use std::time::Duration;
 
@@ -69,6 +70,8 @@ impl Clock {
         self.judged = Some(now);
         let all = votes(peers());
         let do_all_object = do_all_object(&all);
+        let is_upheld = all.values().any(|ahead| ahead.abs_diff(self.off) <= TOLERATED)
+            && all.values().all(|ahead| ahead.unsigned_abs() > TOLERATED);
         let peers = if do_all_object {
             all
         } else {
@@ -86,7 +89,7 @@ impl Clock {
         let is_confirmed = agreeing >= 2;
         let is_followed =
             is_confirmed && difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
-        let off = if is_followed { difference } else { 0 };
+        let off = if is_followed { difference } else { self.off * i64::from(is_upheld) };
         if difference.abs_diff(self.reported) <= 2 && off.abs_diff(self.off) <= 2 {
             return;
         }
