@@ -76,9 +76,9 @@ impl Waves {
         match message {
             Message::Ticket(ticket) => return self.on_ticket(cx, from, ticket),
             Message::Ask(ticket) => return self.on_ask(cx, from, ticket),
-            Message::Ack(round) => self.on_ack(round),
+            Message::Ack(round) => self.on_ack(cx, from, round),
             Message::Answer(round, answer) => {
-                self.on_ack(round);
+                self.on_ack(cx, from, round);
                 self.on_answer(cx, from, round, answer);
             }
             Message::Goodbye(peers) => self.peers.on_goodbye(cx.now(), from, peers),
@@ -184,7 +184,8 @@ impl Waves {
         true
     }
 
-    fn on_ack(&mut self, round: Round) {
+    fn on_ack(&mut self, cx: &Cx<'_>, from: NodeId, round: Round) {
+        self.peers.on_reply(cx.now(), from, round);
         if self.instance == Some(round.instance) {
             self.replies.push((round, None));
         }
@@ -227,8 +228,8 @@ impl Waves {
         let mut pending = BTreeSet::new();
         for peer in self.peers.ids().into_iter().filter(|peer| Some(*peer) != parent) {
             Message::Ask(ticket).send(cx, peer);
-            self.peers.expect(peer, now);
-            if self.peers.timeout(now, peer, lease) > now {
+            self.peers.on_asked(now, peer, round);
+            if self.peers.timeout(now, peer, lease, parent.is_none()) > now {
                 pending.insert(peer);
             }
         }
@@ -240,7 +241,9 @@ impl Waves {
     fn check(&mut self, cx: &mut Cx<'_>, round: Round) {
         let now = cx.now();
         let Some(wave) = self.open.get(&round) else { return };
-        let timeouts = wave.pending.iter().map(|peer| self.peers.timeout(now, *peer, wave.lease));
+        let timeout =
+            |peer: &NodeId| self.peers.timeout(now, *peer, wave.lease, wave.parent.is_none());
+        let timeouts = wave.pending.iter().map(timeout);
         let next = timeouts.min().map(|timeout| timeout.min(wave.ends)).filter(|next| *next > now);
         self.checks.set(round, next);
         if next.is_none()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_simnet::{Crash, Latency, Network, NodeIndex, NodeInit, Sim};
+use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeInit, NodeSet, Rule, Sim};
 use rs2p_sync::{LockRefusal, LockState, Replica, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::SubFlag;
 
@@ -200,6 +200,16 @@ fn a_frozen_relay_delays_a_lock_but_does_not_end_one() {
     net.0.resume(NodeIndex(2));
     net.0.run_for(LEASE);
     assert_eq!(requests.map(|it| net.token(it).is_some()), requests.map(|it| it == holder));
+}
+
+#[test]
+fn a_peer_that_talks_but_does_not_hear_delays_a_lock_no_longer_than_a_silent_one() {
+    let mut net = Net::new(TRIANGLE, FAST);
+    let [from, to] = [0, 1].map(|node| NodeSet::from_iter([NodeIndex(node)]));
+    net.0.add_rule(Rule { from, to, effect: Effect::Block });
+    // Node 2 tells node 1 of each ticket, and node 1 passes it on.
+    let request = net.request(0, 5 * SECOND, None);
+    net.granted(&[request], 7 * SECOND);
 }
 
 #[test]
