@@ -15,7 +15,7 @@ use rand::RngExt as _;
 use rs2p_base::Time;
 
 use crate::context::{Cx, clock};
-use crate::record::Record;
+use crate::record::{Expired, Record};
 use crate::store::{Repetition, Store};
 
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
@@ -28,6 +28,8 @@ pub(crate) struct ClockRepair {
     waits_until: Option<Time>,
     /// By how many milliseconds the mesh last corrected the clock.
     correction: u64,
+    /// Whether there are expired records from an earlier run, whose clock may have been wrong.
+    pub(crate) has_restored: bool,
 }
 
 impl ClockRepair {
@@ -72,13 +74,16 @@ impl ClockRepair {
     }
 }
 
-/// Forgets that values have expired whose time has not come, so that the next comparison fetches them again.
+/// Marks the expired values whose time has not come, so that the next comparison fetches them again. Their records
+/// stay, or the values that they have replaced would return.
 pub(crate) fn revive(cx: &mut Cx<'_>, store: &mut Store) {
     let clock = clock(cx);
     let is_early = |it: &Record| it.is_expired() && it.stamp.expiry().is_some_and(|at| at > clock);
     for key in store.table.keys_where(is_early) {
-        store.table.remove(&key);
+        let Some(mut record) = store.table.get(&key) else { continue };
+        record.expired.iter_mut().for_each(|it| it.digest = Expired::TOO_EARLY);
         store.journal.note(&key);
+        store.table.insert(key, record);
     }
     store.expire(cx);
 }

@@ -40,6 +40,11 @@ pub(crate) struct Expired {
     pub(crate) is_signed: bool,
 }
 
+impl Expired {
+    /// Stands for the digest of a value that was dropped too early. Each other record with the same stamp beats it.
+    pub(crate) const TOO_EARLY: Hash = [0; 16];
+}
+
 impl Record {
     pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
         Self { value, stamp, signature: None, source, chosen: 0, expired: None, is_merged: false }
@@ -95,6 +100,8 @@ impl Record {
         self.stamp.cmp(&other.stamp).then_with(|| match (self.expired, other.expired) {
             (None, None) => own.cmp(&theirs),
             (Some(own), Some(theirs)) => own.digest.cmp(&theirs.digest),
+            (Some(own), None) if own.digest == Expired::TOO_EARLY => Ordering::Less,
+            (None, Some(theirs)) if theirs.digest == Expired::TOO_EARLY => Ordering::Greater,
             // The other value is about to expire as well.
             _ => Ordering::Equal,
         })

@@ -251,7 +251,7 @@ impl Protocol for Replica {
             self.store.expire(cx);
         }
         let is_corrected = self.clock_repair.is_corrected(cx);
-        if is_corrected {
+        if std::mem::take(&mut self.clock_repair.has_restored) || is_corrected {
             clock_repair::revive(cx, &mut self.store);
         }
         if self.store.jumps.take_needs_times() || is_corrected {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 use rs2p_mesh::MeshConfig;
-use rs2p_simnet::NodeIndex;
+use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_sync::SyncConfig;
 
 use crate::sync::bench::{BEGIN, Bench, Kind, id, records};
@@ -107,4 +107,41 @@ fn a_clock_that_jumps_ahead_on_one_of_three_nodes_lets_no_value_expire() {
         sim.run_for(1_750 * SECOND);
         assert!(sim.all(|node| node.get("session").is_none()));
     }
+}
+
+#[test]
+fn a_wrong_clock_stays_corrected_when_one_of_its_two_peers_fails() {
+    for mut sim in networks(3, &SyncConfig::default()) {
+        let wrong = NodeIndex(2);
+        sim.set_clock(wrong, sim.now() + 1_500 * SECOND);
+        sim.run_for(90 * SECOND);
+        sim.crash(NodeIndex(1), Crash::Process);
+        sim.run_for(90 * SECOND);
+        call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "value")).unwrap().unwrap();
+        sim.run_for(SECOND);
+        assert_eq!(sim.machine(NodeIndex(0)).unwrap().get("key"), Some("value".into()));
+    }
+}
+
+#[test]
+fn a_value_that_was_dropped_too_early_returns_after_a_restart_and_its_predecessor_does_not() {
+    let at = |seconds| {
+        Bench::at(Time::from_secs(seconds), id(100), SyncConfig::default(), MeshConfig::default())
+    };
+    let mut before = at(BEGIN);
+    before.call(|sync, _| sync.keep_changes());
+    let options = rs2p_sync::WriteOptions::new().expire_after(1_800 * SECOND);
+    before.call(|sync, cx| sync.set_with(cx, "key", "new", &options)).unwrap();
+    let whole = before.sync().record("key");
+    before.seconds(3_000);
+    assert_eq!(before.value("key"), None);
+    let (dropped, changes) = (before.sync().record("key"), before.save());
+
+    let mut bench = at(BEGIN + 60);
+    bench.restore(&changes);
+    let peer = bench.join(Kind::Rs2p);
+    assert!(![whole, dropped].contains(&bench.sync().record("key")), "a comparison has to find it");
+    let time = BEGIN - 7_200;
+    bench.whisper(peer, &records("key", 1, [(time / 3_600) << 20, time, time, 0, 3_600]));
+    assert_eq!(bench.value("key"), None);
 }
