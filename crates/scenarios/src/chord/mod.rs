@@ -84,7 +84,7 @@ pub struct ChordLayer {
     locks: Locks,
     watches: Watches,
     progress: Progress,
-    /// Whether the seed has drawn the operations.
+    /// Whether the run is the swarm, or one of its presets.
     is_swarm: bool,
     /// Whether members may force claims in this phase, and whether one has.
     may_force: bool,
@@ -295,7 +295,11 @@ impl Trial for ChordLayer {
         }
         let mut options = ChordOptions::default();
         options.cache_bytes = CACHE_BYTES;
-        options.restored = self.declares_restores && self.disks.is_restored(node, lives, &saved);
+        let is_restored = self.disks.is_restored(node, lives, &saved);
+        options.restored = self.declares_restores && is_restored;
+        if is_restored {
+            self.disks.restored = Some(self.operations.truth.now);
+        }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);
         }
@@ -339,11 +343,13 @@ impl Trial for ChordLayer {
     }
 
     fn act(&mut self, world: &mut World<Node>, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
+        let workload = &workload.resolved();
         self.freeze(world, workload.frozen);
         if workload.disturbed {
             self.checks_epochs = false;
         }
-        (self.is_swarm, self.may_force) = (self.is_swarm || workload.swarm, workload.may_force);
+        self.is_swarm |= workload.preset.is_some();
+        self.may_force = workload.may_force;
         if workload.disturbed || self.has_forced {
             self.disturb(world.sim.elapsed());
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, Partition, Range, Table};
+use rs2p_chord::{Chord, Range, Table};
 use rs2p_simnet::{Broken, NodeIndex, World};
 
 use super::Verdict;
@@ -41,13 +41,19 @@ impl Progress {
         if self.demand.is_none() {
             self.demand = Some((world.sim.elapsed(), within));
             let nodes = world.sim.nodes().filter_map(|node| world.machine(node)?.chord());
-            nodes.for_each(|chord| self.note_group(world, ids, chord));
+            nodes.for_each(|chord| self.note_group(world, ids, chord, false));
         }
     }
 
-    pub(super) fn on_leased(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord) {
+    pub(super) fn on_leased(
+        &mut self,
+        world: &World<Node>,
+        ids: &[NodeId],
+        chord: &Chord,
+        has_forced: bool,
+    ) {
         if self.demand.is_some() {
-            self.note_group(world, ids, chord);
+            self.note_group(world, ids, chord, has_forced);
         }
     }
 
@@ -126,7 +132,7 @@ impl Progress {
         !self.excused.iter().any(|range| range.contains(point))
     }
 
-    fn note_group(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord) {
+    fn note_group(&mut self, world: &World<Node>, ids: &[NodeId], chord: &Chord, has_forced: bool) {
         let status = chord.status();
         let group = [status.replicas, status.waits_for].concat();
         let core = world
@@ -136,7 +142,7 @@ impl Progress {
             .filter(|(node, id)| world.is_core(*node) && group.contains(id));
         let core = core.count();
         // With availability, sick nodes can take any range by force, which excuses nothing.
-        if 2 * core <= group.len() && (core > 0 || status.partition == Partition::Consistency) {
+        if 2 * core <= group.len() && (core > 0 || !has_forced) {
             self.excused.extend(chord.lease().map(|lease| lease.range));
         }
     }

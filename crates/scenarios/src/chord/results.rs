@@ -32,6 +32,11 @@ impl ChordLayer {
                 self.on_leased(world, node);
                 return Ok(());
             }
+            ChordEvent::Left { .. } => {
+                let destroyed = self.disks.on_left(node, now);
+                destroyed.into_iter().for_each(|key| self.operations.on_destroyed(key));
+                return Ok(());
+            }
             ChordEvent::Lock { request, state } => {
                 return self.on_lock(world, node, *request, state);
             }
@@ -103,12 +108,12 @@ impl ChordLayer {
         else {
             return;
         };
-        self.progress.on_leased(world, &self.ids, chord);
         let (run, forced) = ((node, world.sim.lives(node)), chord.status().counts.forced);
         if self.forced.insert(run, forced).unwrap_or(0) < forced && self.may_force {
             self.has_forced = true;
             self.disturb(world.sim.elapsed());
         }
+        self.progress.on_leased(world, &self.ids, chord, self.has_forced);
     }
 
     fn on_lock(

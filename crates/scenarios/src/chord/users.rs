@@ -58,10 +58,9 @@ pub struct Workload {
     /// Each write that expires draws its time to live from this.
     #[serde(default = "ten_seconds")]
     ttl: Spread<Span>,
-    /// Whether the seed leaves out some kinds of operation, and the users of some nodes. With availability, it leaves
-    /// out deltas: separate parts of a ring cannot merge the changes of a map.
+    /// Replaces the shares, `ttl`, `size`, `settled` and `watches`, and supplies `locks`. Only the simulator does that.
     #[serde(default)]
-    pub(super) swarm: bool,
+    pub(super) preset: Option<Preset>,
     /// Whether members leave the ring and join it again, one at a time.
     #[serde(default)]
     pub(super) unjoins: bool,
@@ -97,6 +96,16 @@ pub struct Workload {
     settled: Spread<Span>,
 }
 
+/// Users who do everything that a ring offers. The run also checks that nodes which cannot serve say so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Preset {
+    All,
+    /// The seed leaves out some kinds of operation, and the users of some nodes. With availability, it leaves out
+    /// deltas: separate parts of a ring cannot merge the changes of a map.
+    Swarm,
+}
+
 fn ten_seconds() -> Spread<Span> {
     Spread::fixed(Span::from_secs(10))
 }
@@ -128,6 +137,35 @@ pub(super) struct Plan {
 }
 
 impl Workload {
+    /// With the users of its preset.
+    pub(super) fn resolved(&self) -> Self {
+        if self.preset.is_none() {
+            return self.clone();
+        }
+        let between = |least, most| Spread::between(Span::from_secs(least), Span::from_secs(most));
+        Self {
+            size: Spread::between(20, 400),
+            get: 6,
+            set: 2,
+            delete: 2,
+            delta: 1,
+            pop: 1,
+            swap: 2,
+            expire: 3,
+            fresh: 4,
+            list: 1,
+            ttl: between(3, 40),
+            watches: 2,
+            locks: self.locks.clone().or(Some(LockWorkload::brief())),
+            settled: between(0, 0),
+            ..self.clone()
+        }
+    }
+
+    fn is_swarm(&self) -> bool {
+        self.preset == Some(Preset::Swarm)
+    }
+
     /// Who does what next; nothing when nobody can.
     pub(super) fn plan(
         &self,
@@ -148,7 +186,8 @@ impl Workload {
         let focused = is_focused.then(|| NodeIndex(rng.random_range(0..Focus::NODES)));
         let node = focused.filter(|node| is_user(*node)).or_else(|| nodes.draw(rng, is_user));
         // The swarm can have left out all users.
-        let node = node.or_else(|| nodes.counting().first().copied().filter(|_| self.swarm))?;
+        let node =
+            node.or_else(|| nodes.counting().first().copied().filter(|_| self.is_swarm()))?;
         let Some(operation) = self.operation(seed, partition, rng) else {
             let (key, operation) = (Key::Plain(rng.random_range(FRESH..=u32::MAX)), SHORT_LIVED);
             return Some(Plan { node, key, operation, size: 0 });
@@ -174,7 +213,7 @@ impl Workload {
 
     /// Whether users do something in the run with this seed.
     pub(super) fn includes(&self, seed: u64, what: &str, number: u32) -> bool {
-        !self.swarm || is_in_swarm(seed, what, number)
+        !self.is_swarm() || is_in_swarm(seed, what, number)
     }
 
     /// `None` stands for a new key.
@@ -185,7 +224,7 @@ impl Workload {
         rng: &mut Xoshiro256PlusPlus,
     ) -> Option<Operation> {
         let ttl = if self.expire > 0 { self.ttl.draw(rng.random(), "ttl") } else { Span(0) };
-        let has_deltas = !self.swarm || partition == Partition::Consistency;
+        let has_deltas = !self.is_swarm() || partition == Partition::Consistency;
         let mut shares = [
             (self.get, Some(Operation::Get)),
             (self.set, Some(Operation::Set)),

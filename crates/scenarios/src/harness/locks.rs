@@ -33,6 +33,18 @@ pub(crate) struct LockWorkload {
     lease: Spread<Span>,
     /// For how long a holder works.
     work: Spread<Span>,
+    /// Whether only the users of the phase's core take locks.
+    #[serde(default)]
+    core: bool,
+}
+
+impl LockWorkload {
+    /// Four users contend for two locks, with leases of a few seconds.
+    pub(crate) fn brief() -> Self {
+        let lease = Spread::between(Span::from_secs(2), Span::from_secs(6));
+        let work = Spread::between(Duration::from_millis(10).into(), Span::from_secs(1));
+        Self { keys: 2, users: 4, lease, work, core: false }
+    }
 }
 
 /// All times are since the start of the run.
@@ -74,7 +86,9 @@ impl Locks {
             user.ends.is_none_or(|ends| ends > now) || world.call(*node, unlock).is_none()
         });
         let Some(workload) = workload.filter(|it| self.users.len() < it.users) else { return };
-        let Some(node) = world.draw(rng, |_| true) else { return };
+        let Some(node) = world.draw(rng, |node| !workload.core || world.is_core(node)) else {
+            return;
+        };
         let key = rng.random_range(0..workload.keys.max(1));
         let [lease, work] =
             [workload.lease, workload.work].map(|it| it.draw(rng.random(), "lock").into());

@@ -8,6 +8,7 @@ mod leases;
 mod locks;
 mod persistence;
 mod phase;
+mod progress;
 mod real;
 mod replicas;
 mod tampers;
@@ -36,6 +37,7 @@ use crate::harness::traffic::{ENDLESS, Traffic};
 use leases::Leases;
 use persistence::{Disks, SAVED};
 use phase::Phase;
+use progress::Progress;
 use replicas::{Held, Replicas};
 use truth::{Key, Record, Truth};
 use users::{Operation, Workload};
@@ -69,6 +71,7 @@ pub struct SyncLayer {
     replicas: Replicas,
     leases: Leases,
     locks: Locks,
+    progress: Progress,
     phase: Phase,
     /// Bytes over links and records from comparisons, before this phase.
     before: (u64, u64),
@@ -83,7 +86,7 @@ pub struct SyncLayer {
 pub struct Options {
     leasing: Option<bool>,
     lease: Option<Spread<Span>>,
-    max_tombstones: Option<usize>,
+    max_tombstones: Option<Spread<u64>>,
     /// Whether owners sign their records, as in networks with a key. Default no.
     signed: bool,
     compare: Option<Spread<Span>>,
@@ -103,7 +106,9 @@ impl Options {
         SyncConfig {
             leasing: self.leasing.unwrap_or(usual.leasing),
             lease: draw("lease", self.lease, usual.lease),
-            max_tombstones: self.max_tombstones.unwrap_or(usual.max_tombstones),
+            max_tombstones: self.max_tombstones.map_or(usual.max_tombstones, |it| {
+                it.draw(seed, "options.max_tombstones") as usize
+            }),
             compare: draw("compare", self.compare, usual.compare),
             max_ahead: draw("max_ahead", self.max_ahead, usual.max_ahead),
             max_keys: self.max_keys.unwrap_or(usual.max_keys),
@@ -126,20 +131,22 @@ impl SyncLayer {
             self.disks.note(node, key, sync);
         }
         let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
-        let Some(record) = record else {
-            // It is deleted, and forgotten at once or given up.
+        let unreadable =
+            || (UNWRITTEN, Broken::at(node, format!("its record of key {key} cannot be read")));
+        let record = record.map(|it| Record::read(&it).ok_or_else(unreadable)).transpose()?;
+        let id = record.as_ref().and_then(|record| self.truth.identify(key, record));
+        let Some(record) = record.filter(|it| id.is_some() || !it.is_expired) else {
+            // It is deleted, and forgotten at once or given up. Or no node has shown the value that has expired.
             self.replicas.set(node, key, Held { is_live: false, ..before });
             self.leases.set(node, key, false);
             return Ok(());
         };
-        let Some(record) = Record::read(&record) else {
-            let seen = format!("its record of key {key} cannot be read");
-            return Err((UNWRITTEN, Broken::at(node, seen)));
-        };
-        let id = match self.truth.identify(key, &record) {
-            Some(id) => id,
-            None => self.identify_foreign(world, node, key, &record)?,
-        };
+        let id = id.map_or_else(|| self.identify_foreign(world, node, key, &record), Ok)?;
+        self.truth.note_expiry(id, record.expiry);
+        if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
+        {
+            self.progress.on_expired(world, node, key, expiry)?;
+        }
         if !world.is_byzantine(node) {
             verdict::check_order(&self.truth, node, key, before, id)?;
         }
@@ -157,6 +164,21 @@ impl SyncLayer {
             }
         }
         Ok(())
+    }
+
+    /// Operators give up the records that their nodes withhold.
+    fn drop_withheld(&mut self, world: &mut World<SyncNode>) {
+        for node in Vec::from_iter(world.counting()) {
+            let drop = |sync: &mut SyncNode, now| {
+                let names = sync.withheld(usize::MAX);
+                sync.with(now, |sync, cx| sync.drop_withheld(cx)).ok().map(|_| names)
+            };
+            let names = world.call(node, drop).flatten().unwrap_or_default();
+            names
+                .iter()
+                .filter_map(|it| Truth::key(it))
+                .for_each(|it| self.truth.forget_key(node, it));
+        }
     }
 
     /// A node whose clock is right takes nothing from the future.
@@ -231,6 +253,7 @@ impl Trial for SyncLayer {
             replicas: Replicas::default(),
             leases: Leases::default(),
             locks: Locks::default(),
+            progress: Progress::default(),
             phase: Phase::default(),
             before: (0, 0),
             suspects: BTreeMap::new(),
@@ -293,6 +316,7 @@ impl Trial for SyncLayer {
     fn begin(&mut self, world: &World<SyncNode>) {
         self.phase.begin(world.sim.elapsed());
         self.findings.clear();
+        self.progress.begin_phase();
         self.before = (world.sim.counts().bytes, repaired(world));
     }
 
@@ -306,7 +330,14 @@ impl Trial for SyncLayer {
         workload: &Workload,
         rng: &mut Xoshiro256PlusPlus,
     ) {
-        self.locks.act(world, workload.locks.as_ref(), rng);
+        let locks = workload.locks.as_ref().filter(|_| workload.includes(self.seed, "locks", 0));
+        self.locks.act(world, locks, rng);
+        if let Some(within) = workload.within {
+            self.progress.demand(world.sim.elapsed(), within.into());
+        }
+        if workload.drops_withheld {
+            self.drop_withheld(world);
+        }
         let Self { by_id, config, .. } = self;
         let now = world.sim.now();
         let owner_of = |node, key| {
@@ -326,11 +357,13 @@ impl Trial for SyncLayer {
         let term = record.filter(|_| plan.operation == Operation::Renew).map(|record| record.term);
         let over = over.or(self.replicas.held(node, key).last);
         match plan.carry_out(world, self.truth.next(), self.config.lease) {
+            Some(Ok(())) if plan.operation == Operation::Release => {}
             Some(Ok(())) => {
                 self.phase.acknowledged += 1;
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
-                    self.truth.note(key, world.sim.elapsed(), node, &record, over);
+                    let id = self.truth.note(key, world.sim.elapsed(), node, &record, over);
+                    self.progress.on_written(key, id);
                     if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {
                         let seen = format!("it has renewed key {key} in a higher term");
                         self.raised = Some(Broken::at(node, seen));
@@ -359,7 +392,7 @@ impl Trial for SyncLayer {
                 }
                 key
             }
-            SyncEvent::Delete { key, .. } => key,
+            SyncEvent::Delete { key, .. } | SyncEvent::Released { key } => key,
             SyncEvent::Lock { request, state } => {
                 let is_granted = self.locks.on_state(world, node, *request, locks::held(state));
                 self.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
@@ -389,6 +422,8 @@ impl Trial for SyncLayer {
             return Err(("a new lease keeps the rank of its value", broken));
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
+        self.truth.now = world.sim.now().as_secs();
+        self.progress.check(world, (&self.truth, &self.replicas), &self.locks)?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;
         self.phase.look(world.sim.elapsed(), are_alike);
         if !self.config.leasing {
@@ -413,6 +448,7 @@ impl Trial for SyncLayer {
             None
         };
         let nodes: Vec<NodeIndex> = world.counting().collect();
+        self.truth.now = world.sim.now().as_secs();
         let mut verdict = verdict::judge(&nodes, &mut self.truth, &self.replicas, record);
         verdict.agree = verdict.agree.min(self.foreign_agreement(world, &nodes));
         let (bytes, repaired) = (world.sim.counts().bytes, repaired(world));

@@ -182,7 +182,7 @@ impl Users<SyncLayer> for SyncUsers {
                 fleet.ask(plan.node, &["delta", &key, &delta])
             }
             // A renewal would be a write that cannot be told from the one before.
-            Operation::Set | Operation::Renew => {
+            Operation::Set | Operation::Renew | Operation::Release | Operation::Expire(_) => {
                 let value = json!({ NUMBER: number, "text": filler(plan.size) });
                 fleet.ask(plan.node, &["set", &key, &format!("json:{value}")])
             }

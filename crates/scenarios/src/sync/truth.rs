@@ -20,6 +20,8 @@ pub(super) struct Truth {
     of_key: Vec<Vec<WriteId>>,
     by_mark: BTreeMap<Mark, WriteId>,
     owners: BTreeMap<Vec<u8>, u32>,
+    /// In seconds since 1970.
+    pub(super) now: u64,
 }
 
 /// A write that a node has acknowledged.
@@ -33,6 +35,8 @@ pub(super) struct Write {
     pub(super) over: Option<WriteId>,
     /// When its lease ends, in seconds since 1970.
     pub(super) lease_end: u64,
+    /// When it expires, in the same unit.
+    pub(super) expiry: Option<u64>,
     term: u64,
     mark: Mark,
     /// Those who have held it and have not lost their memory since, a bit each.
@@ -50,6 +54,10 @@ pub(super) struct Record {
     pub(super) seq: u64,
     /// In seconds; 0 if the key is free.
     pub(super) lease: u64,
+    /// In seconds since 1970.
+    pub(super) expiry: Option<u64>,
+    /// Whether the node has dropped the value for that.
+    pub(super) is_expired: bool,
 }
 
 impl Write {
@@ -67,21 +75,29 @@ impl Record {
     const DELTA: u64 = 1 << 31;
     /// Below this, its bits count the writes of a second.
     const COUNTS: u64 = 1 << 10;
+    /// The format of a record that has a hash in place of its value.
+    const EXPIRED: u64 = 5;
 
     /// What is known from outside of the value with this number; `None` stands for a deletion.
     pub(super) fn of_number(number: Option<WriteId>) -> Self {
         let value = number.map_or(Value::Nil, |number| numbered(number, 0));
-        Self { value, owner: Vec::new(), term: 0, start: 0, time: 0, seq: 0, lease: 0 }
+        let (owner, expiry, is_expired) = (Vec::new(), None, false);
+        Self { value, owner, term: 0, start: 0, time: 0, seq: 0, lease: 0, expiry, is_expired }
     }
 
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let values = read_values(bytes, 1, &Limits::default()).ok()?;
-        let [_, value, owner, term, start, time, seq, lease, ..] = &values[0].as_array()?[..]
+        let [format, value, owner, term, start, time, seq, lease, ttl, ..] =
+            &values[0].as_array()?[..]
         else {
             return None;
         };
+        let is_expired = format.as_u64() == Some(Self::EXPIRED);
+        let ttl = ttl.as_u64().filter(|ttl| *ttl > 0);
         Some(Self {
-            value: value.clone(),
+            value: if is_expired { Value::Nil } else { value.clone() },
+            expiry: ttl.zip(time.as_u64()).map(|(ttl, time)| time.saturating_add(ttl)),
+            is_expired,
             owner: text_bytes(owner)?.to_vec(),
             term: term.as_u64()?,
             start: start.as_u64()?,
@@ -98,6 +114,8 @@ type Mark = (Key, u32, u64, u64, u64, u64);
 impl Truth {
     /// Keys that users can write.
     pub(super) const MAX_KEYS: Key = 1_000_000;
+    /// By how many seconds a value may expire early or late.
+    pub(super) const TOLERANCE: u64 = 2;
 
     /// The name of a key.
     pub(super) fn name(key: Key) -> Bytes {
@@ -143,14 +161,36 @@ impl Truth {
         self.by_mark.insert(mark, id);
         let is_deletion = record.value.is_nil();
         let lease_end = record.time.saturating_add(record.lease);
-        let (term, known_by) = (record.term, Vec::new());
-        self.writes.push(Write { at, by, is_deletion, over, lease_end, term, mark, known_by });
+        let (expiry, term, known_by) = (record.expiry, record.term, Vec::new());
+        self.writes.push(Write {
+            at,
+            by,
+            is_deletion,
+            over,
+            lease_end,
+            expiry,
+            term,
+            mark,
+            known_by,
+        });
         if self.of_key.len() <= key as usize {
             self.of_key.resize(key as usize + 1, Vec::new());
         }
         self.of_key[key as usize].push(id);
         self.learn(id, by);
         id
+    }
+
+    /// A node holds a write with this expiry. A write that is repeated or merged can get an earlier one.
+    pub(super) fn note_expiry(&mut self, id: WriteId, expiry: Option<u64>) {
+        let write = &mut self.writes[id as usize];
+        write.expiry = write.expiry.into_iter().chain(expiry).min();
+    }
+
+    /// Whether a write leaves its key without a value now.
+    pub(super) fn has_ended(&self, id: WriteId) -> bool {
+        let write = self.write(id);
+        write.is_deletion || write.expiry.is_some_and(|at| at <= self.now + Self::TOLERANCE)
     }
 
     /// The author of a write held this until then.
@@ -166,6 +206,12 @@ impl Truth {
     /// Which write a record is of; nothing for one that nobody has acknowledged.
     pub(super) fn identify(&mut self, key: Key, record: &Record) -> Option<WriteId> {
         let mark = self.mark(key, record);
+        if record.is_expired {
+            let (key, owner, start, time, seq, _) = mark;
+            let with_value = |digest| (key, owner, start, time, seq, digest);
+            let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX)).next();
+            return known.map(|(_, id)| *id).or_else(|| self.stamped(key, mark, record));
+        }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
         known.or_else(|| self.repeated(key, mark)).or_else(|| self.merged(key, record))
@@ -241,6 +287,11 @@ impl Truth {
     pub(super) fn is_known(&self, id: WriteId, counting: &[u64]) -> bool {
         let known_by = self.write(id).known_by.iter();
         known_by.zip(counting).any(|(known, counting)| known & counting != 0)
+    }
+
+    /// The same for one node.
+    pub(super) fn is_known_by(&self, id: WriteId, node: NodeIndex) -> bool {
+        self.is_known(id, &bits([node].into_iter()))
     }
 
     /// The writes that one replaces, from the last to the first.

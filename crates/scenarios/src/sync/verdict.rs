@@ -24,7 +24,7 @@ pub(super) struct Verdict {
     pub(super) resurrected: usize,
     /// Keys with a value that somebody had replaced, who had seen it.
     pub(super) reverted: usize,
-    /// Keys without a value that nobody has deleted last.
+    /// Keys without a value that nobody has deleted last, and that has not expired.
     pub(super) lost: usize,
     /// Those of them that no node has.
     pub(super) lost_everywhere: usize,
@@ -106,7 +106,7 @@ impl Verdict {
             // Which deletion it was is forgotten some day.
             let mut last = writes.iter().filter(known).filter(|id| !is_followed(id)).peekable();
             let expected = last.peek().map(|id| **id);
-            if expected.is_some() && !last.any(|id| truth.write(*id).is_deletion) {
+            if expected.is_some() && !last.any(|id| truth.has_ended(*id)) {
                 self.lost += 1;
                 self.suspect("lost", Suspect { key, held, expected });
             }

@@ -1,0 +1,103 @@
+//! Progress and expiries: sick nodes delay no write among the sound ones, and no wrong clock ends a value.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use rs2p_simnet::{Broken, NodeIndex, World};
+use rs2p_sync::SyncNode;
+
+use super::Verdict;
+use super::replicas::Replicas;
+use super::truth::{Key, Truth, WriteId};
+use crate::harness::locks::Locks;
+
+const PROGRESS: &str = "sound nodes serve each other, whatever the rest does";
+const ON_TIME: &str = "a node with a right clock ends a value when it expires";
+
+/// All times are since the start of the run.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// Since when writes have to spread, and within which time.
+    demand: Option<(Duration, Duration)>,
+    spreading: VecDeque<(Key, WriteId)>,
+    /// When the clock of each node was last wrong.
+    wrong: BTreeMap<NodeIndex, Duration>,
+}
+
+impl Progress {
+    /// The demand ends with its phase.
+    pub(super) fn begin_phase(&mut self) {
+        self.demand = None;
+        self.spreading.clear();
+    }
+
+    pub(super) fn demand(&mut self, now: Duration, within: Duration) {
+        self.demand.get_or_insert((now, within));
+    }
+
+    pub(super) fn on_written(&mut self, key: Key, id: WriteId) {
+        self.spreading.extend(self.demand.map(|_| (key, id)));
+    }
+
+    /// A node has dropped a value that expires at this time, in seconds since 1970.
+    pub(super) fn on_expired(
+        &self,
+        world: &World<SyncNode>,
+        node: NodeIndex,
+        key: Key,
+        expiry: u64,
+    ) -> Verdict {
+        let early = expiry.saturating_sub(world.sim.now().as_secs());
+        let was_wrong =
+            self.wrong.get(&node).is_some_and(|at| world.sim.elapsed() - *at < CORRECTED);
+        if early <= Truth::TOLERANCE || was_wrong || is_wrong(world, node) {
+            return Ok(());
+        }
+        Err((
+            ON_TIME,
+            Broken::at(node, format!("its value of key {key} has expired {early} s early")),
+        ))
+    }
+
+    pub(super) fn check(
+        &mut self,
+        world: &World<SyncNode>,
+        (truth, replicas): (&Truth, &Replicas),
+        locks: &Locks,
+    ) -> Verdict {
+        let now = world.sim.elapsed();
+        self.wrong.extend(world.sim.nodes().filter(|it| is_wrong(world, *it)).map(|it| (it, now)));
+        let Some((since, within)) = self.demand else { return Ok(()) };
+        while let Some((key, id)) =
+            self.spreading.pop_front_if(|(_, id)| truth.write(*id).at + within <= now)
+        {
+            let lacks = |node: &NodeIndex| {
+                let held = replicas.held(*node, key);
+                let is_older = |last| held.is_live && truth.is_after(id, last);
+                let is_empty =
+                    world.machine(*node).and_then(|it| it.record(Truth::name(key))).is_none();
+                held.last.is_some_and(is_older)
+                    || is_empty && held.last.is_none() && !truth.has_ended(id)
+            };
+            if let Some(node) =
+                world.counting().filter(|it| !truth.is_known_by(id, *it)).find(lacks)
+            {
+                let seen = format!("under key {key} it still lacks {}", truth.describe(id));
+                return Err((PROGRESS, Broken::at(node, seen)));
+            }
+        }
+        locks.starving(world, since, within + UNREACHABLE).next().map_or(Ok(()), |(node, name)| {
+            Err((PROGRESS, Broken::at(node, format!("it still waits for {name:?}, which is free"))))
+        })
+    }
+}
+
+fn is_wrong(world: &World<SyncNode>, node: NodeIndex) -> bool {
+    let (clock, now) = (world.sim.clock_of(node), world.sim.now());
+    clock.since(now).max(now.since(clock)) > Duration::from_secs(1)
+}
+
+/// For how long a node can still correct a clock that is right again.
+const CORRECTED: Duration = Duration::from_secs(30);
+/// For how long a lock waits for a node that does not answer, dead or sick.
+const UNREACHABLE: Duration = Duration::from_secs(30);
