@@ -99,8 +99,8 @@ impl Follower {
         if let Some(paged) = &paged {
             paged.set_reader(writer.reader())?;
             reads::room(writer.path()).map_or(Ok(()), |bytes| paged.on_room(bytes))?;
-            let path = writer.path().to_owned();
-            tokio::spawn(reads::run(Arc::downgrade(paged), wake_reads, writer.reader(), path));
+            tokio::spawn(reads::report_room(Arc::downgrade(paged), writer.path().to_owned()));
+            tokio::spawn(reads::run(Arc::downgrade(paged), wake_reads, writer.reader()));
         }
         // What was noted before there was anybody to hear of it.
         wake.notify_one();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::net::Stopped;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{sleep, timeout};
 
 /// Reads an entry, and blocks meanwhile. `None` if it is missing, or the disk fails.
 pub type Reader = Arc<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync + RefUnwindSafe>;
@@ -43,22 +43,18 @@ pub trait Paged: Send + Sync {
     fn set_reader(&self, reader: Reader) -> Result<(), Stopped>;
 }
 
-/// Serves the reads of a node on a thread that may block, and reports the room on its disk.
-pub(crate) async fn run(node: Weak<dyn Paged>, wake: Arc<Notify>, read: Reader, path: PathBuf) {
+/// Serves the reads of a node on a thread that may block.
+pub(crate) async fn run(node: Weak<dyn Paged>, wake: Arc<Notify>, read: Reader) {
     // A handle that waits would keep the node alive.
     let with = |act: &mut dyn FnMut(&dyn Paged) -> Result<(), Stopped>| act(&*node.upgrade()?).ok();
-    let mut next_room = Instant::now() + ROOM_EVERY;
     loop {
         let mut keys = Vec::new();
         if with(&mut |node| node.take_reads().map(|taken| keys = taken)).is_none() {
             return;
         }
-        if Instant::now() >= next_room {
-            next_room = Instant::now() + ROOM_EVERY;
-            with(&mut |node| room(&path).map_or(Ok(()), |bytes| node.on_room(bytes)));
-        }
         if keys.is_empty() {
-            let _ = timeout_at(next_room, wake.notified()).await;
+            // Nothing rings when the node ends.
+            let _ = timeout(LOOK_EVERY, wake.notified()).await;
             continue;
         }
         let (read, wanted) = (read.clone(), keys.clone());
@@ -70,10 +66,22 @@ pub(crate) async fn run(node: Weak<dyn Paged>, wake: Arc<Notify>, read: Reader, 
     }
 }
 
+/// Reports the room on the disk of a node. A disk that hangs delays only these reports.
+pub(crate) async fn report_room(node: Weak<dyn Paged>, path: PathBuf) {
+    loop {
+        sleep(LOOK_EVERY).await;
+        let path = path.clone();
+        let bytes = tokio::task::spawn_blocking(move || room(&path)).await.ok().flatten();
+        if node.upgrade().is_none_or(|node| bytes.is_some_and(|it| node.on_room(it).is_err())) {
+            return;
+        }
+    }
+}
+
 /// The length of a file, and the free bytes of its disk.
 pub(crate) fn room(path: &Path) -> Option<u64> {
     let path = std::fs::canonicalize(path).ok()?;
     Some(crate::file::size(&path)?.saturating_add(fs4::available_space(path.parent()?).ok()?))
 }
 
-const ROOM_EVERY: Duration = Duration::from_secs(10);
+const LOOK_EVERY: Duration = Duration::from_secs(10);
