@@ -168,11 +168,6 @@ impl Replica {
         (permission != Permission::Denied).then_some(permit)
     }
 
-    /// A node that was alone serves no request until it has merged with the ring that it has just met.
-    pub(crate) fn is_merging(&self, peers: &Peers) -> bool {
-        self.lease().is_some_and(|it| it.range.from == it.range.to) && peers.has_strangers()
-    }
-
     /// The answer to an inquiry, if the answer to its request waits in a round.
     pub(crate) fn progress(&self, route: &Route) -> Option<Answer> {
         self.owner.as_ref()?.progress(route)

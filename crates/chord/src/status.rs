@@ -24,8 +24,10 @@ pub struct ChordStatus {
     pub lease: Option<Lease>,
     /// The nodes that store this range and answer, beginning with this one.
     pub replicas: Vec<NodeId>,
-    /// The replicas of this range that do not answer.
+    /// The replicas of this range that do not answer, or cannot store in time.
     pub waits_for: Vec<NodeId>,
+    /// Whether its disk is so slow that the other members avoid it.
+    pub is_slow: bool,
     /// The member before this one.
     pub predecessor: Option<NodeId>,
     /// The next members, the nearest first.

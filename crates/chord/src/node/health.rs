@@ -76,31 +76,42 @@ impl Node {
         self.has_majority(&self.replica.group()).then_some(lease)
     }
 
-    /// The replicas of this node's range that do not answer.
+    /// The replicas of this node's range that do not answer, or cannot store.
     pub(super) fn waits_for(&self) -> Vec<NodeId> {
         let mut missing = self.replica.group();
         missing.extend(self.blocking_groups().into_iter().flatten());
-        missing.retain(|id| !self.answers(*id));
+        missing.retain(|id| !self.stores(*id));
         missing.sort_unstable();
         missing.dedup();
         missing
     }
 
-    pub(super) fn answers(&self, id: NodeId) -> bool {
+    pub(super) fn stores(&self, id: NodeId) -> bool {
+        self.answers(id) && !self.peers.failing().any(|it| it == id)
+    }
+
+    fn answers(&self, id: NodeId) -> bool {
         self.id == Some(id) || self.peers.reach(id) == Reach::Live
     }
 
     /// The groups that a node which wants to be a member depends on.
     pub(super) fn groups(&self) -> Option<Groups> {
-        let (own, blocking) = (self.replica.group(), self.blocking_groups());
-        let is_blocked = !blocking.is_empty() || !own.is_empty() && !self.has_majority(&own);
-        let mut all = match self.member.range() {
-            Some(range) if own.is_empty() => self.replica.known_groups(range),
-            Some(_) => vec![own],
-            None => Vec::new(),
-        };
-        all.extend(blocking);
-        self.lifecycle.wants_to_join().then_some(Groups { all, is_blocked })
+        let forsaken = self.replica.forsaken(&self.peers);
+        if forsaken.iter().any(|id| !self.answers(*id)) {
+            // If they still run, they have the latest records of this node's range.
+            let groups = Groups { reached: Vec::new(), blocked: vec![forsaken] };
+            return self.lifecycle.wants_to_join().then_some(groups);
+        }
+        let (own, mut blocked) = (self.replica.group(), self.blocking_groups());
+        let mut reached = Vec::new();
+        match self.member.range() {
+            Some(range) if own.is_empty() => reached = self.replica.known_groups(range),
+            Some(_) if self.has_majority(&own) => reached.push(own),
+            Some(_) => blocked.push(own),
+            None => {}
+        }
+        reached.retain(|group| !blocked.contains(group));
+        self.lifecycle.wants_to_join().then_some(Groups { reached, blocked })
     }
 
     pub(super) fn serves(&self) -> Result<(), NotServing> {

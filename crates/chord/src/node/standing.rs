@@ -52,10 +52,9 @@ enum Cause {
 
 /// The groups from which a node needs a majority.
 pub(super) struct Groups {
-    /// Those of its range.
-    pub(super) all: Vec<Vec<NodeId>>,
-    /// Whether it cannot reach a majority of one.
-    pub(super) is_blocked: bool,
+    /// Those of which it reaches a majority, and the others.
+    pub(super) reached: Vec<Vec<NodeId>>,
+    pub(super) blocked: Vec<Vec<NodeId>>,
 }
 
 impl Standing {
@@ -75,6 +74,10 @@ impl Standing {
             }
             None => None,
         }
+    }
+
+    pub(super) fn is_slow(&self, replica: &Replica) -> bool {
+        self.failing > 0 && replica.disk_lag() >= SLOW
     }
 
     /// Whether a failure of the node's storage is so new that it may still withdraw for that.
@@ -132,9 +135,10 @@ impl Standing {
             (self.withdrawn, self.stuck, self.blocked) = (None, 0, 0);
             return false;
         };
-        self.blocked = if groups.is_blocked { self.blocked.saturating_add(1) } else { 0 };
+        let is_blocked = !groups.blocked.is_empty();
+        self.blocked = if is_blocked { self.blocked.saturating_add(1) } else { 0 };
         let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
-        let is_stuck = replica.is_stuck() && !groups.is_blocked && !has_lease;
+        let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
         self.ask_witnesses(cx, peers, &groups);
 
@@ -163,7 +167,8 @@ impl Standing {
             };
             // A node without a lease serves nothing, and the claims of others would wait for it.
             let is_useless = *cause == Cause::Failing && replica.lease().is_none();
-            has_others(*cause) && (is_useless || groups.all.iter().all(suffices))
+            let helps = !is_blocked || groups.blocked.iter().any(suffices);
+            has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };
         let Some(cause) = self.cause(peers, replica).filter(suffice) else { return false };
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
@@ -222,7 +227,7 @@ impl Standing {
             is_unwell && ticks - *since < TESTIMONY && peers.want(cx, contact) != Reach::Live
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
-        for id in groups.all.iter().flatten().filter(|_| is_unwell) {
+        for id in groups.reached.iter().chain(&groups.blocked).flatten().filter(|_| is_unwell) {
             if *id != cx.id && peers.reach(*id) == Reach::Dead && !ids.contains(id) {
                 ids.push(*id);
             }

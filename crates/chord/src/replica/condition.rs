@@ -2,10 +2,13 @@
 
 use std::mem;
 
+use rs2p_base::NodeId;
+
 use super::Replica;
 use super::owner::Owner;
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
+use crate::ring::Peers;
 
 impl Replica {
     /// Whether the ring assigns a range to this node.
@@ -32,6 +35,24 @@ impl Replica {
     /// If it `probes`, an idle disk gets something to write.
     pub(crate) fn tick_disk(&mut self, cx: &mut Cx<'_>, probes: bool) {
         self.acceptor.disk.on_tick(cx, &mut self.store, probes);
+    }
+
+    /// A node that was alone serves no request until it has merged with the ring that it has just met. A request
+    /// `via` a peer can arrive before the peer has proven that it hears this node.
+    pub(crate) fn is_merging(&self, peers: &Peers, via: Option<NodeId>) -> bool {
+        // Its first new neighbour takes a part of the whole ring away at once.
+        let was_cut_off = self.claimant.planner.forsaken().next().is_some();
+        let is_alone = |it: &Owner| {
+            it.lease.range.from == it.lease.range.to || was_cut_off && it.group.replicas.len() == 1
+        };
+        self.owner.as_ref().is_some_and(is_alone)
+            && (peers.has_strangers() || via.is_some_and(|id| peers.is_strange_member(id)))
+    }
+
+    /// The former replicas that this node needs, if it has served alone and has just met a ring.
+    pub(crate) fn forsaken(&self, peers: &Peers) -> Vec<NodeId> {
+        let is_merging = self.is_merging(peers, None) && peers.members().next().is_some();
+        self.claimant.planner.forsaken().filter(|_| is_merging).collect()
     }
 
     /// Whether a round or a claim is in progress.

@@ -26,6 +26,10 @@ pub(super) struct Planner {
     /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
     forced: u32,
     missing: Vec<NodeId>,
+    /// The replicas of its own range without which it has forced claims. They may have served that range since.
+    forsaken: Vec<Contact>,
+    /// The ticks for which it still waits for them, or for the word of a witness, once it has met a ring again.
+    merging: Option<u32>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last probe has found.
@@ -44,7 +48,12 @@ impl Planner {
     }
 
     pub(super) fn is_pausing(&self) -> bool {
-        self.pause > 0
+        self.pause > 0 || self.merging.is_some_and(|ticks| ticks > 0)
+    }
+
+    /// The replicas that have to be asked before a node that was cut off serves a part of a ring again.
+    pub(super) fn forsaken(&self) -> impl Iterator<Item = NodeId> {
+        self.forsaken.iter().map(|it| it.id)
     }
 
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
@@ -64,7 +73,13 @@ impl Planner {
 
     pub(super) fn on_tick(&mut self) {
         self.pause = self.pause.saturating_sub(1);
+        self.merging = self.merging.map(|ticks| ticks.saturating_sub(1));
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
+    }
+
+    /// An attempt has obtained a lease with so many replicas.
+    pub(super) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
+        self.forsaken.retain(|_| replicas == 1 || is_forced);
     }
 
     /// An attempt has ended without a lease.
@@ -104,9 +119,14 @@ impl Planner {
         if !is_recovering
             && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
         {
-            *self = Self { avoided: mem::take(&mut self.avoided), ..Self::default() };
+            let (avoided, forsaken) = (mem::take(&mut self.avoided), mem::take(&mut self.forsaken));
+            *self = Self { avoided, forsaken, ..Self::default() };
             return None;
         }
+        let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
+        let lacks = self.forsaken.iter().filter(|it| peers.want(cx, it) != Reach::Live).count() > 0;
+        let waits = was_alone && lacks && peers.members().next().is_some();
+        self.merging = waits.then(|| self.merging.unwrap_or(MERGING));
         if self.is_pausing() {
             return None;
         }
@@ -127,6 +147,7 @@ impl Planner {
             .filter_map(|id| peers.contact(id));
         // The predecessor of a joining node has the records, whatever other nodes report.
         let known = current().chain(predecessor.filter(|_| owner.is_none()));
+        let known = known.chain(self.forsaken.iter().filter(|_| was_alone));
         let nodes: Vec<_> = cx.contact().into_iter().chain(others).chain(known.cloned()).collect();
         Some(Claim::new(cx, range, nodes))
     }
@@ -186,6 +207,13 @@ impl Planner {
         if trust.is_none() {
             tracing::warn!("taking over a range without a majority of its replicas");
             cx.counts.forced += 1;
+            let own = parts.first().into_iter().flat_map(|it| &it.groups);
+            for (contact, _) in own.flat_map(|it| &it.replicas).filter(|it| !all.contains(it.0.id))
+            {
+                if self.forsaken.len() < WIDE_PROBE && !self.forsaken.contains(contact) {
+                    self.forsaken.push(contact.clone());
+                }
+            }
             self.forced = self.forced.saturating_add(1);
             // A replica that comes and goes must not keep the range out of service.
             if self.forced <= YIELDING_CLAIMS {
@@ -316,6 +344,7 @@ const SLOW_REPLICA: u32 = 120;
 const FAILING_FOR: Duration = Duration::from_secs(2);
 /// In ticks.
 const MAX_PAUSE: u32 = 8;
+const MERGING: u32 = 5;
 /// Forced claims in a row that a returning replica can end.
 const YIELDING_CLAIMS: u32 = 3;
 /// Peers that are asked when the nearest ones yield no quorum.

@@ -122,6 +122,11 @@ impl Peers {
         self.peers.get(&id).is_some_and(|peer| peer.flow.is_moving(now))
     }
 
+    /// Whether a message of a peer has arrived within the last second.
+    pub(crate) fn is_recent(&self, now: Time, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < Duration::from_secs(1))
+    }
+
     pub(crate) fn is_suspect(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(Peer::is_suspect)
     }
@@ -193,6 +198,10 @@ impl Peers {
     /// Whether a peer has appeared that may have accepted writes in another ring.
     pub(crate) fn has_strangers(&self) -> bool {
         self.peers.values().any(|peer| peer.is_stranger && !peer.is_suspect() && !peer.is_foreign)
+    }
+
+    pub(crate) fn is_strange_member(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|it| it.is_stranger && it.is_member == Some(true))
     }
 
     /// This node has obtained a lease in view of all current members.

@@ -61,8 +61,11 @@ pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &
 pub(crate) fn send_reply(cx: &mut Cx<'_>, peers: &mut Peers, reply: &Reply) {
     let hops = &reply.route.hops;
     let earlier = &hops[..hops.iter().position(|id| *id == cx.id).unwrap_or(0)];
-    let Some(&to) = earlier.iter().find(|id| peers.reach(**id) == Reach::Live).or(earlier.last())
-    else {
+    // A retry may have gone around a link of whose failure this node does not know yet.
+    let is_open = |id: &&NodeId| {
+        peers.reach(**id) == Reach::Live && (!reply.route.is_retry || peers.is_recent(cx.now, **id))
+    };
+    let Some(&to) = earlier.iter().find(is_open).or(earlier.last()) else {
         cx.counts.dropped += 1;
         return;
     };

@@ -59,7 +59,7 @@ impl Publisher {
             || changes.page.is_some()
             || poll.covered(lease.range.to) != poll.range;
         if has_news || !poll.may_wait || route.is_retry || poll.prefix.len() > cx.config.max_key {
-            if !replica.is_merging(peers)
+            if !replica.is_merging(peers, None)
                 && let Some(permit) = replica.permit(cx, point)
             {
                 cx.counts.served += 1;

@@ -52,6 +52,28 @@ fn a_member_that_only_a_bridge_connects_with_its_replicas_withdraws() {
 }
 
 #[test]
+fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is_back() {
+    for seed in 1..6 {
+        let mut net = Net::settled(5, seed, &ChordConfig::default());
+        let ring = net.ring();
+        let (away, successor, rest) = (&ring[..1], &ring[1..2], &ring[2..]);
+        net.write_all(rest[0], 50, 0);
+        let cuts = [successor, rest].map(|others| net.sim.partition_between(away, others));
+        net.run_for(12 * SECOND);
+        net.write_all(rest[0], 50, 100);
+        for cut in cuts {
+            net.sim.heal(cut);
+            for _ in 0..60 {
+                net.read_all(&ring[1..], 50, 100);
+                net.run_for(SECOND / 5);
+            }
+        }
+        net.run_for(40 * SECOND);
+        assert!(net.is_one_ring() && net.sim.all(|chord| chord.serves().is_ok()));
+    }
+}
+
+#[test]
 fn one_full_replica_has_no_veto() {
     let [_, roomy] = both_modes();
     let mut net = Net::settled(2, 3, &roomy);

@@ -37,6 +37,9 @@ impl Monitored for ChordNode {
         } else if is_cut_off {
             health.warn("this node serves alone: none of the nodes to connect to is reachable");
         }
+        if status.is_slow && status.serves.is_ok() {
+            health.warn("this node's disk takes over 1.5 s for a write, so the others avoid it");
+        }
         if status.is_full {
             health.warn("this node refuses new keys, because it or its replicas are full");
         } else if status.fill >= 1.0 {
