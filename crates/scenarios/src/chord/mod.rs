@@ -297,8 +297,9 @@ impl Trial for ChordLayer {
         options.cache_bytes = CACHE_BYTES;
         let is_restored = self.disks.is_restored(node, lives, &saved);
         options.restored = self.declares_restores && is_restored;
-        if is_restored {
-            self.disks.restored = Some(self.operations.truth.now);
+        // The only member that runs has the only copies, if the other one has just left.
+        if is_restored && self.leaver.is_some() && self.circle.len() <= 1 && self.may_force {
+            self.disturb(self.operations.truth.now);
         }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);

@@ -1,7 +1,6 @@
 //! The disks of nodes, and the records that no node has any more because disks were lost.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
@@ -26,8 +25,6 @@ pub(super) struct Disks {
     copies: BTreeSet<NodeIndex>,
     /// For each node, the last change for whose saving it has waited.
     awaited: BTreeMap<NodeIndex, u64>,
-    /// When a node last started from a copy.
-    pub(super) restored: Option<Duration>,
 }
 
 /// A version of a key.
@@ -72,15 +69,6 @@ impl Disks {
         let versions =
             records.filter_map(|(name, record)| Some((name.clone(), Version::of(name, record)?)));
         let destroyed = self.holders.restart(node, versions);
-        self.latest_among(destroyed)
-    }
-
-    /// A node has handed over its records. Returns the keys whose new holder has just returned to an older disk.
-    pub(super) fn on_left(&mut self, node: NodeIndex, now: Duration) -> Vec<Key> {
-        if self.restored.is_none_or(|at| now - at > Duration::from_secs(1)) {
-            return Vec::new();
-        }
-        let destroyed = self.holders.restart(node, []);
         self.latest_among(destroyed)
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::RequestId;
-use rs2p_chord::{ChordEvent, LockState, Path, Table, WriteError};
+use rs2p_chord::{ChordEvent, LockState, Path, Table, Unavailable, WriteError};
 use rs2p_simnet::{NodeIndex, World};
 use rs2p_wire::Value;
 
@@ -30,11 +30,6 @@ impl ChordLayer {
             | ChordEvent::Explained { request, .. } => *request,
             ChordEvent::Leased { .. } => {
                 self.on_leased(world, node);
-                return Ok(());
-            }
-            ChordEvent::Left { .. } => {
-                let destroyed = self.disks.on_left(node, now);
-                destroyed.into_iter().for_each(|key| self.operations.on_destroyed(key));
                 return Ok(());
             }
             ChordEvent::Lock { request, state } => {
@@ -211,6 +206,11 @@ impl ChordLayer {
 fn failure(event: &ChordEvent) -> Option<String> {
     match event {
         ChordEvent::Written { result: Err(WriteError::Absent | WriteError::Conflict), .. } => None,
+        // The result was lost with the owner, and the range has said so at once.
+        ChordEvent::Written {
+            result: Err(WriteError::NotAcknowledged { reason: Unavailable::Forgotten, .. }),
+            ..
+        } => None,
         ChordEvent::Written { result: Err(error), .. } => Some(error.to_string()),
         ChordEvent::Read { result: Err(error), .. }
         | ChordEvent::Listed { result: Err(error), .. } => Some(error.to_string()),

@@ -72,6 +72,7 @@ pub struct SyncLayer {
     leases: Leases,
     locks: Locks,
     progress: Progress,
+    is_swarm: bool,
     phase: Phase,
     /// Bytes over links and records from comparisons, before this phase.
     before: (u64, u64),
@@ -123,6 +124,8 @@ const BACK: &str = "nobody goes back to what was replaced";
 impl SyncLayer {
     /// Unless the scenario says otherwise.
     const SETTLE: Span = Span::from_secs(30);
+    /// In seconds.
+    const MISDATED: u64 = 2;
 
     /// What a node holds of a key, as it says now.
     fn look_up(&mut self, world: &World<SyncNode>, node: NodeIndex, key: Key) -> Verdict {
@@ -143,6 +146,11 @@ impl SyncLayer {
         };
         let id = id.map_or_else(|| self.identify_foreign(world, node, key, &record), Ok)?;
         self.truth.note_expiry(id, record.expiry);
+        let age = (world.sim.elapsed() - self.truth.write(id).at).as_secs();
+        if self.is_swarm && record.time + age + Self::MISDATED < world.sim.now().as_secs() {
+            // No peer has corrected its author's clock, so it seems older than the write that it follows.
+            self.truth.follow(id, None);
+        }
         if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
         {
             self.progress.on_expired(world, node, key, expiry)?;
@@ -254,6 +262,7 @@ impl Trial for SyncLayer {
             leases: Leases::default(),
             locks: Locks::default(),
             progress: Progress::default(),
+            is_swarm: false,
             phase: Phase::default(),
             before: (0, 0),
             suspects: BTreeMap::new(),
@@ -330,6 +339,7 @@ impl Trial for SyncLayer {
         workload: &Workload,
         rng: &mut Xoshiro256PlusPlus,
     ) {
+        self.is_swarm |= workload.swarm;
         let locks = workload.locks.as_ref().filter(|_| workload.includes(self.seed, "locks", 0));
         self.locks.act(world, locks, rng);
         if let Some(within) = workload.within {

@@ -209,8 +209,9 @@ impl Truth {
         if record.is_expired {
             let (key, owner, start, time, seq, _) = mark;
             let with_value = |digest| (key, owner, start, time, seq, digest);
-            let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX)).next();
-            return known.map(|(_, id)| *id).or_else(|| self.stamped(key, mark, record));
+            let known = self.by_mark.range(with_value(0)..=with_value(u64::MAX));
+            let mut known = known.map(|(_, id)| *id).filter(|id| !self.write(*id).is_deletion);
+            return known.next().or_else(|| self.stamped(key, mark, record));
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));

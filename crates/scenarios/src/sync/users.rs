@@ -49,7 +49,7 @@ pub struct Workload {
     ttl: Spread<Span>,
     /// Whether the seed leaves out some kinds of operation, and the users of some nodes.
     #[serde(default)]
-    swarm: bool,
+    pub(super) swarm: bool,
     /// Each write has to reach the core within this time.
     #[serde(default)]
     pub(super) within: Option<Span>,
