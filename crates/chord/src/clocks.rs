@@ -114,7 +114,10 @@ impl Clocks {
 
     fn advance(&mut self, cx: &Cx<'_>) {
         let longest = cx.config.stabilise().mul_f64(1.3);
-        let advanced = |(time, at)| (time + cx.now.since(at).min(longest), cx.now);
+        // Nothing shows how much time has passed before a large jump, and a late expiry does less harm.
+        let passed =
+            |time: Duration| if time > 3 * longest { Duration::ZERO } else { time.min(longest) };
+        let advanced = |(time, at)| (time + passed(cx.now.since(at)), cx.now);
         self.agreed = self.agreed.filter(|_| self.memory > 0).map(advanced);
     }
 }

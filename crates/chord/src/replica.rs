@@ -38,6 +38,7 @@ use rs2p_base::{NodeId, Time};
 
 use self::acceptor::{Acceptor, Preparation};
 use self::claimant::Claimant;
+pub(crate) use self::disk::HUNG;
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
 use self::message::{Ack, Outbox};
@@ -217,6 +218,8 @@ impl Replica {
         let Self { store, claimant, owner, acceptor, intake, outbox: out, .. } = self;
         let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
         match message {
+            // The claimant would count on a vote that this node cannot save.
+            ReplicaMessage::Probe { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
             ReplicaMessage::Probe { number, end } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 out.push_back((from, ReplicaMessage::Report { number, report }));

@@ -87,7 +87,7 @@ impl Node {
     }
 
     pub(super) fn stores(&self, id: NodeId) -> bool {
-        self.answers(id) && !self.peers.failing().any(|it| it == id)
+        self.answers(id) && !self.peers.is_failing(id)
     }
 
     fn answers(&self, id: NodeId) -> bool {
@@ -103,6 +103,9 @@ impl Node {
             return self.lifecycle.wants_to_join().then_some(groups);
         }
         let (own, mut blocked) = (self.replica.group(), self.blocking_groups());
+        blocked.extend(
+            self.replica.lacked_groups().iter().filter(|it| self.is_half_dead(it)).cloned(),
+        );
         let mut reached = Vec::new();
         match self.member.range() {
             Some(range) if own.is_empty() => reached = self.replica.known_groups(range),
@@ -156,10 +159,13 @@ impl Node {
             Some(lease) => Some(Range { from: lease.range.to, ..range }),
         });
         let mut groups = missing.map_or(Vec::new(), |range| self.replica.known_groups(range));
-        // A node that has not been dialled yet may well be running.
-        let is_dead = |id: &&NodeId| self.peers.reach(**id) == Reach::Dead;
-        groups.retain(|group| 2 * group.iter().filter(is_dead).count() >= group.len());
+        groups.retain(|group| self.is_half_dead(group));
         groups
+    }
+
+    /// A node that has not been dialled yet may well be running.
+    fn is_half_dead(&self, group: &[NodeId]) -> bool {
+        2 * group.iter().filter(|id| self.peers.reach(**id) == Reach::Dead).count() >= group.len()
     }
 }
 

@@ -90,6 +90,8 @@ struct Voter {
     is_done: bool,
     /// The number of a `Prepare` for whose answer the claim has not waited.
     behind: Option<u64>,
+    /// Whether it was failing when it was probed.
+    was_failing: bool,
 }
 
 /// Where an attempt stands.
@@ -245,16 +247,31 @@ impl Claim {
                 _ => self.ask(cx, out, peers),
             };
             if self.step == Step::Probe {
-                if self.ticks < PROBE_TIMEOUT
-                    && awaited.iter().any(|id| peers.reach(*id) != Reach::Dead)
-                {
+                // A node that has withdrawn may not hear this one, and one that cannot save does not report.
+                let is_late = self.ticks >= SICK_TIMEOUT;
+                let has_quorums =
+                    || self.reports().obtainable(self.range, Trust::Runs) == Some(self.range);
+                let is_missing = |id: &NodeId| {
+                    peers.reach(*id) == Reach::Dead
+                        || is_late && (peers.is_failing(*id) || peers.is_gone(*id) && has_quorums())
+                };
+                if self.ticks < PROBE_TIMEOUT && !awaited.iter().all(is_missing) {
                     return Progress::Waiting;
                 }
             } else if self.ticks >= STEP_TIMEOUT || self.age >= self.max_age() {
                 return Progress::Failed(awaited);
             } else if !awaited.is_empty() && !self.skip(cx, peers, &awaited) {
                 awaited.iter().for_each(|id| peers.expect_reply(cx, *id));
-                awaited.retain(|id| *id != cx.id && peers.reach(*id) != Reach::Live);
+                // The next probe shows whether a disk is only slow.
+                let has_failed = |id: &NodeId| {
+                    self.step == Step::Claim
+                        && cx.config.partition == Partition::Consistency
+                        && peers.is_failing(*id)
+                        && self.voters.get(id).is_some_and(|it| !it.was_failing)
+                };
+                awaited.retain(|id| {
+                    *id != cx.id && (peers.reach(*id) != Reach::Live || has_failed(id))
+                });
                 return if awaited.is_empty() {
                     Progress::Waiting
                 } else {
@@ -280,7 +297,7 @@ impl Claim {
         if !is_ready(&cx.id) || self.group.ids().filter(is_ready).count() < self.group.majority() {
             return false;
         }
-        let is_failing = |id: &NodeId| peers.failing().any(|it| it == *id);
+        let is_failing = |id: &NodeId| peers.is_failing(*id);
         let are_failing = awaited.iter().all(is_failing);
         if !self.has_claimed() {
             let skips = self.step == Step::Send && (self.terms.is_urgent || are_failing);
@@ -399,6 +416,7 @@ impl Claim {
                 continue;
             }
             voter.is_asked = true;
+            voter.was_failing |= self.step == Step::Probe && peers.is_failing(id);
             peers.expect_reply(cx, id);
             let message = match self.step {
                 Step::Probe => ReplicaMessage::Probe { number, end },
@@ -457,7 +475,14 @@ impl Claim {
             if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
                 self.voters.insert(
                     contact.id,
-                    Voter { contact, report: None, is_asked: false, is_done: false, behind: None },
+                    Voter {
+                        contact,
+                        report: None,
+                        is_asked: false,
+                        is_done: false,
+                        behind: None,
+                        was_failing: false,
+                    },
                 );
             }
         }
@@ -469,6 +494,7 @@ const MAX_VOTERS: usize = 64;
 const MAX_PASSES: u32 = 2;
 /// In ticks.
 const PROBE_TIMEOUT: u32 = 8;
+const SICK_TIMEOUT: u32 = 2;
 const LATE: u32 = 4;
 const LONG_PASS: u32 = 8;
 const REMIND_EVERY: u32 = 16;

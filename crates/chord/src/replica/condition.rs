@@ -55,6 +55,11 @@ impl Replica {
         self.claimant.planner.forsaken().filter(|_| is_merging).collect()
     }
 
+    /// The groups whose majority the last probe has lacked.
+    pub(crate) fn lacked_groups(&self) -> &[Vec<NodeId>] {
+        self.claimant.planner.blocking()
+    }
+
     /// Whether a round or a claim is in progress.
     pub(crate) fn is_working(&self) -> bool {
         self.claimant.needs_ticks() || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)

@@ -93,6 +93,10 @@ impl Disk {
         if self.has_failed { u64::MAX } else { oldest.max(self.waited) }
     }
 
+    pub(super) fn cannot_vote(&self, cx: &Cx<'_>) -> bool {
+        cx.config.partition == Partition::Consistency && self.lag() >= HUNG
+    }
+
     pub(super) fn has_saved(&self) -> bool {
         self.saved.is_none() || self.has_saved
     }
@@ -150,4 +154,6 @@ impl Disk {
 
 wire_struct!(Label { disk, backup, forgotten });
 
+/// The [lag](Disk::lag) from which a disk counts as failed.
+pub(crate) const HUNG: u64 = 20;
 const MAX_UNSAVED: usize = 16_384;

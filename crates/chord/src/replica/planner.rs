@@ -20,6 +20,8 @@ pub(super) struct Planner {
     avoided: VecMap<NodeId, Time>,
     /// For how many ticks a part of the range has lacked a quorum.
     blocked: Option<u32>,
+    /// The groups of which no majority has reported. The node's own promises can be older.
+    blocking: Vec<Vec<NodeId>>,
     /// Attempts since the lease last was as it should be, and the ticks until the next one.
     attempts: u32,
     pause: u32,
@@ -45,6 +47,10 @@ impl Planner {
     /// Whether a part of the range lacks a quorum.
     pub(super) fn is_blocked(&self) -> bool {
         self.blocked.is_some()
+    }
+
+    pub(super) fn blocking(&self) -> &[Vec<NodeId>] {
+        &self.blocking
     }
 
     pub(super) fn is_pausing(&self) -> bool {
@@ -255,11 +261,15 @@ impl Planner {
         let is_whole = |it: &(Range, _)| it.0 == wanted;
         let certain = obtainable(Trust::Runs);
         self.blocked = certain.filter(is_whole).is_none().then_some(self.blocked.unwrap_or(0));
+        self.blocking.clear();
         let Some(ticks) = self.blocked else { return certain };
         let parts = all.parts(wanted);
+        let groups = parts.iter().flat_map(|part| &part.groups).map(|it| Vec::from_iter(it.ids()));
+        self.blocking.extend(groups.filter(|it| !has_majority(all, it)).take(WIDE_PROBE));
         let mut replicas = parts.iter().flat_map(|part| &part.groups).flat_map(|it| it.ids());
         // The less this node knows, the longer it waits.
-        let is_slow = replicas.any(|id| !all.contains(id) && peers.reach(id) != Reach::Dead);
+        let is_slow = replicas
+            .any(|id| !all.contains(id) && peers.reach(id) != Reach::Dead && !peers.is_failing(id));
         let force_after = if is_slow {
             SLOW_REPLICA
         } else if !has_lease && parts.iter().any(|part| part.groups.is_empty()) {

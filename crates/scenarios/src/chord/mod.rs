@@ -400,6 +400,9 @@ impl Trial for ChordLayer {
                 Ok(())
             }
             Told::Watched(watch, events) => {
+                if self.is_swarm {
+                    self.compare_clocks(world);
+                }
                 let is_disturbed = self.operations.is_disturbed(world.sim.elapsed());
                 let truth = (&self.operations.truth, is_disturbed);
                 let judged = self.watches.on_events(world, (node, watch), events, truth);

@@ -59,8 +59,11 @@ impl ChordLayer {
         if wrong.len() > 1 || wrong.iter().any(|chord| chord.status().storing_peers < 2) {
             self.clocks_are_doubted_until = world.sim.elapsed() + Duration::from_secs(10);
         }
-        if world.sim.elapsed() < self.clocks_are_doubted_until {
-            self.operations.truth.doubt_clocks();
+        let may_be_early = world.sim.elapsed() < self.clocks_are_doubted_until;
+        // Of two clocks that disagree, an owner takes the one by which a value lives longer.
+        let mut nodes = world.sim.nodes().filter_map(|node| world.machine(node)?.chord());
+        if may_be_early || !wrong.is_empty() && nodes.any(|it| it.status().storing_peers < 2) {
+            self.operations.truth.doubt_clocks(may_be_early);
         }
     }
 }

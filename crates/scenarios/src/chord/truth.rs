@@ -157,10 +157,13 @@ impl Truth {
         self.writes[id as usize].expires
     }
 
-    /// No majority of clocks is right, so the values so far can expire at any time.
-    pub(super) fn doubt_clocks(&mut self) {
+    /// No majority of clocks is right, so the values so far can expire late, and perhaps early.
+    pub(super) fn doubt_clocks(&mut self, may_be_early: bool) {
         for write in self.writes.iter_mut().filter(|it| it.expires < NEVER) {
-            (write.expires, write.lives) = (Duration::ZERO, NEVER);
+            write.lives = NEVER;
+            if may_be_early {
+                write.expires = Duration::ZERO;
+            }
         }
     }
 

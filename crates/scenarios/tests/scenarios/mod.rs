@@ -354,6 +354,10 @@ fn chord_chaos_holds() {
 #[test]
 fn chord_swarm_holds() {
     assert_holds("chord/swarm", 3, 1..13);
+    // Several sick members at once have stalled these.
+    for seed in [500, 647, 709, 861, 1_124] {
+        assert_holds("chord/swarm", 3, seed..seed + 1);
+    }
 }
 
 #[test]

@@ -26,6 +26,10 @@ impl Peers {
         self.peers.iter().filter(|(_, peer)| peer.is_failing).map(|(id, _)| *id)
     }
 
+    pub(crate) fn is_failing(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_failing)
+    }
+
     /// Some revised members, beginning with those that replicate this node's range.
     pub(crate) fn witnesses(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
         self.members_before(me).filter(|id| self.is_revised(*id)).take(WITNESSES)
