@@ -51,6 +51,16 @@ const TESTS: &[(&str, &str, &str)] = &[
         "a_store_of_a_later_format_is_refused_and_left_unchanged",
         "its later format of a ring is today's",
     ),
+    (
+        "rs2p-cli/cli",
+        "the_tables_of_the_manual_have_the_metrics_of_each_kind_of_node",
+        "it allows no metric that the release's manual lacks",
+    ),
+    (
+        "rs2p-simnet/engine",
+        "every_kind_of_fault_is_tested_here",
+        "it allows no kind of fault that the release lacks",
+    ),
 ];
 
 /// Why a whole program is left out.
