@@ -162,7 +162,7 @@ impl Mirrors {
         }
     }
 
-    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>, replica: &Replica) {
+    pub(crate) fn on_heartbeat(&mut self, cx: &Cx<'_>, replica: &mut Replica) {
         self.offers.on_heartbeat();
         self.vacated.expire(cx.now);
         if !self.scan.is_running() {
@@ -178,6 +178,7 @@ impl Mirrors {
         self.filling.take_if(|filling| filling.has_ended(cx.now, is_sending));
         if let Some(lease) = replica.lease().filter(|_| !self.has_legacy_peers) {
             self.sweep.extend(lease, replica.store().head());
+            sweep::drop_expired(cx, replica);
         }
     }
 

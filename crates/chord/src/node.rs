@@ -108,7 +108,15 @@ impl Node {
             SubFlag::Other(REQUEST) if is_direct => {
                 let mut request = Request::read(packet)?;
                 request.route.visit(from, cx.id)?;
-                self.dispatch(cx, request, None);
+                // The other side may have executed it long ago, and replaced its value since.
+                if matches!(request.op, Op::Write { .. })
+                    && cx.config.partition == Partition::Availability
+                    && self.peers.is_belated(cx.now, from)
+                {
+                    self.answer(cx, request.route, Answer::NotReady);
+                } else {
+                    self.dispatch(cx, request, None);
+                }
             }
             SubFlag::Other(REPLY) if is_direct => self.deliver(cx, Reply::read(packet)?),
             SubFlag::Other(REPLICA) if is_direct => match LossMessage::read(packet) {

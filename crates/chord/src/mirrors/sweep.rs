@@ -1,10 +1,13 @@
 //! Brings the spare records of this node in line with the [`Mode`]. They can be out of line after a
 //! change of the mode or of the range, and in the store of an earlier release.
 
+use rs2p_base::Time;
+
 use super::offers::Offers;
 use super::{MAX_CHECKED, Mode};
+use crate::context::Cx;
 use crate::replica::Replica;
-use crate::space::{Lease, Range};
+use crate::space::{Lease, Range, Slot};
 
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
@@ -71,3 +74,16 @@ impl Sweep {
         }
     }
 }
+
+/// Drops the spare records that have missed the tombstone of their expiry, because this node was away.
+pub(super) fn drop_expired(cx: &Cx<'_>, replica: &mut Replica) {
+    let (store, now) = (replica.store(), cx.mesh.network_time(cx.now));
+    let is_spare =
+        |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|it| it.is_spare(*slot));
+    let expired = store.expired_copies(Time::from_secs(now.as_secs().saturating_sub(MISSED)));
+    let expired: Vec<_> = expired.filter(is_spare).take(MAX_CHECKED).collect();
+    expired.into_iter().for_each(|slot| replica.discard(slot));
+}
+
+/// In seconds. A tombstone usually arrives sooner.
+const MISSED: u64 = 15;

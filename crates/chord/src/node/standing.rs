@@ -162,8 +162,12 @@ impl Standing {
             return false;
         }
         let suffice = |cause: &Cause| {
+            // Nodes that are only cut off still vote for an heir that reaches them.
+            let is_voter =
+                |id: NodeId| id == cx.id || peers.reach(id) == Reach::Live && !peers.is_failing(id);
+            let votes = |id: &&NodeId| is_sound(id) || *cause == Cause::CutOff && is_voter(**id);
             let suffices = |group: &Vec<NodeId>| {
-                group.iter().filter(|id| is_sound(id)).count() >= needed(*cause, group.len())
+                group.iter().filter(votes).count() >= needed(*cause, group.len())
             };
             // A node without a lease serves nothing, and the claims of others would wait for it.
             let is_useless = *cause == Cause::Failing && replica.lease().is_none();

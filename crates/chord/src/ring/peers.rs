@@ -51,6 +51,8 @@ struct Peer {
     /// When its link opened.
     since: Time,
     heard: Time,
+    /// When it was heard again after a long silence.
+    revived: Option<Time>,
     flow: Flow,
     /// When a module last needed the link.
     needed: Option<Time>,
@@ -120,11 +122,6 @@ impl Peers {
     /// Whether large messages to or from a peer are making progress. Others may be waiting behind them.
     pub(crate) fn is_transferring(&self, now: Time, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.flow.is_moving(now))
-    }
-
-    /// Whether a message of a peer has arrived within the last second.
-    pub(crate) fn is_recent(&self, now: Time, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < Duration::from_secs(1))
     }
 
     pub(crate) fn is_suspect(&self, id: NodeId) -> bool {
@@ -296,6 +293,7 @@ impl Peers {
             owes: None,
             since: cx.now,
             heard,
+            revived: None,
             flow: Flow::default(),
             needed,
             is_dialled,
@@ -353,7 +351,9 @@ impl Peers {
     /// A message has arrived. Returns whether it is from one of these peers.
     pub(crate) fn on_heard(&mut self, now: Time, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
-        peer.heard = now;
+        if now.since(mem::replace(&mut peer.heard, now)) >= LONG_SILENCE && peer.is_suspect() {
+            peer.revived = Some(now);
+        }
         peer.flow.on_message();
         // Until its role and its ring are known, it owes those.
         if peer.is_member.is_some() && peer.hello.is_some() && !peer.is_deaf {
@@ -491,6 +491,7 @@ const SUSPECT_AFTER: u32 = 6;
 const SLOW_DIAL: u32 = 8;
 /// The dial of a link that closes sooner has failed.
 const SHORT_LINK: Duration = Duration::from_secs(1);
+const LONG_SILENCE: Duration = Duration::from_secs(3);
 const REDIAL_AFTER: Duration = Duration::from_secs(5);
 const UNUSED_AFTER: Duration = Duration::from_secs(60);
 const SPARE_LINKS: usize = 4;

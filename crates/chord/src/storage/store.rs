@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use rs2p_base::Time;
+
 use super::cache::Unloaded;
 use super::held::{BySlot, Entry, Held, Large, placeholder};
 use super::outdated::Outdated;
@@ -21,6 +23,8 @@ pub(crate) struct Store {
     changes: BTreeMap<u64, Arc<Entry>>,
     /// The changes that have stored an expiring value in a home.
     expiring: BTreeSet<(Expiry, u64)>,
+    /// The same in other slots.
+    expiring_copies: BTreeSet<(Expiry, u64)>,
     head: u64,
     /// Bytes of keys and small values.
     own_bytes: usize,
@@ -163,6 +167,12 @@ impl Store {
         self.expiring.range(from..).filter_map(|it| Some((*it, self.changes.get(&it.1)?.slot)))
     }
 
+    /// The slots other than homes whose values had expired at this time.
+    pub(crate) fn expired_copies(&self, at: Time) -> impl Iterator<Item = Slot> {
+        let expired = self.expiring_copies.iter().take_while(move |(it, _)| it.has_passed(at));
+        expired.filter_map(|(_, change)| Some(self.changes.get(change)?.slot))
+    }
+
     /// The slots whose last change came after this one, each with the number of that change.
     pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
         self.changes
@@ -262,7 +272,8 @@ impl Store {
             self.tombstones.insert(self.head);
             self.dead_bytes += record.size();
         }
-        self.expiring.extend(record.expiry().filter(|_| slot.is_home()).map(|it| (it, self.head)));
+        let expiring = if slot.is_home() { &mut self.expiring } else { &mut self.expiring_copies };
+        expiring.extend(record.expiry().map(|it| (it, self.head)));
         let entry = Entry { slot, record, large, change: self.head, row };
         self.own_bytes += entry.own_bytes();
         if let Some(replaced) = self.index(entry) {
@@ -281,6 +292,7 @@ impl Store {
         self.changes.remove(&entry.change);
         if let Some(expiry) = entry.record.expiry() {
             self.expiring.remove(&(expiry, entry.change));
+            self.expiring_copies.remove(&(expiry, entry.change));
         }
         self.own_bytes -= entry.own_bytes();
         if self.tombstones.remove(&entry.change) {

@@ -84,3 +84,18 @@ fn memory_follows_the_live_keys_after_ten_times_the_limit_of_short_lived_ones() 
         assert!(net.sim.all(|chord| chord.status().records <= 50));
     }
 }
+
+#[test]
+fn a_member_that_was_away_drops_its_mirrors_of_values_that_have_expired() {
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    let (mut net, members) = ring(3, 1, &config);
+    for number in 0..30 {
+        set_for(&mut net, members[1], &format!("session {number}"), 20 * SECOND);
+    }
+    net.run_for(SECOND);
+    net.sim.crash(members[0], Crash::Host);
+    net.run_for(90 * SECOND);
+    net.restart(members[0], &config, &net.disks[&members[0]].saved.clone());
+    net.run_for(60 * SECOND);
+    assert!(net.sim.all(|chord| chord.status().records == 0));
+}

@@ -107,7 +107,8 @@ fn the_lock_of_a_dead_holder_ends_although_a_member_keeps_restarting() {
         net.call(ring[1], |chord, cx| chord.abandon_lock(cx, first)).unwrap();
         let (second, begin) = (lock(&mut net), net.sim.elapsed());
         while net.chord(ring[1]).lock_state(second) == LockState::Waiting {
-            assert!(net.sim.elapsed() - begin < 45 * SECOND, "position {position}");
+            // The time without an owner does not count, and that is about half of it.
+            assert!(net.sim.elapsed() - begin < 60 * SECOND, "position {position}");
             net.sim.crash(ring[position], Crash::Host);
             net.restart(ring[position], &config, &net.disks[&ring[position]].saved.clone());
             net.run_for(5 * SECOND);

@@ -30,7 +30,9 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{Chord, ChordConfig, ChordNode, ChordOptions, Partition, Table, distance};
+use rs2p_chord::{
+    Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Partition, Table, distance,
+};
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
@@ -301,6 +303,9 @@ impl Trial for ChordLayer {
         if is_restored && self.leaver.is_some() && self.circle.len() <= 1 && self.may_force {
             self.disturb(self.operations.truth.now);
         }
+        if is_restored && self.has_forced {
+            self.locks.forget_tokens();
+        }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);
         }
@@ -393,6 +398,18 @@ impl Trial for ChordLayer {
             return Ok(());
         }
         self.operations.truth.now = world.sim.elapsed();
+        let shows_values = matches!(
+            told,
+            Told::Watched(..)
+                | Told::User(
+                    ChordEvent::Read { .. }
+                        | ChordEvent::Listed { .. }
+                        | ChordEvent::Written { .. }
+                )
+        );
+        if self.is_swarm && shows_values {
+            self.compare_clocks(world);
+        }
         match told {
             Told::User(event) => self.on_user_event(world, node, &event),
             Told::Read(request, value) => {
@@ -400,9 +417,6 @@ impl Trial for ChordLayer {
                 Ok(())
             }
             Told::Watched(watch, events) => {
-                if self.is_swarm {
-                    self.compare_clocks(world);
-                }
                 let is_disturbed = self.operations.is_disturbed(world.sim.elapsed());
                 let truth = (&self.operations.truth, is_disturbed);
                 let judged = self.watches.on_events(world, (node, watch), events, truth);

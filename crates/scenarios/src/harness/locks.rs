@@ -117,6 +117,11 @@ impl Locks {
         })
     }
 
+    /// The nodes that knew the latest tokens may have lost them.
+    pub(crate) fn forget_tokens(&mut self) {
+        self.last_tokens.clear();
+    }
+
     /// A request holds its lock with this token until this time, or has ended. Returns whether it has just got its lock.
     pub(crate) fn on_state(
         &mut self,

@@ -354,8 +354,8 @@ fn chord_chaos_holds() {
 #[test]
 fn chord_swarm_holds() {
     assert_holds("chord/swarm", 3, 1..13);
-    // Several sick members at once have stalled these.
-    for seed in [500, 647, 709, 861, 1_124] {
+    // Several sick members at once, and writes that arrive after a long cut.
+    for seed in [500, 647, 709, 861, 1_124, 1_250, 1_373] {
         assert_holds("chord/swarm", 3, seed..seed + 1);
     }
 }

@@ -3,7 +3,7 @@
 use std::mem;
 use std::time::Duration;
 
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 
 use super::{PING_AFTER, Peers, last_heard};
 use crate::config::ChordConfig;
@@ -24,6 +24,17 @@ impl Peers {
     /// The peers that have announced that they cannot store records.
     pub(crate) fn failing(&self) -> impl Iterator<Item = NodeId> {
         self.peers.iter().filter(|(_, peer)| peer.is_failing).map(|(id, _)| *id)
+    }
+
+    /// Whether a message of a peer has arrived within the last second.
+    pub(crate) fn is_recent(&self, now: Time, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < Duration::from_secs(1))
+    }
+
+    /// Whether the messages of a peer may have waited in its link during a cut.
+    pub(crate) fn is_belated(&self, now: Time, id: NodeId) -> bool {
+        let revived = self.peers.get(&id).and_then(|peer| peer.revived);
+        revived.is_some_and(|at| now.since(at) < Duration::from_secs(1))
     }
 
     pub(crate) fn is_failing(&self, id: NodeId) -> bool {
