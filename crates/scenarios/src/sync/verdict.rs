@@ -24,7 +24,7 @@ pub(super) struct Verdict {
     pub(super) resurrected: usize,
     /// Keys with a value that somebody had replaced, who had seen it.
     pub(super) reverted: usize,
-    /// Keys without a value that nobody has deleted last, and that has not expired.
+    /// Keys that lack a value, although their last write is no deletion and has not expired.
     pub(super) lost: usize,
     /// Those of them that no node has.
     pub(super) lost_everywhere: usize,
