@@ -381,7 +381,12 @@ impl Trial for SyncLayer {
                 }
             }
             Some(Err(WriteError::Leased { .. })) => self.phase.refused += 1,
-            _ => self.phase.failed += 1,
+            failed => {
+                self.phase.failed += 1;
+                if let Some(Err(error)) = failed {
+                    self.progress.on_failed(node, &error);
+                }
+            }
         }
     }
 

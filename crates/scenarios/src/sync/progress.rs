@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rs2p_simnet::{Broken, NodeIndex, World};
-use rs2p_sync::SyncNode;
+use rs2p_sync::{SyncNode, WriteError};
 
 use super::Verdict;
 use super::replicas::Replicas;
@@ -20,6 +20,7 @@ pub(super) struct Progress {
     /// Since when writes have to spread, and within which time.
     demand: Option<(Duration, Duration)>,
     spreading: VecDeque<(Key, WriteId)>,
+    refused: Option<Broken>,
     /// When the clock of each node was last wrong.
     wrong: BTreeMap<NodeIndex, Duration>,
 }
@@ -37,6 +38,12 @@ impl Progress {
 
     pub(super) fn on_written(&mut self, key: Key, id: WriteId) {
         self.spreading.extend(self.demand.map(|_| (key, id)));
+    }
+
+    pub(super) fn on_failed(&mut self, node: NodeIndex, error: &WriteError) {
+        if self.demand.is_some() {
+            self.refused = Some(Broken::at(node, format!("its write has failed: {error}")));
+        }
     }
 
     /// A node has dropped a value that expires at this time, in seconds since 1970.
@@ -67,6 +74,9 @@ impl Progress {
     ) -> Verdict {
         let now = world.sim.elapsed();
         self.wrong.extend(world.sim.nodes().filter(|it| is_wrong(world, *it)).map(|it| (it, now)));
+        if let Some(broken) = self.refused.take() {
+            return Err((PROGRESS, broken));
+        }
         let Some((since, within)) = self.demand else { return Ok(()) };
         while let Some((key, id)) =
             self.spreading.pop_front_if(|(_, id)| truth.write(*id).at + within <= now)

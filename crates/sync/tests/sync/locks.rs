@@ -213,6 +213,19 @@ fn a_peer_that_talks_but_does_not_hear_delays_a_lock_no_longer_than_a_silent_one
 }
 
 #[test]
+fn a_peer_that_answers_later_than_the_lease_delays_no_lock_for_longer_than_that() {
+    let mut net = Net::new(TRIANGLE, FAST);
+    let (from, to) = (NodeSet::from_iter([NodeIndex(1)]), NodeSet::all());
+    net.0.add_rule(Rule { from, to, effect: Effect::Delay(8 * SECOND) });
+    for _ in 0..10 {
+        let request = net.request(0, 5 * SECOND, None);
+        net.granted(&[request], 7 * SECOND);
+        net.0.run_for(2 * SECOND);
+        net.unlock(request);
+    }
+}
+
+#[test]
 fn a_paused_node_neither_keeps_its_lock_nor_takes_that_of_another() {
     let mut net = Net::new(PAIR, FAST);
     let (holder, waiter) = (net.hold(0), net.lock(1));

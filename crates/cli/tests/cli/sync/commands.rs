@@ -225,6 +225,8 @@ fn a_lease_of_another_node_is_overridden_with_force_only() {
         assert!(two.ask(command)["error"].as_str().unwrap().contains("--force"), "{command}");
         let forced = two.ask(&format!("{command} --force"));
         assert!(forced["error"].is_null(), "{forced}");
+        // Otherwise its next write would be a concurrent one, and could lose.
+        one.ask_until("get key", |reply| reply["value"] != value);
     }
     for wrong in
         ["set a b --expire=0s", "set a b --expire=soon", "del a --expire=1s", "set a b 1s 2s"]
