@@ -17,6 +17,7 @@ use crate::scenario::world::World;
 
 /// Disks neither finish nor fail a transaction or a sync until the fault ends, like a lost network volume.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Hang;
 
 impl Kind for Hang {
