@@ -93,8 +93,8 @@ impl Answer {
 #[derive(Clone, Debug)]
 pub(super) enum Message {
     Ticket(Ticket),
-    /// A ticket that wants an [`Answer`].
-    Ask(Ticket),
+    /// A ticket that wants an [`Answer`], and the peers whose answers the sender awaits.
+    Ask(Ticket, Nodes),
     /// The sender has stored the ticket.
     Ack(Round),
     Answer(Round, Answer),
@@ -123,7 +123,8 @@ impl Message {
                 let lease = Duration::from_millis(next()?).min(SyncConfig::LONGEST_LEASE);
                 let node = NodeId::from_bytes(*fields.next()?.text_bytes()?.as_array()?);
                 let ticket = Ticket { round, node, stage, turn, token, lease };
-                Some(if kind == 0 { Self::Ticket(ticket) } else { Self::Ask(ticket) })
+                let awaited = fields.next().map_or(Some(Nodes::new()), |it| read_nodes(&it))?;
+                Some(if kind == 0 { Self::Ticket(ticket) } else { Self::Ask(ticket, awaited) })
             }
             2 => Some(Self::Ack(round)),
             3 => {
@@ -141,10 +142,14 @@ impl Message {
         let head =
             |kind, round: &Round| vec![LOCKS, kind, round.lock, round.instance, round.number];
         let (numbers, binaries) = match self {
-            Self::Ticket(it) | Self::Ask(it) => {
-                let mut numbers = head(u64::from(matches!(self, Self::Ask(_))), &it.round);
+            Self::Ticket(it) | Self::Ask(it, _) => {
+                let mut numbers = head(u64::from(matches!(self, Self::Ask(..))), &it.round);
                 numbers.extend([it.stage as u64, it.turn, it.token, it.lease.as_millis() as u64]);
-                (numbers, vec![it.node.to_bytes().to_vec()])
+                let mut binaries = vec![it.node.to_bytes().to_vec()];
+                if let Self::Ask(_, awaited) = self {
+                    binaries.push(write_nodes(awaited));
+                }
+                (numbers, binaries)
             }
             Self::Ack(round) => (head(2, round), Vec::new()),
             Self::Answer(round, it) => {

@@ -10,7 +10,7 @@ use rand::Rng as _;
 use rs2p_base::{Deadlines, NodeId, Time};
 use rs2p_mesh::PeerInfo;
 
-use super::messages::{Answer, Message, Round, Stage, Ticket};
+use super::messages::{Answer, Message, Nodes, Round, Stage, Ticket};
 use super::peers::{Peers, name};
 use super::tickets::{Stored, Tickets};
 use super::token;
@@ -61,7 +61,11 @@ impl Waves {
     /// Sends a ticket of this node to all nodes. If it `asks`, their answer arrives in `replies`.
     pub(super) fn publish(&mut self, cx: &mut Cx<'_>, ticket: Ticket, asks: bool) {
         self.tickets.store(cx.now(), ticket, None, u64::MAX);
-        if asks { self.begin(cx, ticket, None) } else { self.forward(cx, ticket, None) }
+        if asks {
+            self.begin(cx, ticket, None, &Nodes::new())
+        } else {
+            self.forward(cx, ticket, None)
+        }
     }
 
     /// The tickets for a lock of all instances but one. Those of revoked nodes do not count.
@@ -75,7 +79,7 @@ impl Waves {
         self.peers.on_heard(from);
         match message {
             Message::Ticket(ticket) => return self.on_ticket(cx, from, ticket),
-            Message::Ask(ticket) => return self.on_ask(cx, from, ticket),
+            Message::Ask(ticket, awaited) => return self.on_ask(cx, from, ticket, &awaited),
             Message::Ack(round) => self.on_ack(cx, from, round),
             Message::Answer(round, answer) => {
                 self.on_ack(cx, from, round);
@@ -159,7 +163,7 @@ impl Waves {
         true
     }
 
-    fn on_ask(&mut self, cx: &mut Cx<'_>, from: NodeId, ticket: Ticket) -> bool {
+    fn on_ask(&mut self, cx: &mut Cx<'_>, from: NodeId, ticket: Ticket, awaited: &Nodes) -> bool {
         let of_peer = || self.open.values().filter(|wave| wave.parent == Some(from)).count();
         let is_full = self.open.len() >= MAX_WAVES
             || (self.open.len() >= MAX_PER_PEER && of_peer() >= MAX_PER_PEER);
@@ -177,7 +181,7 @@ impl Waves {
             Message::Answer(ticket.round, Answer::default()).send(cx, from);
             return true;
         }
-        self.begin(cx, ticket, Some(from));
+        self.begin(cx, ticket, Some(from), awaited);
         if self.open.contains_key(&ticket.round) {
             Message::Ack(ticket.round).send(cx, from);
         }
@@ -209,8 +213,8 @@ impl Waves {
         }
     }
 
-    /// Judges a ticket, and asks the other peers.
-    fn begin(&mut self, cx: &mut Cx<'_>, ticket: Ticket, parent: Option<NodeId>) {
+    /// Judges a ticket, and asks the other peers, except those whose answers the parent has `awaited` itself.
+    fn begin(&mut self, cx: &mut Cx<'_>, ticket: Ticket, parent: Option<NodeId>, awaited: &Nodes) {
         let (now, Ticket { round, lease, .. }) = (cx.now(), ticket);
         let mut answer = Answer::default();
         if ticket.stage == Stage::Claiming {
@@ -225,13 +229,25 @@ impl Waves {
                 missing: self.peers.missing(now, lease),
             };
         }
+        let others = self.peers.ids().into_iter().filter(|peer| Some(*peer) != parent);
+        let (told, asked): (Vec<_>, Vec<_>) = others.partition(|it| awaited.contains(&name(*it)));
+        for peer in told {
+            // Its timeout runs here, too, so that the next wave can go around it on all paths.
+            Message::Ticket(ticket).send(cx, peer);
+            if ticket.excludes() {
+                self.peers.on_asked(now, peer, round);
+            }
+        }
         let mut pending = BTreeSet::new();
-        for peer in self.peers.ids().into_iter().filter(|peer| Some(*peer) != parent) {
-            Message::Ask(ticket).send(cx, peer);
+        for &peer in &asked {
             self.peers.on_asked(now, peer, round);
             if self.peers.timeout(now, peer, lease, parent.is_none()) > now {
                 pending.insert(peer);
             }
+        }
+        let question = Message::Ask(ticket, pending.iter().copied().map(name).collect());
+        for peer in asked {
+            question.send(cx, peer);
         }
         self.open.insert(round, Wave { parent, pending, answer, lease, ends: now + WAVE_TIMEOUT });
         self.check(cx, round);

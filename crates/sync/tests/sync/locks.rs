@@ -226,6 +226,17 @@ fn a_peer_that_answers_later_than_the_lease_delays_no_lock_for_longer_than_that(
 }
 
 #[test]
+fn a_peer_that_lags_delays_a_lock_once_and_depends_on_no_other_peer() {
+    let mut net = Net::new(TRIANGLE, FAST);
+    let (from, to) = (NodeSet::all(), NodeSet::from_iter([NodeIndex(1)]));
+    net.0.add_rule(Rule { from, to, effect: Effect::Delay(3 * SECOND) });
+    let request = net.request(0, 10 * SECOND, None);
+    // Node 1 has received the question by then, and could not have an answer of node 2 yet.
+    net.0.run_for(4 * SECOND);
+    assert!(net.token(request).is_some(), "{:?}", net.state(request));
+}
+
+#[test]
 fn a_paused_node_neither_keeps_its_lock_nor_takes_that_of_another() {
     let mut net = Net::new(PAIR, FAST);
     let (holder, waiter) = (net.hold(0), net.lock(1));
