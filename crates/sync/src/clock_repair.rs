@@ -2,12 +2,12 @@
 //!
 //! A clock that jumps ahead is corrected by what peers say, but not before they have said it. What the user writes
 //! until then is dated in the future, and all other nodes reject it. Once the clock is right, the node makes these
-//! writes again.
+//! writes again. A clock that is behind, as that of a board that has just started, makes the records of an earlier run
+//! look the same. So the node waits for a peer that agrees with its clock, or without one for a while.
 //!
 //! Records of other nodes can be from the future as well, if this node's clock was as wrong as theirs. Every node
-//! can overwrite them. If nobody does, this node writes them again in its own name, with a lease of one second. But a clock
-//! that is behind, as that of a board that has just started, makes every record look like that. So the node waits
-//! for a while, and for a peer that agrees with its clock.
+//! can overwrite them. If nobody does, this node writes them again in its own name, with a lease of one second. For that, it
+//! always waits for a while.
 
 use std::time::Duration;
 
@@ -21,6 +21,9 @@ use crate::store::{Repetition, Store};
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
 const CLOCK_IS_SET: Duration = Duration::from_secs(600);
 
+/// How long peers get to return a value that was dropped too early.
+const SEARCH: Duration = Duration::from_secs(60);
+
 /// What the repair remembers of the clock.
 #[derive(Debug, Default)]
 pub(crate) struct ClockRepair {
@@ -30,6 +33,8 @@ pub(crate) struct ClockRepair {
     correction: u64,
     /// Whether there are expired records from an earlier run, whose clock may have been wrong.
     pub(crate) has_restored: bool,
+    /// Until when the node looks for the values that it has dropped too early.
+    searches_until: Option<Time>,
 }
 
 impl ClockRepair {
@@ -37,6 +42,36 @@ impl ClockRepair {
     pub(crate) fn is_corrected(&mut self, cx: &Cx<'_>) -> bool {
         let correction = cx.network_time().as_millis().wrapping_sub(cx.now().as_millis());
         std::mem::replace(&mut self.correction, correction) != correction
+    }
+
+    /// Marks the expired values whose time has not come, so that the next comparison fetches them again. Their records
+    /// stay meanwhile, or the values that they have replaced would return.
+    pub(crate) fn revive(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        let clock = clock(cx);
+        for key in store.table.keys_where(|record| is_early(record, clock)) {
+            let Some(mut record) = store.table.get(&key) else { continue };
+            record.expired.iter_mut().for_each(|it| it.digest = Expired::TOO_EARLY);
+            store.journal.note(&key);
+            store.table.insert(key, record);
+            self.searches_until = Some(cx.now() + SEARCH);
+        }
+        store.expire(cx);
+    }
+
+    /// Forgets the writes whose values no peer has. Peers reject their records, so the replicas would keep differing.
+    pub(crate) fn end_search(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        let (now, clock) = (cx.now(), clock(cx));
+        if self.searches_until.is_some() && !is_confirmed(cx, store) {
+            self.searches_until = Some(now + SEARCH);
+        }
+        if self.searches_until.take_if(|until| now >= *until).is_some() {
+            let is_marked =
+                |it: &Record| it.expired.is_some_and(|it| it.digest == Expired::TOO_EARLY);
+            for key in store.table.keys_where(|it| is_marked(it) && is_early(it, clock)) {
+                store.table.remove(&key);
+                store.journal.note(&key);
+            }
+        }
     }
 
     /// Plans to write records from the future again. In constant time if there are none.
@@ -48,44 +83,36 @@ impl ClockRepair {
             return;
         }
         let me = store.me(cx);
-        if store.dates.latest_own > latest {
+        let (has_waited, is_confirmed) = (self.has_waited(cx), is_confirmed(cx, store));
+        let is_right = has_waited && (is_confirmed || cx.mesh().peer_count() == 0);
+        if store.dates.latest_own > latest && (is_confirmed || is_right) {
             store.dates.latest_own = clock;
             write_again(store, latest, |record| record.stamp.owner == me);
         }
-        if self.is_clock_right(cx, store) {
+        if is_right {
             store.dates.latest = clock;
             write_again(store, latest, |record| record.stamp.owner != me);
         }
     }
 
-    fn is_clock_right(&mut self, cx: &mut Cx<'_>, store: &Store) -> bool {
+    fn has_waited(&mut self, cx: &mut Cx<'_>) -> bool {
         let now = cx.now();
-        let Some(until) = self.waits_until else {
-            // Not all nodes at the same time: what one has written again, the others need not.
-            let wait = CLOCK_IS_SET.mul_f64(cx.rng().random_range(1.0..2.0));
-            self.waits_until = Some(now + wait);
-            return false;
-        };
-        let mesh = cx.mesh();
-        let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
-        let most = store.config.max_ahead.as_secs();
-        let mut clocks = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
-        (mesh.peer_count() == 0 || clocks.any(|ahead| ahead.abs_diff(off) <= most)) && now >= until
+        // Not all nodes at the same time: what one has written again, the others need not.
+        let draw = || now + CLOCK_IS_SET.mul_f64(cx.rng().random_range(1.0..2.0));
+        now >= *self.waits_until.get_or_insert_with(draw)
     }
 }
 
-/// Marks the expired values whose time has not come, so that the next comparison fetches them again. Their records
-/// stay, or the values that they have replaced would return.
-pub(crate) fn revive(cx: &mut Cx<'_>, store: &mut Store) {
-    let clock = clock(cx);
-    let is_early = |it: &Record| it.is_expired() && it.stamp.expiry().is_some_and(|at| at > clock);
-    for key in store.table.keys_where(is_early) {
-        let Some(mut record) = store.table.get(&key) else { continue };
-        record.expired.iter_mut().for_each(|it| it.digest = Expired::TOO_EARLY);
-        store.journal.note(&key);
-        store.table.insert(key, record);
-    }
-    store.expire(cx);
+/// Whether a peer's clock agrees with this node's network time.
+fn is_confirmed(cx: &mut Cx<'_>, store: &Store) -> bool {
+    let (now, mesh) = (cx.now(), cx.mesh());
+    let off = mesh.network_time(now).as_secs().cast_signed() - now.as_secs().cast_signed();
+    let mut clocks = mesh.peers().filter_map(|peer| mesh.link(peer.link)?.clock_skew());
+    clocks.any(|ahead| ahead.abs_diff(off) <= store.config.max_ahead.as_secs())
+}
+
+fn is_early(record: &Record, clock: u64) -> bool {
+    record.is_expired() && record.stamp.expiry().is_some_and(|at| at > clock)
 }
 
 fn write_again(store: &mut Store, latest: u64, is_meant: impl Fn(&Record) -> bool) {

@@ -226,7 +226,10 @@ impl Comparisons {
             if let Some(bytes) = details.horizon.take() {
                 // A horizon in the future would cover writes that are still to be made.
                 match Horizon::from_bytes(&bytes, clock(cx)) {
-                    Some(horizon) => exchange.horizon = horizon,
+                    Some(horizon) => {
+                        store.on_horizon(cx, &horizon);
+                        exchange.horizon = horizon;
+                    }
                     None => store.counts.malformed += 1,
                 }
             }

@@ -5,6 +5,7 @@
 //! and its owner wrote it at a time from which records were replaced.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::owner::Owner;
 use crate::stamp::Stamp;
@@ -61,6 +62,12 @@ impl Horizon {
         self.time > 0
             && time <= self.time
             && (time <= self.floor || self.spans.get(&digest(owner)).is_some_and(is_within))
+    }
+
+    /// Whether a write was replaced that this owner has made within these seconds.
+    pub(crate) fn has_replaced(&self, owner: &Owner, seconds: Range<u64>) -> bool {
+        let mut spans = self.spans.get(&digest(owner)).into_iter().flatten();
+        spans.any(|(_, last)| seconds.contains(last))
     }
 
     /// Another write has replaced this one.

@@ -16,7 +16,7 @@ use rs2p_base::{
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
-use crate::clock_repair::{self, ClockRepair};
+use crate::clock_repair::ClockRepair;
 use crate::compare::Comparisons;
 use crate::config::SyncConfig;
 use crate::context::Timer;
@@ -252,8 +252,9 @@ impl Protocol for Replica {
         }
         let is_corrected = self.clock_repair.is_corrected(cx);
         if std::mem::take(&mut self.clock_repair.has_restored) || is_corrected {
-            clock_repair::revive(cx, &mut self.store);
+            self.clock_repair.revive(cx, &mut self.store);
         }
+        self.clock_repair.end_search(cx, &mut self.store);
         if self.store.jumps.take_needs_times() || is_corrected {
             // Until now, this node has dropped writes of others as too old or too new.
             self.comparisons.compare_with_all(cx, &mut self.store);

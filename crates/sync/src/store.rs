@@ -79,6 +79,11 @@ pub(crate) struct Dates {
     pub(crate) latest: u64,
     /// Among those of this node.
     pub(crate) latest_own: u64,
+    /// Among those of the file, and the first one of this node since then.
+    pub(crate) restored: u64,
+    first_own: Option<u64>,
+    /// This node may have replaced its own records up to here, and forgotten that.
+    outdated: u64,
 }
 
 impl Dates {
@@ -233,6 +238,14 @@ impl Store {
         Verdict::Taken
     }
 
+    /// A peer that knows later writes of this node than its file shows that the file is an old copy.
+    pub(crate) fn on_horizon(&mut self, cx: &mut Cx<'_>, theirs: &Horizon) {
+        let unknown = self.dates.restored + 1..self.dates.first_own.unwrap_or(u64::MAX);
+        if self.dates.restored > 0 && theirs.has_replaced(&self.me(cx), unknown) {
+            self.dates.outdated = self.dates.restored;
+        }
+    }
+
     /// A peer has announced its limits.
     pub(crate) fn on_limits_of(&mut self, peer: NodeId, keys: u64, bytes: u64) {
         if let Some(source) = self.sources.get(&peer) {
@@ -316,7 +329,10 @@ impl Store {
     /// repeated over a deletion.
     fn plan_repetition(&mut self, key: &[u8], new: &Record) {
         // Repeated writes have no such date, and are not repeated again.
-        let Some(held) = self.table.get(key).filter(|held| held.chosen > 0) else { return };
+        let Some(held) = self.table.get(key).filter(|held| held.chosen > self.dates.outdated)
+        else {
+            return;
+        };
         let is_own = self.id.is_some() && held.stamp.owner.node_id() == self.id;
         let is_earlier = new.stamp.time < held.chosen && new.is_free(held.chosen);
         let has_rewritten = held.stamp.seq > 0 || held.chosen > held.stamp.start;
@@ -381,6 +397,8 @@ impl Store {
         }
         let is_own = self.id == record.stamp.owner.node_id();
         self.dates.note(record.stamp.time, is_own);
+        self.dates.first_own =
+            self.dates.first_own.or((record.chosen > 0).then_some(record.chosen));
         if record.is_merged {
             self.merged.insert(key.clone(), 0);
         }

@@ -33,6 +33,10 @@ impl Leases {
         }
     }
 
+    pub(super) fn restart_clock(&mut self) {
+        self.at_odds.clear();
+    }
+
     /// Two nodes that hear each other must not both take themselves for the holder of a valid lease
     /// for longer than `settle`.
     pub(super) fn check(

@@ -149,11 +149,22 @@ impl SyncLayer {
         let age = (world.sim.elapsed() - self.truth.write(id).at).as_secs();
         if self.is_swarm && record.time + age + Self::MISDATED < world.sim.now().as_secs() {
             // No peer has corrected its author's clock, so it seems older than the write that it follows.
+            // What it has replaced can lose with it.
+            Vec::from_iter(self.truth.before(id))
+                .into_iter()
+                .for_each(|it| self.truth.withdraw(it));
             self.truth.follow(id, None);
         }
         if let Some(expiry) = record.expiry.filter(|_| record.is_expired && before.last == Some(id))
         {
             self.progress.on_expired(world, node, key, expiry)?;
+            if expiry > world.sim.now().as_secs() + Truth::TOLERANCE {
+                // Its wrong clock has destroyed its copy, as the loss of a disk would.
+                self.truth.forget_key(node, key);
+                self.replicas.set(node, key, Held::default());
+                self.leases.set(node, key, false);
+                return Ok(());
+            }
         }
         if !world.is_byzantine(node) {
             verdict::check_order(&self.truth, node, key, before, id)?;
@@ -443,6 +454,10 @@ impl Trial for SyncLayer {
         self.phase.look(world.sim.elapsed(), are_alike);
         if !self.config.leasing {
             return Ok(());
+        }
+        if self.is_swarm && world.sim.nodes().any(|node| world.sim.held_up(node) > 0) {
+            // A node that stands still can be the only bridge across a cut.
+            self.leases.restart_clock();
         }
         let checked = self.leases.check(world, self.settle);
         checked.map_err(|broken| ("a lease has one holder", broken))

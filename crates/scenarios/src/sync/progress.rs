@@ -1,4 +1,5 @@
-//! Progress and expiries: sick nodes delay no write among the sound ones, and no wrong clock ends a value.
+//! Progress, honesty and expiries: sick nodes delay no write among the sound ones, a node that lacks the dictionary
+//! says so, and no wrong clock ends a value.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use super::truth::{Key, Truth, WriteId};
 use crate::harness::locks::Locks;
 
 const PROGRESS: &str = "sound nodes serve each other, whatever the rest does";
+const HONESTY: &str = "a node that has restarted is ready only with what all others held";
 const ON_TIME: &str = "a node with a right clock ends a value when it expires";
 
 /// All times are since the start of the run.
@@ -23,6 +25,8 @@ pub(super) struct Progress {
     refused: Option<Broken>,
     /// When the clock of each node was last wrong.
     wrong: BTreeMap<NodeIndex, Duration>,
+    /// The life of each node, and until it is ready, the writes that all others held when that began.
+    owed: BTreeMap<NodeIndex, (u64, Vec<(Key, WriteId)>)>,
 }
 
 impl Progress {
@@ -77,20 +81,13 @@ impl Progress {
         if let Some(broken) = self.refused.take() {
             return Err((PROGRESS, broken));
         }
+        world.sim.nodes().try_for_each(|node| self.check_start(world, (truth, replicas), node))?;
         let Some((since, within)) = self.demand else { return Ok(()) };
         while let Some((key, id)) =
             self.spreading.pop_front_if(|(_, id)| truth.write(*id).at + within <= now)
         {
-            let lacks = |node: &NodeIndex| {
-                let held = replicas.held(*node, key);
-                let is_older = |last| held.is_live && truth.is_after(id, last);
-                let is_empty =
-                    world.machine(*node).and_then(|it| it.record(Truth::name(key))).is_none();
-                held.last.is_some_and(is_older)
-                    || is_empty && held.last.is_none() && !truth.has_ended(id)
-            };
             if let Some(node) =
-                world.counting().filter(|it| !truth.is_known_by(id, *it)).find(lacks)
+                world.counting().find(|node| lacks(world, (truth, replicas), *node, (key, id)))
             {
                 let seen = format!("under key {key} it still lacks {}", truth.describe(id));
                 return Err((PROGRESS, Broken::at(node, seen)));
@@ -100,6 +97,61 @@ impl Progress {
             Err((PROGRESS, Broken::at(node, format!("it still waits for {name:?}, which is free"))))
         })
     }
+
+    fn check_start(
+        &mut self,
+        world: &World<SyncNode>,
+        (truth, replicas): (&Truth, &Replicas),
+        node: NodeIndex,
+    ) -> Verdict {
+        let Some(sync) = world.machine(node) else { return Ok(()) };
+        let (life, owed) = self.owed.entry(node).or_default();
+        if std::mem::replace(life, world.sim.lives(node)) != *life {
+            let common = |key| {
+                let mut others =
+                    world.sim.nodes().filter(|it| *it != node).map(|it| replicas.held(it, key));
+                let id = others.next().filter(|held| held.is_live)?.last?;
+                let is_spread = truth.write(id).at + self.demand?.1 <= world.sim.elapsed();
+                (is_spread && others.all(|held| held.last == Some(id))).then_some((key, id))
+            };
+            *owed = (0..truth.keys()).filter_map(common).collect();
+        }
+        if !sync.serves() {
+            return Ok(());
+        }
+        // A single peer cannot correct a clock, and the node then rejects what seems to be from the future.
+        let time = sync.mesh().network_time(world.sim.clock_of(node));
+        if world.sim.now().since(time) > CORRECTED && sync.mesh().peer_count() < 2 {
+            owed.clear();
+        }
+        let differs = |(key, id): &(Key, WriteId)| {
+            let record = |sync: &SyncNode| sync.record(Truth::name(*key));
+            let others =
+                world.counting().filter(|it| *it != node).filter_map(|it| world.machine(it));
+            truth.of_key(*key).last() == Some(id)
+                && !others.map(record).any(|it| it == record(sync))
+        };
+        let mut current = owed.drain(..).filter(differs);
+        current.find(|it| lacks(world, (truth, replicas), node, *it)).map_or(Ok(()), |(key, id)| {
+            let seen = format!("it is ready, and under key {key} it lacks {}", truth.describe(id));
+            Err((HONESTY, Broken::at(node, seen)))
+        })
+    }
+}
+
+/// Whether a node has never held a write, and holds something older or nothing.
+fn lacks(
+    world: &World<SyncNode>,
+    (truth, replicas): (&Truth, &Replicas),
+    node: NodeIndex,
+    (key, id): (Key, WriteId),
+) -> bool {
+    let held = replicas.held(node, key);
+    let is_older = |last| held.is_live && truth.is_after(id, last);
+    let is_empty = world.machine(node).and_then(|it| it.record(Truth::name(key))).is_none();
+    !truth.is_known_by(id, node)
+        && (held.last.is_some_and(is_older)
+            || is_empty && held.last.is_none() && !truth.has_ended(id))
 }
 
 fn is_wrong(world: &World<SyncNode>, node: NodeIndex) -> bool {

@@ -193,6 +193,11 @@ impl Truth {
         write.is_deletion || write.expiry.is_some_and(|at| at <= self.now + Self::TOLERANCE)
     }
 
+    /// Whether the value of a write can have expired on only some nodes.
+    pub(super) fn is_expiring(&self, id: WriteId) -> bool {
+        self.write(id).expiry.is_some_and(|at| at.abs_diff(self.now) <= Self::TOLERANCE)
+    }
+
     /// The author of a write held this until then.
     pub(super) fn follow(&mut self, id: WriteId, over: Option<WriteId>) {
         self.writes[id as usize].over = over;

@@ -58,6 +58,13 @@ pub(super) fn judge(
     let mut verdict = Verdict::default();
     let mut all: BTreeMap<NodeIndex, Vec<(Key, Vec<u8>)>> = BTreeMap::new();
     for key in 0..truth.keys() {
+        if nodes
+            .iter()
+            .filter_map(|node| replicas.held(*node, key).last)
+            .any(|id| truth.is_expiring(id))
+        {
+            continue;
+        }
         let mut held: BTreeSet<Option<WriteId>> = BTreeSet::new();
         let mut is_untold = false;
         for node in nodes {

@@ -12,6 +12,7 @@ use super::staged::Staged;
 use super::{Comparisons, Fetched, Occasion};
 use crate::catch_up::TIMEOUT;
 use crate::context::{Cx, Timer, has_bulk_room, limits};
+use crate::difference::DifferenceCause;
 use crate::merkle::Part;
 use crate::messages::{self, MAX_PARTS, Question};
 use crate::store::Store;
@@ -183,7 +184,10 @@ impl Comparisons {
             exchange.is_same = false;
             let wait = exchange.history.wait(now, store, standing);
             cx.set_timer(Timer::Fetch(peer), wait.max(PAUSE));
-            self.catch_up.on_all_received(cx, peer, exchange.is_caught_up);
+            // This node's clock may be behind. Until the wait ends, its peers can correct it.
+            if fetch.outcome.rejection != Some(DifferenceCause::FromTheFuture) {
+                self.catch_up.on_all_received(cx, peer, exchange.is_caught_up);
+            }
         }
         self.confirm_suspects(cx, store, peer);
         self.send_state(cx, store, peer, Occasion::Completed);

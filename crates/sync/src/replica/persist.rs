@@ -171,6 +171,7 @@ impl Replica {
             }
             self.store.table.insert(key[..].into(), record);
         }
+        self.store.dates.restored = self.store.dates.latest;
         self.clock_repair.has_restored = self.store.table.oldest_expired().is_some();
         self.store.locked = read_locked(memory, 3);
         // Earlier releases wrote fewer values.

@@ -145,3 +145,43 @@ fn a_value_that_was_dropped_too_early_returns_after_a_restart_and_its_predecesso
     bench.whisper(peer, &records("key", 1, [(time / 3_600) << 20, time, time, 0, 3_600]));
     assert_eq!(bench.value("key"), None);
 }
+
+#[test]
+fn replicas_agree_after_a_wrong_clock_has_dropped_the_only_copy_of_a_value() {
+    for mut sim in networks(3, &SyncConfig::default()) {
+        let (wrong, others) = (NodeIndex(2), [NodeIndex(0), NodeIndex(1)]);
+        call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "old")).unwrap().unwrap();
+        sim.run_for(SECOND);
+        let cut = sim.partition_between(&[wrong], &others);
+        sim.run_for(200 * SECOND);
+        let options = rs2p_sync::WriteOptions::new().expire_after(1_800 * SECOND);
+        call(&mut sim, wrong, |sync, cx| sync.set_with(cx, "key", "new", &options))
+            .unwrap()
+            .unwrap();
+        sim.set_clock(wrong, sim.now() + 3_000 * SECOND);
+        sim.run_for(10 * SECOND);
+        sim.heal(cut);
+        sim.run_for(400 * SECOND);
+        assert!(sim.all(|node| node.get("key") == Some("old".into())));
+    }
+}
+
+#[test]
+fn a_node_that_starts_with_its_clock_behind_does_not_date_its_records_anew() {
+    let at = |seconds| {
+        Bench::at(Time::from_secs(seconds), id(100), SyncConfig::default(), MeshConfig::default())
+    };
+    let mut before = at(BEGIN + DAY);
+    before.call(|sync, _| sync.keep_changes());
+    before.set("key", 1);
+    let (written, changes) = (before.sync().record("key"), before.save());
+
+    let mut bench = at(BEGIN);
+    bench.restore(&changes);
+    bench.seconds(300);
+    bench.call(|_, _| ());
+    assert_eq!(bench.sync().record("key"), written);
+    // It was the earlier clock that was wrong.
+    bench.join(Kind::Rs2p);
+    assert!(bench.sync().entry("key").unwrap().meta.timestamp < BEGIN + DAY / 2);
+}
