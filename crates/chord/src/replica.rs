@@ -38,7 +38,7 @@ use rs2p_base::{NodeId, Time};
 
 use self::acceptor::{Acceptor, Preparation};
 use self::claimant::Claimant;
-pub(crate) use self::disk::HUNG;
+pub(crate) use self::disk::{HUNG, SLOW};
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
 use self::message::{Ack, Outbox};

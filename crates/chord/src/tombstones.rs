@@ -72,8 +72,11 @@ impl Tombstones {
         let old = old.take_while(|(change, ..)| *change <= self.expired.max(self.restored));
         let (mut found, mut missed, mut needs_epoch) = (Vec::new(), Vec::new(), false);
         for (scanned, (change, slot, held)) in (1..=MAX_SCANNED).zip(old) {
-            let is_old = change <= self.expired
+            let has_aged = change <= self.expired
                 || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
+            let is_closed = |epoch| replica.store().horizons().have_closed(slot.point(), epoch);
+            let is_needed = held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1));
+            let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);
             if is_old && lease.range.contains(slot.point()) {
                 if change > first_change {
                     needs_epoch = true;

@@ -275,7 +275,7 @@ impl Lifecycle {
         let (has_history, is_consistent) = (replica.has_history(), self.is_consistent());
         let creates = if has_history {
             // All members may have restarted. Their rings merge, and leases come from the saved groups.
-            has_no_ring && is_alone() && !(self.is_migrating && is_misplaced())
+            has_no_ring && is_alone() && !self.awaits_disk && !(self.is_migrating && is_misplaced())
         } else if is_consistent {
             is_elected
         } else {

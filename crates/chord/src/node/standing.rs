@@ -10,7 +10,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::replica::{HUNG, Replica};
+use crate::replica::{HUNG, Replica, SLOW};
 use crate::ring::{Peers, RING, Reach, RingMessage};
 use crate::space::Contact;
 use crate::status::NotServing;
@@ -246,8 +246,6 @@ impl Standing {
 
 const TICK: Duration = Duration::from_millis(250);
 const LATE: Duration = Duration::from_millis(750);
-/// How long a reply waits for a disk that is slow.
-const SLOW: u64 = 6;
 const PROBE_EVERY: u64 = 4;
 const HEALED: u32 = 8;
 const SOON: u32 = 1;

@@ -255,7 +255,10 @@ impl Claim {
                     peers.reach(*id) == Reach::Dead
                         || is_late && (peers.is_failing(*id) || peers.is_gone(*id) && has_quorums())
                 };
-                if self.ticks < PROBE_TIMEOUT && !awaited.iter().all(is_missing) {
+                // Without its owner, a range waits for no other report than those of its quorums.
+                let is_overdue = self.ticks >= PROBE_TIMEOUT
+                    || self.ticks >= LATE_REPORT && self.lacks_owner() && has_quorums();
+                if !is_overdue && !awaited.iter().all(is_missing) {
                     return Progress::Waiting;
                 }
             } else if self.ticks >= STEP_TIMEOUT || self.age >= self.max_age() {
@@ -289,6 +292,11 @@ impl Claim {
                 return progress;
             }
         }
+    }
+
+    fn lacks_owner(&self) -> bool {
+        let reports = self.reports();
+        !reports.parts(self.range).iter().all(|part| reports.has_owners(part))
     }
 
     /// Goes on without these voters, if the others suffice and the range waits. Returns whether it does.
@@ -495,6 +503,7 @@ const MAX_PASSES: u32 = 2;
 /// In ticks.
 const PROBE_TIMEOUT: u32 = 8;
 const SICK_TIMEOUT: u32 = 2;
+const LATE_REPORT: u32 = 3;
 const LATE: u32 = 4;
 const LONG_PASS: u32 = 8;
 const REMIND_EVERY: u32 = 16;

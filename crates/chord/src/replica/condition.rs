@@ -35,6 +35,7 @@ impl Replica {
     /// If it `probes`, an idle disk gets something to write.
     pub(crate) fn tick_disk(&mut self, cx: &mut Cx<'_>, probes: bool) {
         self.acceptor.disk.on_tick(cx, &mut self.store, probes);
+        self.acceptor.disk.release_votes(cx, &mut self.outbox);
     }
 
     /// A node that was alone serves no request until it has merged with the ring that it has just met. A request

@@ -2,6 +2,7 @@
 //! that wait until a change is saved.
 
 use std::collections::VecDeque;
+use std::mem;
 
 use rs2p_base::NodeId;
 
@@ -50,7 +51,7 @@ impl Disk {
 
     /// The label, if it has changed since the last call or `all` is needed.
     pub(super) fn take_changed(&mut self, all: bool) -> Option<Label> {
-        self.label.filter(|_| std::mem::take(&mut self.has_changed) || all)
+        self.label.filter(|_| mem::take(&mut self.has_changed) || all)
     }
 
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
@@ -106,9 +107,19 @@ impl Disk {
         self.ticks += 1;
         if probes && self.saved.is_some() && !self.is_awaited() {
             store.touch();
-            // No lease has this epoch.
-            let reply = ReplicaMessage::Polled { number: 0, epoch: 0 };
-            self.reply_when_saved(cx, &mut Outbox::new(), store, cx.id, reply);
+            self.reply_when_saved(cx, &mut Outbox::new(), store, cx.id, PROBE);
+        }
+    }
+
+    /// With availability, a claim waits for a disk that is slow no more than for one that fails.
+    pub(super) fn release_votes(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
+        if cx.config.partition == Partition::Consistency || self.lag() < SLOW {
+            return;
+        }
+        for (_, to, reply, _) in &mut self.unsaved {
+            if matches!(reply, ReplicaMessage::Handover { .. } | ReplicaMessage::Prepared { .. }) {
+                out.push_back((mem::replace(to, cx.id), mem::replace(reply, PROBE)));
+            }
         }
     }
 
@@ -154,6 +165,9 @@ impl Disk {
 
 wire_struct!(Label { disk, backup, forgotten });
 
-/// The [lag](Disk::lag) from which a disk counts as failed.
+/// A reply that only measures the disk: no lease has this epoch.
+const PROBE: ReplicaMessage = ReplicaMessage::Polled { number: 0, epoch: 0 };
+/// The [lag](Disk::lag) from which a disk counts as slow, and as failed.
+pub(crate) const SLOW: u64 = 6;
 pub(crate) const HUNG: u64 = 20;
 const MAX_UNSAVED: usize = 16_384;

@@ -110,10 +110,12 @@ impl<'a> Reports<'a> {
         let span = |group: &Group| match partition {
             Partition::Consistency => (1, epoch),
             // The other side of a partition can have any epoch that is further away.
-            Partition::Availability => {
-                let first = if group.epoch < FORCED_EPOCHS { 1 } else { group.epoch };
-                (first, epoch.min(group.epoch + FORCED_EPOCHS))
+            Partition::Availability if group.epoch < FORCED_EPOCHS => {
+                (1, epoch.min(group.epoch + FORCED_EPOCHS))
             }
+            // Two sides that force their claims in the same second are close to each other.
+            Partition::Availability if epoch > group.epoch + NEAR => (group.epoch, group.epoch + 1),
+            Partition::Availability => (group.epoch, epoch),
         };
         let parts = self.parts(range).into_iter().filter(|part| part.all(has_disks));
         parts
@@ -187,6 +189,9 @@ impl Part<'_> {
         !self.groups.is_empty() && self.groups.iter().all(|group| holds(group))
     }
 }
+
+/// The gap between two epochs that a horizon closes with them.
+const NEAR: u64 = 16;
 
 #[cfg(test)]
 mod tests {

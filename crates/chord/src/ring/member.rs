@@ -128,7 +128,11 @@ impl Member {
             RingMessage::Pong { is_member } => peers.on_role(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
             RingMessage::Silent { id } if id == cx.id => peers.on_complaint(cx, from),
-            RingMessage::Silent { id } => peers.on_silent(cx, id),
+            RingMessage::Silent { id } => {
+                peers.on_silent(cx, id);
+                peers.pass_on_complaint(cx, from, id);
+            }
+            RingMessage::Unheard { by } => peers.on_silent(cx, by),
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),
             RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),

@@ -49,7 +49,7 @@ pub(crate) enum RingMessage {
     Missing {
         ids: Vec<NodeId>,
     },
-    /// Those of them that are members, and answer the sender.
+    /// Those of them that answer the sender, and can store.
     Present {
         members: Vec<Contact>,
     },
@@ -60,6 +60,10 @@ pub(crate) enum RingMessage {
     Time {
         number: u64,
         millis: u64,
+    },
+    /// This node has reported that the receiver is silent.
+    Unheard {
+        by: NodeId,
     },
 }
 
@@ -118,6 +122,7 @@ wire_enum!(RingMessage {
     18 => Present { members },
     19 => GetTime { number },
     20 => Time { number, millis },
+    21 => Unheard { by },
 });
 wire_enum!(Role {
     0 => Client {},

@@ -76,10 +76,12 @@ impl Horizons {
 
     /// Whether a node with these horizons would have a record of this epoch, unless it was deleted.
     pub(crate) fn cover(&self, point: NodeId, epoch: u64) -> bool {
-        let Horizon { closed, purged } = self.0.at(point);
         // Records of the epoch 0 come from legacy peers and from migrated stores, at any time.
-        (1..*purged).contains(&epoch)
-            && closed.iter().any(|(from, to)| (*from..*to).contains(&epoch))
+        (1..self.0.at(point).purged).contains(&epoch) && self.have_closed(point, epoch)
+    }
+
+    pub(crate) fn have_closed(&self, point: NodeId, epoch: u64) -> bool {
+        self.0.at(point).closed.iter().any(|(from, to)| (*from..*to).contains(&epoch))
     }
 
     pub(crate) fn has_purged(&self, range: Range) -> bool {

@@ -5,6 +5,7 @@ use rs2p_base::Time;
 use rs2p_wire::{Element, MessageWriter, RawValue};
 
 use super::expiry::Expiry;
+use super::lease::FORCED_EPOCHS;
 use super::signed::Signed;
 use super::slot::Slot;
 use super::wire::{Wire, wire_struct};
@@ -33,6 +34,9 @@ pub struct Record {
     pub(crate) tie: u64,
     pub(crate) writers: Writers,
     pub(crate) expiry: Option<Expiry>,
+    /// The first and the last epoch of the values that it has replaced across a forced claim. Nodes that were missing
+    /// in that claim can still have them, and no horizon covers them until these nodes return.
+    pub(crate) replaced: Option<(u64, u64)>,
 }
 
 impl Record {
@@ -62,6 +66,14 @@ impl Record {
     /// Whether its last write is known to come from an rs2p node. Those of legacy peers raise the tie.
     pub(crate) fn is_native(&self) -> bool {
         self.version.counter > 0 && self.writers.has_set_tie(self.tie % AMENDMENT)
+    }
+
+    /// Precedes a write in the epoch of a lease.
+    pub(crate) fn note_replacing(&mut self, lease: u64) {
+        let epoch = self.version.epoch;
+        if self.value.is_some() && epoch > 0 && lease.saturating_sub(epoch) >= FORCED_EPOCHS {
+            self.replaced = Some((self.replaced.map_or(epoch, |(first, _)| first), epoch));
+        }
     }
 
     /// Raises the record above its other copies, but not above any later write, wherever that has taken place.
@@ -125,16 +137,20 @@ const MAX_AMENDMENTS: u64 = DELETION / AMENDMENT - 1;
 wire_struct!(Version { epoch, counter });
 wire_struct!(Rank { sequence, version, tie });
 
-/// The expiry is left out unless there is one.
+/// The last two fields are left out unless they are needed.
 impl Wire for Record {
     fn write(&self, writer: &mut MessageWriter) {
-        writer.array(5 + usize::from(self.expiry.is_some()), |writer| {
+        let optional = if self.replaced.is_some() { 2 } else { self.expiry.iter().len() };
+        writer.array(5 + optional, |writer| {
             self.version.write(writer);
             self.key.write(writer);
             self.value.write(writer);
             self.tie.write(writer);
             self.writers.write(writer);
-            self.expiry.iter().for_each(|expiry| expiry.write(writer));
+            if optional > 0 {
+                self.expiry.write(writer);
+            }
+            self.replaced.iter().for_each(|epochs| epochs.write(writer));
         });
     }
 
@@ -151,6 +167,7 @@ impl Wire for Record {
             tie: Wire::read(fields.next()?)?,
             writers: Wire::read(fields.next()?)?,
             expiry: fields.next().map_or(Some(None), Wire::read)?,
+            replaced: fields.next().map_or(Some(None), Wire::read)?,
         })
     }
 }

@@ -43,6 +43,11 @@ impl<'a> Held<'a> {
         self.0.record.expiry.filter(|_| self.is_tombstone())?.time()
     }
 
+    /// See [`Record::replaced`].
+    pub(crate) fn replaced(self) -> Option<(u64, u64)> {
+        self.0.record.replaced
+    }
+
     pub(crate) fn is_native(self) -> bool {
         self.0.record.is_native()
     }

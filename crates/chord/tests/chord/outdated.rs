@@ -99,3 +99,28 @@ fn a_member_that_was_away_drops_its_mirrors_of_values_that_have_expired() {
     net.run_for(60 * SECOND);
     assert!(net.sim.all(|chord| chord.status().records == 0));
 }
+
+#[test]
+fn a_key_that_was_deleted_after_a_forced_claim_stays_deleted_however_late_the_others_return() {
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    let (mut net, members) = ring(3, 1, &config);
+    let (alone, absent) = (members[0], &members[1..]);
+    net.write_all(alone, 30, 0);
+    net.run_for(SECOND);
+    absent.iter().for_each(|node| _ = net.sim.crash(*node, Crash::Host));
+    net.run_for(20 * SECOND);
+    net.write_all(alone, 40, 100);
+    for number in 0..40 {
+        net.change(alone, |chord, cx| chord.del(cx, format!("key {number}"))).unwrap();
+    }
+    net.run_for(120 * SECOND);
+    let homes = net.chord(alone).records().filter(|(slot, _)| slot.is_home()).count();
+    assert_eq!(homes, 30, "only the tombstones of the keys that the others know");
+    for node in absent {
+        net.restart(*node, &config, &net.disks[node].saved.clone());
+    }
+    net.run_for(40 * SECOND);
+    for node in members {
+        assert_eq!(net.keys(node), [""; 0]);
+    }
+}

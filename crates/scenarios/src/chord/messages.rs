@@ -72,7 +72,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
         RING => &[
             (0, "Ping Pong GetView View Notify Changed Hello"),
             (10, "GetPlace Place"),
-            (13, "Large Receiving Silent Failing Missing Present GetTime Time"),
+            (13, "Large Receiving Silent Failing Missing Present GetTime Time Unheard"),
         ],
         REPLICA => &[
             (0, "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated"),

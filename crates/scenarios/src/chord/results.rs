@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::RequestId;
-use rs2p_chord::{ChordEvent, LockState, Path, Table, Unavailable, WriteError};
+use rs2p_chord::{ChordEvent, LockState, Partition, Path, Refusal, Table, Unavailable, WriteError};
 use rs2p_simnet::{NodeIndex, World};
 use rs2p_wire::Value;
 
@@ -38,7 +38,9 @@ impl ChordLayer {
             _ => return Ok(()),
         };
         let Some(open) = self.operations.log.end(world, node, request) else { return Ok(()) };
-        self.progress.on_ended(world, node, &open, failure(event))?;
+        let is_full = matches!(event, ChordEvent::Written { result: Err(error), .. } if *error == Refusal::Full.into())
+            && self.has_no_room(now);
+        self.progress.on_ended(world, node, &open, failure(event).filter(|_| !is_full))?;
         match event {
             ChordEvent::Listed { result: Ok(page), .. } => {
                 return self.operations.on_listed(node, open, page);
@@ -56,12 +58,11 @@ impl ChordLayer {
                 if !matches!(open.key, Key::Signed(_))
                     && let (Some(write), Ok(acknowledgement)) = (open.write, result)
                 {
-                    let (truth, epoch) =
-                        (&mut self.operations.truth, acknowledgement.version.epoch);
+                    let (truth, version) = (&mut self.operations.truth, acknowledgement.version);
                     if self.is_swarm {
-                        truth.set_lineage(write, epoch);
+                        truth.set_lineage(write, version);
                     } else if self.checks_epochs {
-                        truth.set_epoch(write, epoch);
+                        truth.set_epoch(write, version.epoch);
                     }
                 }
                 let outcome = match result {
@@ -95,6 +96,13 @@ impl ChordLayer {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether users have more keys with a value than a node has room for, with their mirrors and the locks.
+    fn has_no_room(&self, now: Duration) -> bool {
+        let positions =
+            if self.config.partition == Partition::Availability { Table::ALL.len() } else { 1 };
+        (self.operations.truth.live_keys(now) + LOCKS) * positions >= self.config.max_records
     }
 
     /// From a forced claim on, a range can have two owners.
@@ -218,5 +226,6 @@ fn failure(event: &ChordEvent) -> Option<String> {
     }
 }
 
+const LOCKS: usize = 2;
 /// The mirrors of a key must have a write this long after it began.
 const MIRRORED: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
-use rs2p_chord::{Signed, Table};
+use rs2p_chord::{Signed, Table, Version};
 use rs2p_wire::Value;
 
 use super::signed;
@@ -47,8 +47,8 @@ struct Write {
     ended: Duration,
     /// The epoch of its acknowledgement, if that decides against concurrent writes.
     epoch: Option<u64>,
-    /// The same if it decides only against writes on its side of a partition.
-    lineage: Option<u64>,
+    /// The version of its acknowledgement, if that decides only against writes on its side of a partition.
+    lineage: Option<Version>,
     /// When its value can expire at the earliest.
     expires: Duration,
     /// For how long after the acknowledgement its value can be read at the most.
@@ -135,8 +135,8 @@ impl Truth {
     }
 
     /// Once it is acknowledged, it replaces the earlier writes that its side of a partition has acknowledged.
-    pub(super) fn set_lineage(&mut self, id: WriteId, epoch: u64) {
-        self.writes[id as usize].lineage = Some(epoch);
+    pub(super) fn set_lineage(&mut self, id: WriteId, version: Version) {
+        self.writes[id as usize].lineage = Some(version);
     }
 
     /// Its value expires so long after it was written.
@@ -183,6 +183,15 @@ impl Truth {
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
         let is_known = |id: &WriteId| self.writes[*id as usize].known != NEVER;
         self.of_key.iter().filter(move |(_, ids)| ids.iter().any(is_known)).map(|(key, _)| *key)
+    }
+
+    /// How many keys can have a value, if an expiry takes up to a second.
+    pub(super) fn live_keys(&self, now: Duration) -> usize {
+        let last = self.of_key.values().filter_map(|ids| Some(self.writes[*ids.last()? as usize]));
+        let end = |it: &Write| {
+            it.known.saturating_add(it.lives - LATE).saturating_add(Duration::from_secs(1))
+        };
+        last.filter(|it| !it.is_deletion && it.ended >= it.known && now < end(it)).count()
     }
 
     /// Whether nobody has begun to write a key since then.
@@ -250,13 +259,24 @@ impl Truth {
         let Some(latest) = latest else { return Ok(()) };
         let highest = known.clone().max_by_key(|write| write.epoch).unwrap_or(latest);
         let successor = |write: Write| {
-            let side = write.lineage.map(|epoch| epoch..epoch + FORCED_EPOCHS)?;
-            let follows = |it: &Write| it.lineage.is_some_and(|epoch| side.contains(&epoch));
+            let side = write.lineage.map(|it| it.epoch..it.epoch + FORCED_EPOCHS)?;
+            let follows = |it: &Write| it.lineage.is_some_and(|it| side.contains(&it.epoch));
             known.clone().filter(follows).find(|later| write.known < later.begun)
         };
+        // A side that has never had a value beats it with a deletion only until the tombstone is purged.
+        let is_outlived = |write: Write| {
+            let Some(own) = write.lineage else { return false };
+            let mut later = known.clone().filter(|it| write.known < it.known);
+            let is_unaware =
+                |it: Version| it.epoch >= own.epoch + FORCED_EPOCHS && it.counter <= own.counter;
+            (latest.is_deletion || latest.expires <= self.now)
+                && latest.known < latest.ended
+                && later.any(|it| it.lineage.is_some_and(is_unaware))
+        };
         let replacement = |id: &WriteId| match self.writes[*id as usize] {
-            write if write.ended < latest.begun => Some(latest),
             write if successor(write).is_some() => successor(write),
+            write if is_outlived(write) => None,
+            write if write.ended < latest.begun => Some(latest),
             // The reply to a repeated attempt can have the epoch of a write that came in between.
             write if write.begun < highest.known && highest.begun < write.known => None,
             write => (write.epoch.is_some() && write.epoch < highest.epoch).then_some(highest),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{PING_AFTER, Peers, last_heard};
+use super::{PING_AFTER, Peers, Reach, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
@@ -66,11 +66,19 @@ impl Peers {
         }
     }
 
+    /// An idle node that is cut off from a peer would otherwise notice that only after the others have.
+    pub(in crate::ring) fn pass_on_complaint(&self, cx: &mut Cx<'_>, by: NodeId, to: NodeId) {
+        if self.is_revised(to) && self.is_live_member(to) {
+            cx.send(to, RING, &RingMessage::Unheard { by });
+        }
+    }
+
     /// Tells a peer which of its replicas are alive, and tells those that the peer cannot reach them.
     pub(in crate::ring) fn on_missing(&mut self, cx: &mut Cx<'_>, from: NodeId, ids: &[NodeId]) {
         let mut members = Vec::new();
         for &id in ids.iter().take(2 * ChordConfig::MAX_REPLICAS) {
-            if !self.is_sound(id) {
+            // One that has withdrawn still votes, for an heir that reaches it.
+            if self.reach(id) != Reach::Live || self.is_failing(id) {
                 continue;
             }
             self.ping(cx, id);
