@@ -1,22 +1,19 @@
-//! The database's part of the file: everything after the first page.
+//! The database's part of the file: everything after the first page and the log.
 
-use std::fs::File;
 use std::io;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
-use crate::header::HEADER_BYTES;
+use crate::file::StoreFile;
 
-/// The database's view of a file that is locked already, by the handle that it was made from.
+/// The database's view of a file that is locked already.
 #[derive(Debug)]
 pub(crate) struct Body {
-    file: FileBackend,
-    _lock: Arc<Lock>,
-    is_cut_off: Arc<AtomicBool>,
+    file: StoreFile,
+    start: u64,
     skips_syncs: bool,
     /// The last operation has extended the file.
     has_grown: AtomicBool,
@@ -24,28 +21,17 @@ pub(crate) struct Body {
     owes_sync: AtomicBool,
     /// The database's header as of the last sync, if it has been written since.
     synced_header: Mutex<Option<[u8; DATABASE_HEADER]>>,
-    #[cfg(test)]
-    disk: Arc<faulty::Disk>,
 }
 
 impl Body {
-    /// Nothing is written any more once `is_cut_off` says so.
-    pub(crate) fn new(
-        file: File,
-        lock: Arc<Lock>,
-        is_cut_off: Arc<AtomicBool>,
-        #[cfg(test)] disk: Arc<faulty::Disk>,
-    ) -> Self {
+    pub(crate) fn new(file: &StoreFile, start: u64) -> Self {
         Self {
-            file: FileBackend::new(file),
-            _lock: lock,
-            is_cut_off,
+            file: file.clone(),
+            start,
             skips_syncs: false,
             has_grown: AtomicBool::new(false),
             owes_sync: AtomicBool::new(false),
             synced_header: Mutex::default(),
-            #[cfg(test)]
-            disk,
         }
     }
 
@@ -55,30 +41,25 @@ impl Body {
         self
     }
 
-    fn check_access(&self) -> io::Result<()> {
-        let is_cut_off = self.is_cut_off.load(Ordering::Acquire);
-        if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
+    pub(crate) fn header(&self) -> Result<[u8; DATABASE_HEADER], BackendError> {
+        let mut header = [0; DATABASE_HEADER];
+        self.read(0, &mut header)?;
+        Ok(header)
     }
 
     /// After a failed sync, the system can show pages that it will never write. The commit would pass
     /// the checks of the next opening, and later ones would build on it. So it is taken back.
     fn sync(&self) -> Result<(), BackendError> {
         let synced_header = self.synced_header().take();
-        let synced = self.sync_file();
+        let synced = if self.skips_syncs { Ok(()) } else { self.file.sync() };
         if synced.is_ok() {
             self.owes_sync.store(false, Ordering::Release);
-        } else if let (Some(header), Ok(())) = (synced_header, self.check_access())
-            && let Err(error) = self.file.write(START, &header)
+        } else if let Some(header) = synced_header
+            && let Err(error) = self.file.write(self.start, &header)
         {
             tracing::error!(%error, "a failed write to the store cannot be taken back");
         }
-        synced
-    }
-
-    fn sync_file(&self) -> Result<(), BackendError> {
-        #[cfg(test)]
-        self.disk.before_sync()?;
-        if self.skips_syncs { Ok(()) } else { self.file.sync_data() }
+        Ok(synced?)
     }
 
     fn before_header(&self) -> Result<(), BackendError> {
@@ -87,9 +68,7 @@ impl Body {
         }
         let mut synced_header = self.synced_header();
         if synced_header.is_none() && !self.skips_syncs {
-            let mut header = [0; DATABASE_HEADER];
-            self.read(0, &mut header)?;
-            *synced_header = Some(header);
+            *synced_header = Some(self.header()?);
         }
         Ok(())
     }
@@ -97,25 +76,26 @@ impl Body {
     fn synced_header(&self) -> MutexGuard<'_, Option<[u8; DATABASE_HEADER]>> {
         self.synced_header.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    fn in_file(&self, offset: u64) -> io::Result<u64> {
+        offset.checked_add(self.start).ok_or_else(|| io::ErrorKind::InvalidInput.into())
+    }
 }
 
 impl StorageBackend for Body {
     /// Whole pages only. The database rejects any other length, which a program of format 1 leaves
     /// if it is killed while it tests the disk for room.
     fn len(&self) -> Result<u64, BackendError> {
-        Ok(self.file.len()?.saturating_sub(START) / START * START)
+        Ok(self.file.len()?.saturating_sub(self.start) / PAGE * PAGE)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        self.file.read(behind_the_header(offset)?, out)
+        Ok(self.file.read(self.in_file(offset)?, out)?)
     }
 
     fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        #[cfg(test)]
-        self.disk.before_operation()?;
-        self.check_access()?;
         let grows = len > self.len()?;
-        self.file.set_len(behind_the_header(len)?)?;
+        self.file.set_len(self.in_file(len)?)?;
         self.has_grown.store(grows, Ordering::Release);
         Ok(())
     }
@@ -136,10 +116,7 @@ impl StorageBackend for Body {
         if offset == 0 {
             self.before_header()?;
         }
-        #[cfg(test)]
-        self.disk.before_write(behind_the_header(offset)?)?;
-        self.check_access()?;
-        self.file.write(behind_the_header(offset)?, data)
+        Ok(self.file.write(self.in_file(offset)?, data)?)
     }
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
@@ -156,30 +133,10 @@ impl StorageBackend for Body {
     }
 }
 
-/// Unlocks a file when it is dropped. Closing is not enough: a child process that another thread
-/// starts at that moment shares the lock until it has loaded its program.
-#[derive(Debug)]
-pub(crate) struct Lock(File);
-
-impl Lock {
-    pub(crate) const fn new(file: File) -> Self {
-        Self(file)
-    }
-}
-
-impl Drop for Lock {
-    fn drop(&mut self) {
-        let _ = self.0.unlock();
-    }
-}
-
-fn behind_the_header(offset: u64) -> Result<u64, io::Error> {
-    offset.checked_add(START).ok_or_else(|| io::ErrorKind::InvalidInput.into())
-}
-
 /// The size of the database's header, which names the latest commit.
 pub(crate) const DATABASE_HEADER: usize = 320;
-const START: u64 = HEADER_BYTES as u64;
+/// The size of a page of the database.
+pub(crate) const PAGE: u64 = 4096;
 
 #[cfg(test)]
 pub(crate) mod faulty;

@@ -1,6 +1,20 @@
-//! Decides when a file is compacted.
+//! Decides when a file is compacted, and keeps track of a compaction in steps.
 
+use std::ops::Bound::{Excluded, Unbounded};
 use std::time::{Duration, Instant};
+
+use redb::{Key, ReadableTable as _, Table, Value};
+
+/// Whether writes may be waiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Load {
+    Busy,
+    /// There were none for a moment.
+    Quiet,
+    /// There were none for long.
+    #[cfg_attr(not(feature = "writer"), expect(dead_code, reason = "only a writer knows"))]
+    Idle,
+}
 
 /// The sizes of a file, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -12,48 +26,126 @@ pub(crate) struct Usage {
     pub(crate) region: u64,
 }
 
-/// Decides when to compact. A compaction reads the whole file, and all other calls wait for it.
+/// Writes all of a database anew. That puts each page into the first region with room, so the last ones become free.
+#[derive(Debug, Default)]
+pub(crate) struct Sweep {
+    /// It [waits](Self::WAIT), writes one table in each stage, and waits again. Each commit cuts off one free region.
+    pub(crate) stage: u32,
+    /// The last key that was written.
+    after: Option<Vec<u8>>,
+    /// The occupied bytes at the beginning.
+    occupied: u64,
+}
+
+impl Sweep {
+    /// The commits after which the pages that an earlier one has freed can be used.
+    pub(crate) const WAIT: u32 = 3;
+    const WRITTEN: u32 = Self::WAIT + 3;
+
+    /// Writes the next so many bytes of a table.
+    pub(crate) fn rewrite<K: Key + 'static, V: Value + 'static>(
+        &mut self,
+        table: &mut Table<'_, K, V>,
+        mut bytes: u64,
+    ) -> Result<(), redb::Error> {
+        while bytes > 0 {
+            let after = self.after.as_deref().map_or(Unbounded, |it| Excluded(K::from_bytes(it)));
+            let Some((key, value)) =
+                table.range((after, Unbounded))?.next().transpose()?.map(|it| {
+                    (
+                        K::as_bytes(&it.0.value()).as_ref().to_vec(),
+                        V::as_bytes(&it.1.value()).as_ref().to_vec(),
+                    )
+                })
+            else {
+                (self.stage, self.after) = (self.stage + 1, None);
+                break;
+            };
+            table.insert(K::from_bytes(&key), V::from_bytes(&value))?;
+            bytes = bytes.saturating_sub((key.len() + value.len()) as u64 + 256);
+            self.after = Some(key);
+        }
+        Ok(())
+    }
+}
+
+/// Decides when to compact.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    /// The file is too long, and a compaction has been put off.
-    is_pending: bool,
+    sweep: Option<Sweep>,
     /// What the last compaction has achieved.
     last: Option<Usage>,
-    /// Before then, another one would take too much time from writes.
+    /// Before then, another step would take too much time from writes.
     busy_until: Option<Instant>,
     /// The last one has failed, probably on a full disk.
     paused_until: Option<Instant>,
+    /// When the log was last searched for changes that free pages.
+    looked: Option<Instant>,
 }
 
 impl Schedule {
-    /// Whether to compact now. If writes may be waiting, compactions get a tenth of the time.
-    pub(crate) fn is_due(&mut self, usage: Option<Usage>, is_idle: bool, now: Instant) -> bool {
-        self.is_pending = false;
-        let Some(usage) = usage else { return false };
+    pub(crate) fn is_paused(&self, now: Instant) -> bool {
+        self.paused_until.is_some_and(|until| now < until)
+    }
+
+    pub(crate) const fn is_sweeping(&self) -> bool {
+        self.sweep.is_some()
+    }
+
+    /// Whether to search the log now.
+    pub(crate) fn looks(&mut self, load: Load, now: Instant) -> bool {
+        let is_due = load != Load::Busy || self.looked.is_none_or(|at| now >= at + LOOK_EVERY);
+        self.looked = if is_due { Some(now) } else { self.looked };
+        is_due
+    }
+
+    /// Whether to take a step now. If writes may be waiting, steps get a fifth of the time.
+    pub(crate) fn is_due(&self, usage: Usage, load: Load, now: Instant) -> bool {
         let needed = self.needed(usage.occupied);
         let free = usage.length.saturating_sub(needed);
-        // The pause grows with the file. A large one stays near its greatest amount of data without
-        // compactions, since free pages are reused and one write frees only a small part of it.
-        let tolerated = if needed > LARGE { needed } else { needed / 16 };
+        // Writes reuse free pages, and a compaction of a large file is much work.
+        let tolerated = match load {
+            _ if needed > LARGE => needed,
+            Load::Busy => needed / 2,
+            Load::Quiet | Load::Idle => needed / 16,
+        };
         // With less than a region, the next write would undo the compaction.
         let is_long = free > tolerated.max(usage.region + usage.region / 4);
-        self.is_pending = is_long && self.paused_until.is_none_or(|until| now >= until);
-        // This costs less than the writes that have freed so much.
-        let is_cheap = free > needed.max(8 << 20);
-        self.is_pending && (is_idle || is_cheap || self.busy_until.is_none_or(|until| now >= until))
+        (is_long || self.sweep.is_some())
+            && (load != Load::Busy || self.busy_until.is_none_or(|until| now >= until))
     }
 
-    #[cfg(feature = "writer")]
-    pub(crate) const fn is_pending(&self) -> bool {
-        self.is_pending
+    /// The compaction in steps and the bytes of its next one; `None` if one step can do it all.
+    pub(crate) fn sweep(&mut self, usage: Usage) -> Option<(&mut Sweep, u64)> {
+        if self.sweep.is_none() && usage.occupied <= AT_ONCE {
+            return None;
+        }
+        let new = || Sweep { occupied: usage.occupied, ..Sweep::default() };
+        Some((
+            self.sweep.get_or_insert_with(new),
+            (usage.occupied / 128).clamp(AT_ONCE / 128, STEP),
+        ))
     }
 
-    /// Notes the result of a compaction; `None` if it has failed.
-    pub(crate) fn on_compacted(&mut self, usage: Option<Usage>, began: Instant, now: Instant) {
-        self.is_pending = false;
-        self.busy_until = Some(now + (now - began) * 9);
-        self.paused_until = usage.is_none().then(|| now + AFTER_FAILURE);
-        self.last = usage.or(self.last);
+    pub(crate) fn on_step(&mut self, before: Usage, after: Usage, began: Instant, now: Instant) {
+        self.busy_until = Some(now + (now - began) * 4);
+        if let Some(sweep) = &mut self.sweep {
+            if after.length < before.length {
+                sweep.stage = sweep.stage.min(Sweep::WRITTEN);
+            }
+            if sweep.stage < Sweep::WRITTEN + Sweep::WAIT {
+                return;
+            }
+        }
+        // Pages that deletions have freed meanwhile are no part of the index.
+        let occupied = self.sweep.take().map_or(after.occupied, |sweep| sweep.occupied);
+        if after.occupied >= occupied - occupied / 64 {
+            self.last = Some(after);
+        }
+    }
+
+    pub(crate) fn on_failed(&mut self, now: Instant) {
+        (self.sweep, self.paused_until) = (None, Some(now + AFTER_FAILURE));
     }
 
     /// How long a compact file would be. The index usually adds less than a 32nd; if it was larger
@@ -67,7 +159,11 @@ impl Schedule {
     }
 }
 
+/// The database compacts a file with so many bytes of entries itself, which all other calls wait for.
+pub(crate) const AT_ONCE: u64 = if cfg!(test) { 64 << 10 } else { 24 << 20 };
+const STEP: u64 = 2 << 20;
 const LARGE: u64 = 512 << 20;
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 const AFTER_FAILURE: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
@@ -85,32 +181,33 @@ mod tests {
     }
 
     #[test]
-    fn compactions_get_a_tenth_of_the_time_of_a_busy_store() {
+    fn a_busy_store_tolerates_more_free_pages_and_gives_steps_a_fifth_of_its_time() {
         let (mut schedule, at) = (Schedule::default(), clock());
-        assert!(!schedule.is_due(Some(usage(108, 100)), false, at(0)));
-        assert!(schedule.is_due(Some(usage(112, 100)), false, at(0)));
-        schedule.on_compacted(Some(usage(102, 100)), at(0), at(1));
-        assert!(!schedule.is_due(Some(usage(112, 100)), false, at(9)));
-        assert!(schedule.is_due(Some(usage(112, 100)), true, at(9)));
-        assert!(schedule.is_due(Some(usage(112, 30)), false, at(9)));
-        assert!(schedule.is_due(Some(usage(112, 100)), false, at(10)));
+        assert!(!schedule.is_due(usage(108, 100), Load::Quiet, at(0)));
+        assert!(schedule.is_due(usage(112, 100), Load::Quiet, at(0)));
+        assert!(!schedule.is_due(usage(150, 100), Load::Busy, at(0)));
+        assert!(schedule.is_due(usage(160, 100), Load::Busy, at(0)));
+        assert!(schedule.sweep(usage(160, 100)).is_some());
+        schedule.on_step(usage(160, 100), usage(160, 100), at(0), at(1));
+        assert!(!schedule.is_due(usage(160, 100), Load::Busy, at(4)));
+        assert!(schedule.is_due(usage(160, 100), Load::Quiet, at(4)));
+        assert!(schedule.is_due(usage(160, 150), Load::Busy, at(5)));
     }
 
     #[test]
     fn a_large_file_is_compacted_when_half_of_it_is_free() {
-        let (mut schedule, at) = (Schedule::default(), clock());
-        assert!(!schedule.is_due(Some(usage(2000, 1000)), true, at(0)));
-        assert!(schedule.is_due(Some(usage(2100, 1000)), true, at(0)));
+        let (schedule, at) = (Schedule::default(), clock());
+        assert!(!schedule.is_due(usage(2000, 1000), Load::Quiet, at(0)));
+        assert!(schedule.is_due(usage(2100, 1000), Load::Quiet, at(0)));
     }
 
     #[test]
     fn a_compaction_that_fails_or_gains_nothing_is_not_repeated_at_once() {
         let (mut schedule, at) = (Schedule::default(), clock());
-        schedule.on_compacted(None, at(0), at(1));
-        assert!(!schedule.is_due(Some(usage(130, 100)), true, at(60)));
-        assert!(schedule.is_due(Some(usage(130, 100)), true, at(61)));
-        schedule.on_compacted(Some(usage(130, 100)), at(61), at(62));
-        assert!(!schedule.is_due(Some(usage(131, 100)), true, at(999)));
-        assert!(schedule.is_due(Some(usage(30, 0)), true, at(999)));
+        schedule.on_failed(at(1));
+        assert!(schedule.is_paused(at(60)) && !schedule.is_paused(at(61)));
+        schedule.on_step(usage(130, 100), usage(130, 100), at(61), at(62));
+        assert!(!schedule.is_due(usage(131, 100), Load::Quiet, at(999)));
+        assert!(schedule.is_due(usage(30, 0), Load::Quiet, at(999)));
     }
 }

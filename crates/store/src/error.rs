@@ -204,6 +204,9 @@ impl StoreError {
     /// An error of the database in a file that is open.
     pub(crate) fn database(path: &Path, error: impl Into<redb::Error>) -> Self {
         match error.into() {
+            redb::Error::Io(source) if source.kind() == io::ErrorKind::InvalidData => {
+                Self::WentBad { path: path.to_owned(), why: source.to_string() }
+            }
             redb::Error::Io(source) => Self::io(path, source),
             redb::Error::UpgradeRequired(found) => {
                 Self::OtherDatabase { path: path.to_owned(), found, known: crate::database::FORMAT }

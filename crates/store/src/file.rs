@@ -1,27 +1,41 @@
 //! The file of a store: locking, detection of a replaced path, and probing for free space.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use redb::StorageBackend as _;
+use redb::backends::FileBackend;
+
 #[cfg(test)]
 use crate::body::faulty::Disk;
-use crate::body::{Body, DATABASE_HEADER, Lock};
 use crate::error::StoreError;
-use crate::header::HEADER_BYTES;
 
 /// An open file that no other handle has. The lock ends with the last clone of the handle, not with
 /// the database: a file that turns out to be damaged stays locked until it has been renamed.
-#[derive(Debug)]
+///
+/// All reads and writes state their position, because on Windows each moves the one that all threads share.
+#[derive(Clone, Debug)]
 pub(crate) struct StoreFile {
-    file: File,
-    lock: Arc<Lock>,
-    /// Whether the database may not write any more.
+    file: Arc<Lock>,
+    positioned: Arc<FileBackend>,
+    /// Whether nothing may be written any more.
     is_cut_off: Arc<AtomicBool>,
     #[cfg(test)]
-    disk: Arc<Disk>,
+    pub(crate) disk: Arc<Disk>,
+}
+
+/// Unlocks a file when it is dropped. Closing is not enough: a child process that another thread
+/// starts at that moment shares the lock until it has loaded its program.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
 }
 
 impl StoreFile {
@@ -37,7 +51,7 @@ impl StoreFile {
             let mut options = OpenOptions::new();
             let options = options.read(true).write(true).create(true).truncate(false);
             let file = Self::new(open_with(options, path)?).map_err(io)?;
-            if !file.file.metadata().map_err(io)?.is_file() {
+            if !file.file.0.metadata().map_err(io)?.is_file() {
                 return Err(StoreError::NotAFile { path: path.to_owned() });
             }
             if !file.lock().map_err(io)? {
@@ -60,8 +74,8 @@ impl StoreFile {
 
     fn new(file: File) -> io::Result<Self> {
         Ok(Self {
-            lock: Arc::new(Lock::new(file.try_clone()?)),
-            file,
+            positioned: Arc::new(FileBackend::new(file.try_clone()?)),
+            file: Arc::new(Lock(file)),
             is_cut_off: Arc::default(),
             #[cfg(test)]
             disk: Disk::of_this_thread(),
@@ -69,22 +83,11 @@ impl StoreFile {
     }
 
     fn lock(&self) -> io::Result<bool> {
-        match self.file.try_lock() {
+        match self.file.0.try_lock() {
             Ok(()) => Ok(true),
             Err(TryLockError::WouldBlock) => Ok(false),
             Err(TryLockError::Error(error)) => Err(error),
         }
-    }
-
-    /// The part of the file that the database has.
-    pub(crate) fn body(&self) -> io::Result<Body> {
-        Ok(Body::new(
-            self.file.try_clone()?,
-            Arc::clone(&self.lock),
-            Arc::clone(&self.is_cut_off),
-            #[cfg(test)]
-            Arc::clone(&self.disk),
-        ))
     }
 
     /// The file has got other contents: a database that is still open must not write into them.
@@ -92,58 +95,66 @@ impl StoreFile {
         self.is_cut_off.store(true, Ordering::Release);
     }
 
-    /// What changes with each write: the page that says what the file is for, and the database's header
-    /// with the latest transactions. Whoever else writes into the file changes it.
-    pub(crate) fn fingerprint(&self) -> io::Result<Vec<u8>> {
-        self.first_bytes(HEADER_BYTES + DATABASE_HEADER)
-    }
-
     /// Its length, and as much of its beginning as there is of `most` bytes.
     pub(crate) fn beginning(&self, most: usize) -> io::Result<(u64, Vec<u8>)> {
-        let beginning = self.first_bytes(most)?;
-        Ok((self.len()?, beginning))
+        let length = self.len()?;
+        let mut beginning = vec![0; length.min(most as u64) as usize];
+        self.read(0, &mut beginning)?;
+        Ok((length, beginning))
     }
 
-    fn first_bytes(&self, most: usize) -> io::Result<Vec<u8>> {
-        let mut beginning = Vec::with_capacity(most);
-        let mut file = &self.file;
-        file.seek(SeekFrom::Start(0))?;
-        file.take(most as u64).read_to_end(&mut beginning)?;
-        Ok(beginning)
+    /// Whether it has these bytes at this place.
+    pub(crate) fn has(&self, offset: u64, bytes: &[u8]) -> io::Result<bool> {
+        let mut found = vec![0; bytes.len()];
+        match self.read(offset, &mut found) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+            read => read.map(|()| found == bytes),
+        }
     }
 
-    /// Removes all that is in the file.
-    pub(crate) fn clear(&self) -> io::Result<()> {
+    pub(crate) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        Ok(self.positioned.read(offset, out)?)
+    }
+
+    pub(crate) fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        #[cfg(test)]
+        self.disk.before_write(offset, bytes.len())?;
+        self.check_access()?;
+        Ok(self.positioned.write(offset, bytes)?)
+    }
+
+    /// Waits until all that was written is on the disk.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        #[cfg(test)]
+        self.disk.before_sync()?;
+        self.file.0.sync_data()
+    }
+
+    pub(crate) fn set_len(&self, length: u64) -> io::Result<()> {
         #[cfg(test)]
         self.disk.before_operation()?;
-        self.file.set_len(0)
+        self.check_access()?;
+        self.file.0.set_len(length)
     }
 
     pub(crate) fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.file.0.metadata()?.len())
+    }
+
+    fn check_access(&self) -> io::Result<()> {
+        let is_cut_off = self.is_cut_off.load(Ordering::Acquire);
+        if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
     }
 
     /// Gives the file the permissions of the one that it replaces, and the owner if this user may.
     pub(crate) fn inherit(&self, from: &Self) -> io::Result<()> {
-        let old = from.file.metadata()?;
+        let old = from.file.0.metadata()?;
         #[cfg(unix)]
         {
             use std::os::unix::fs::{MetadataExt as _, fchown};
-            let _ = fchown(&self.file, Some(old.uid()), Some(old.gid()));
+            let _ = fchown(&self.file.0, Some(old.uid()), Some(old.gid()));
         }
-        self.file.set_permissions(old.permissions())
-    }
-
-    /// Writes, and waits until it is on the disk.
-    pub(crate) fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        #[cfg(test)]
-        self.disk.before_write(offset)?;
-        let mut file = &self.file;
-        file.seek(SeekFrom::Start(offset))?;
-        file.write_all(bytes)?;
-        #[cfg(test)]
-        self.disk.before_operation()?;
-        file.sync_all()
+        self.file.0.set_permissions(old.permissions())
     }
 
     /// Whether the disk of this file, which is at `path`, takes as many bytes and a little for the
@@ -165,7 +176,7 @@ impl StoreFile {
         };
         fs::remove_file(&path)?;
         #[cfg(test)]
-        self.disk.before_write(u64::MAX)?;
+        self.disk.before_write(u64::MAX, bytes)?;
         let zeros = vec![0; AROUND];
         (0..=bytes.div_ceil(AROUND)).try_for_each(|_| probe.write_all(&zeros))?;
         probe.sync_data()
@@ -176,7 +187,7 @@ impl StoreFile {
     pub(crate) fn is_at(&self, path: &Path) -> io::Result<Option<bool>> {
         use std::os::unix::fs::MetadataExt as _;
 
-        let opened = self.file.metadata()?;
+        let opened = self.file.0.metadata()?;
         match fs::metadata(path) {
             Ok(found) => Ok(Some((found.dev(), found.ino()) == (opened.dev(), opened.ino()))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

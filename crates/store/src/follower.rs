@@ -174,9 +174,19 @@ impl Follower {
     ///
     /// `path` exists, the copy cannot be written, or the node has stopped.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, FollowError> {
-        self.shared.hand_over(Wanted::All)?;
-        self.shared.hand_over_peers(true)?;
-        Ok(self.shared.writer.backup(path).await?)
+        let path = path.into();
+        let attempt = async || -> Result<_, FollowError> {
+            self.shared.hand_over(Wanted::All)?;
+            self.shared.hand_over_peers(true)?;
+            Ok(self.shared.writer.backup(path.clone()).await?)
+        };
+        match attempt().await {
+            // The damage that it has found is repaired from memory.
+            Err(FollowError::Store(error)) if matches!(*error, StoreError::WentBad { .. }) => {
+                attempt().await
+            }
+            result => result,
+        }
     }
 
     /// Watches the current write error, which is `None` while writes succeed.
@@ -225,12 +235,24 @@ impl Shared {
     fn hand_over(&self, wanted: Wanted) -> Result<u64, Stopped> {
         // Held until the writer has got them: otherwise an older record could come last.
         let mut handed_over = self.handed_over();
-        let is_incomplete = self.writer.take_incomplete();
-        if is_incomplete || !matches!(wanted, Wanted::Count(count) if count <= handed_over.count) {
+        let (is_incomplete, damaged) = (self.writer.take_incomplete(), self.writer.take_damaged());
+        let wants_all = is_incomplete || damaged.is_some();
+        if wants_all || !matches!(wanted, Wanted::Count(count) if count <= handed_over.count) {
             let mut changes = Changes::new();
             if is_incomplete {
                 tracing::warn!("the store has lost data, and is written anew from memory");
-                changes.clear().append(self.label.clone());
+                changes.clear();
+            } else if let Some(keys) = damaged {
+                tracing::error!(
+                    values = keys.len(),
+                    "values have changed in the store, and are written anew: check the disk"
+                );
+                // The node asks its replicas for those that it does not have in memory.
+                let failed = keys.into_iter().map(|key| (key.into(), None)).collect();
+                self.paged.as_ref().map_or(Ok(()), |paged| paged.on_read(failed))?;
+            }
+            if wants_all {
+                changes.append(self.label.clone());
                 changes.set_meta(REVOCATIONS, handed_over.revocations.clone());
                 handed_over.known_peers = None;
                 handed_over.lacking.clear();
@@ -244,8 +266,8 @@ impl Shared {
                 changes.set_meta(REVOCATIONS, revocations.clone());
                 handed_over.revocations = revocations;
             }
-            let unsaved = if is_incomplete || wanted == Wanted::All {
-                self.node.take_unsaved(is_incomplete)?
+            let unsaved = if wants_all || wanted == Wanted::All {
+                self.node.take_unsaved(wants_all)?
             } else {
                 self.node.take_batch()?
             };

@@ -81,7 +81,7 @@ pub(crate) const HEADER_BYTES: usize = 4096;
 /// The longest name for a kind.
 pub(crate) const MAX_KIND_BYTES: usize = 255;
 /// The format that this version writes.
-pub(crate) const FORMAT: u8 = 2;
+pub(crate) const FORMAT: u8 = 3;
 /// Where the byte lies that turns from [`UNFINISHED`] to [`READY`]. One byte is written whole or
 /// not at all, and no single flipped bit makes one of the other.
 pub(crate) const STATE_OFFSET: u64 = MAGIC.len() as u64;

@@ -1,8 +1,8 @@
-//! The layout of entries in the database's tables, for each file format.
+//! The layout of entries in the database's tables: the parts that all formats share, and the earlier formats.
 
-mod bucket;
+pub(crate) mod bucket;
 mod packed;
-mod pages;
+pub(crate) mod pages;
 mod plain;
 
 use redb::{ReadTransaction, WriteTransaction};
@@ -12,10 +12,10 @@ use crate::changes::Changes;
 /// Receives a key and its value.
 pub(crate) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), redb::Error> + 'a;
 
-/// The tables of a file.
+/// The tables of a file of an earlier format. It stays in use only while it cannot be migrated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
-    /// Format 1. It stays in use only while there is no room to migrate the file.
+    /// Format 1.
     Plain,
     /// Format 2.
     Packed,
@@ -33,7 +33,6 @@ impl Layout {
         })
     }
 
-    /// Makes the changes, and creates tables that are missing.
     pub(crate) fn write(
         self,
         transaction: &WriteTransaction,
@@ -62,29 +61,3 @@ pub(crate) trait Snapshot {
     /// How many bytes of the file the entries occupy, without the index, if that is known.
     fn occupied(&self) -> Result<Option<u64>, redb::Error>;
 }
-
-/// Writes all of `original` into the transaction, in the current format and with bounded memory.
-pub(crate) fn copy(
-    original: &dyn Snapshot,
-    transaction: &WriteTransaction,
-) -> Result<(), redb::Error> {
-    let mut changes = Changes::new();
-    original.visit(&[], &mut |key, value| {
-        if changes.put(key, value).bytes() >= COPIED_AT_ONCE {
-            packed::write(transaction, &std::mem::take(&mut changes))?;
-        }
-        Ok(())
-    })?;
-    for name in original.meta_names()? {
-        let value = original.meta(&name)?.unwrap_or_default();
-        if changes.set_meta(name, value).bytes() >= COPIED_AT_ONCE {
-            packed::write(transaction, &std::mem::take(&mut changes))?;
-        }
-    }
-    packed::write(transaction, &changes)
-}
-
-const COPIED_AT_ONCE: usize = 1 << 20;
-
-#[cfg(test)]
-mod tests;

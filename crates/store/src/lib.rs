@@ -27,7 +27,8 @@
 //!
 //! # Disk use
 //!
-//! The file follows the size of its entries, and shrinks after deletions. [`Store::file_size`] returns
+//! A write appends to a log within the file, and syncs once. The file follows the size of its entries, and
+//! shrinks after deletions. [`Store::file_size`] returns
 //! its length. [`Store::backup`] copies a store while it is in use.
 //!
 //! # Damaged files and limits
@@ -35,6 +36,7 @@
 //! - A damaged file is never read in part and never emptied: [`Store::open`] renames it and returns
 //!   an error. The next call creates a new file. Files that are not stores, and stores of a newer
 //!   format, are rejected and left unchanged. Stores of an earlier format are migrated.
+//! - Each read is verified. A value that is damaged while the store is open gives an error until it is replaced.
 //! - Calls block: do not use them on the threads of an async runtime.
 //! - Keys have at most [`MAX_KEY_BYTES`], values [`MAX_VALUE_BYTES`].
 
@@ -42,6 +44,7 @@ mod backup;
 mod body;
 mod changes;
 mod compaction;
+mod current;
 mod database;
 #[cfg(feature = "follow")]
 mod deprecated;

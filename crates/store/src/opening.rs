@@ -22,8 +22,8 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
     let database = match header::judge(&first, length) {
         Judgement::Empty => create(path, &file, kind, None)?,
         Judgement::Ready { kind: found, format } if found == kind => {
-            let layout = if format == 1 { Layout::Plain } else { Layout::Packed };
-            let database = check(path, &file, layout)?;
+            let earlier = [Layout::Plain, Layout::Packed].get(usize::from(format) - 1).copied();
+            let database = check(path, &file, earlier)?;
             return update(path, kind, (file, database));
         }
         Judgement::Ready { kind: found, .. } => {
@@ -67,7 +67,7 @@ fn update(
             Ok(new)
         }
         Err(error) => {
-            tracing::warn!(%error, "the store cannot be rewritten, and uses more disk than necessary until a restart succeeds in that");
+            tracing::warn!(%error, "the store cannot be rewritten, and is slower or larger than necessary until a restart succeeds in that");
             Ok(old)
         }
     }
@@ -115,18 +115,18 @@ fn create(
     original: Option<&Database>,
 ) -> Result<Database, StoreError> {
     let io = |source| StoreError::io(path, source);
-    file.clear().map_err(io)?;
-    file.write_at(0, &header::encode(kind)).map_err(io)?;
+    file.set_len(0).map_err(io)?;
+    file.write(0, &header::encode(kind)).and_then(|()| file.sync()).map_err(io)?;
     let database = Database::create(file, original);
     let database = database.map_err(|error| StoreError::database(path, error))?;
-    file.write_at(STATE_OFFSET, &[READY]).map_err(io)?;
+    file.write(STATE_OFFSET, &[READY]).and_then(|()| file.sync()).map_err(io)?;
     sync_directory(path).map_err(io)?;
     Ok(database)
 }
 
 /// A database that is whole. One that is not is set aside.
-fn check(path: &Path, file: &StoreFile, layout: Layout) -> Result<Database, StoreError> {
-    Database::open(file, layout).map_err(|error| {
+fn check(path: &Path, file: &StoreFile, earlier: Option<Layout>) -> Result<Database, StoreError> {
+    Database::open(file, earlier).map_err(|error| {
         if is_damage(&error) {
             set_aside(path, error.to_string())
         } else {
@@ -184,7 +184,12 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     #[cfg(test)]
     crate::body::faulty::Disk::of_this_thread().before_operation()?;
     let path = fs::canonicalize(path)?;
-    path.parent().map_or(Ok(()), |directory| fs::File::open(directory)?.sync_all())
+    let Some(directory) = path.parent() else { return Ok(()) };
+    // Some file systems cannot, such as the shared folders of virtual machines.
+    fs::File::open(directory)?.sync_all().or_else(|error| match error.kind() {
+        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// Makes a name in a directory durable: elsewhere the system does.

@@ -8,18 +8,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockW
 use std::time::Instant;
 
 use crate::changes::Changes;
-use crate::compaction::{Schedule, Usage};
-use crate::database::{Database, is_damage};
+use crate::compaction::{AT_ONCE, Load, Schedule};
+use crate::database::{Database, is_damage, is_of_value};
 use crate::error::StoreError;
 use crate::file::{self, StoreFile};
-use crate::layout::{Layout, Snapshot};
+use crate::header::HEADER_BYTES;
+use crate::layout::Layout;
 use crate::{backup, opening};
 
 /// A durable map of byte strings in one file, with a few additional named values.
 ///
 /// Only one handle can have the file open. All calls block, and can come from several threads.
-/// Readers see the last successful write, and do not wait for writers. The exception is a write
-/// that frees much of the file: it compacts the file, and all other calls wait.
+/// Readers see the last successful write, and do not wait for writers, except while a small file is
+/// compacted.
 ///
 /// Errors are recoverable: the next call reopens and verifies the database, so a store works again
 /// as soon as the disk does. If the file is deleted while it is open, the next write recreates it
@@ -52,9 +53,8 @@ struct Open {
     file: StoreFile,
     /// `None` after an error: a database refuses everything from then on, until it is opened again.
     database: Option<Database>,
-    layout: Layout,
-    /// [`StoreFile::fingerprint`] after this store's last write.
-    fingerprint: Mutex<Vec<u8>>,
+    earlier: Option<Layout>,
+    first_page: Vec<u8>,
 }
 
 impl Store {
@@ -62,10 +62,9 @@ impl Store {
     /// and format, such as `"sync 1"`, in 1 to 255 bytes. A new file records it, and an existing
     /// file must match it.
     ///
-    /// Opening verifies all live data, which takes time proportional to the file's size. One bit
-    /// cannot be verified: after a crash, the one that selects the later of two commits. If only
-    /// that bit is damaged, the last write is lost without an error. So is a write that is damaged
-    /// itself, if the power fails within seconds after it.
+    /// Opening verifies all live data, which takes time proportional to the file's size. After a
+    /// crash, the last writes are lost without an error if all of their last page is damaged, or if they are
+    /// damaged and the power has failed within seconds after them.
     ///
     /// A file of an earlier format is migrated: a copy is written as `PATH.partial`, and replaces the
     /// file when it is on the disk. Without room for the copy, the file is used as it is.
@@ -80,7 +79,10 @@ impl Store {
         let path = path.as_ref();
         let opened = Open::new(path, opening::open(path, kind)?)?;
         let store = Self::with(path, kind, Some(opened));
-        store.compact(&mut store.writing().compactions, true);
+        let usage = database_of(&store.shared()).and_then(|(_, database)| database.usage().ok());
+        if usage.is_some_and(|it| it.occupied <= AT_ONCE) {
+            store.keep_up(Load::Quiet);
+        }
         Ok(store)
     }
 
@@ -138,12 +140,19 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// `path` exists ([`StoreError::AlreadyExists`]), or the copy cannot be written. No file is
-    /// left behind.
+    /// `path` exists ([`StoreError::AlreadyExists`]), the copy cannot be written, or the store is damaged
+    /// ([`StoreError::WentBad`]). No file is left behind.
     pub fn backup(&self, path: impl AsRef<Path>) -> Result<u64, StoreError> {
-        let open = self.opened()?;
-        let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
-        backup::write(path.as_ref(), &self.kind, database)
+        match self.read(|database| Ok(backup::write(path.as_ref(), &self.kind, database)))? {
+            // It is the original that is damaged, and this finds out how badly.
+            Err(error @ StoreError::WentBad { .. }) => {
+                Err(self.entries(|_, _| ()).err().unwrap_or(StoreError::WentBad {
+                    path: self.path.clone(),
+                    why: error.to_string(),
+                }))
+            }
+            written => written,
+        }
     }
 
     /// The value of `key`, if it has one.
@@ -152,7 +161,12 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.read(|snapshot| snapshot.get(key))
+        // Damage can make the database panic.
+        self.read(|database| {
+            catch_unwind(AssertUnwindSafe(|| database.get(key))).unwrap_or_else(|_panic| {
+                Err(redb::Error::Corrupted("a page makes no sense".into()))
+            })
+        })
     }
 
     /// Calls `visit` for each entry of a snapshot, in the order of the keys.
@@ -175,12 +189,11 @@ impl Store {
         prefix: &[u8],
         mut visit: impl FnMut(&[u8], &[u8]),
     ) -> Result<(), StoreError> {
-        self.read(|snapshot| {
-            snapshot.visit(prefix, &mut |key, value| {
-                visit(key, value);
-                Ok(())
-            })
-        })
+        let mut visit = |key: &[u8], value: &[u8]| {
+            visit(key, value);
+            Ok(())
+        };
+        self.read(|database| database.read(|it| it.visit(prefix, &mut visit)))
     }
 
     /// The number of keys.
@@ -189,7 +202,7 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn len(&self) -> Result<u64, StoreError> {
-        self.read(|snapshot| snapshot.len())
+        self.read(|database| database.read(|it| it.len()))
     }
 
     /// Whether there are no keys.
@@ -207,17 +220,24 @@ impl Store {
     ///
     /// The file cannot be read any more.
     pub fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.read(|snapshot| snapshot.meta(name))
+        self.read(|database| database.read(|it| it.meta(name)))
     }
 
     /// Applies the changes in one transaction, which is durable when this returns. It syncs the
-    /// disk once; a [`Writer`](crate::Writer) shares that cost among many callers.
+    /// disk once, and now and then takes a bounded step of upkeep. A [`Writer`](crate::Writer) shares that cost among
+    /// many callers, and answers them before the upkeep.
     ///
     /// # Errors
     ///
     /// No change was applied. [`StoreError::TooLarge`] is permanent; after any other error, a retry
     /// can succeed.
     pub fn write(&self, changes: &Changes) -> Result<(), StoreError> {
+        self.commit(changes)?;
+        self.keep_up(Load::Busy);
+        Ok(())
+    }
+
+    pub(crate) fn commit(&self, changes: &Changes) -> Result<(), StoreError> {
         if let Some(too_large) = changes.too_large() {
             return Err(too_large.into());
         }
@@ -226,47 +246,66 @@ impl Store {
         writing.last_failed = written.is_err();
         if writing.last_failed {
             self.close_database();
-        } else {
-            self.compact(&mut writing.compactions, false);
         }
         written
     }
 
-    /// Whether a compaction has been put off, for other writes or for a reader.
+    /// For a pause between writes: checks the file, and then [keeps up](Self::keep_up).
     #[cfg(feature = "writer")]
-    pub(crate) fn is_compaction_pending(&self) -> bool {
-        self.writing().compactions.is_pending()
-    }
-
-    /// For a pause between writes: checks the file, and makes up for a compaction that was put off.
-    #[cfg(feature = "writer")]
-    pub(crate) fn maintain(&self) -> Result<(), StoreError> {
-        let mut writing = self.writing();
+    pub(crate) fn maintain(&self, load: Load) -> Result<bool, StoreError> {
+        let writing = self.writing();
         self.check_file()?;
-        self.compact(&mut writing.compactions, true);
-        Ok(())
+        drop(writing);
+        Ok(self.keep_up(load))
     }
 
-    /// Compacts the file if that is due. A failure loses nothing, so it is only logged.
-    #[expect(clippy::disallowed_methods, reason = "it measures a disk, not a protocol")]
-    fn compact(&self, schedule: &mut Schedule, is_idle: bool) {
-        let began = Instant::now();
-        let usage = self.shared().as_ref().and_then(Open::usage);
-        if !schedule.is_due(usage, is_idle, began) {
-            return;
+    /// Takes one bounded step of upkeep, and returns whether one was due. A failure loses nothing, so it is only logged.
+    pub(crate) fn keep_up(&self, load: Load) -> bool {
+        let schedule = &mut self.writing().compactions;
+        let now = now();
+        if schedule.is_paused(now) {
+            return false;
         }
-        // To wait for a backup would hold up all writes.
-        let Ok(mut open) = self.open.try_write() else { return };
-        let Some(open) = &mut *open else { return };
-        let compacted = match catch_unwind(AssertUnwindSafe(|| open.compact())) {
-            Ok(compacted) => compacted.map_err(|error| StoreError::database(&self.path, error)),
-            Err(_panic) => Err(self.stopped()),
+        self.guarded(|| self.step(schedule, load, now)).unwrap_or_else(|error| {
+            tracing::warn!(%error, "the store cannot be tidied now");
+            schedule.on_failed(now);
+            self.close_database();
+            false
+        })
+    }
+
+    fn step(
+        &self,
+        schedule: &mut Schedule,
+        load: Load,
+        began: Instant,
+    ) -> Result<bool, redb::Error> {
+        let open = self.shared();
+        let Some((_, database)) = database_of(&open) else { return Ok(false) };
+        let Some((current, inner)) = database.current() else { return Ok(false) };
+        let looks = schedule.looks(load, began);
+        let has_checkpoint = current.checkpoint_if_due(inner, load, looks)?;
+        // A backup keeps the pages that a compaction frees.
+        if !looks && !has_checkpoint && !schedule.is_sweeping() || current.has_readers() {
+            return Ok(has_checkpoint);
+        }
+        let before = database.usage()?;
+        // A pass first frees the chunks.
+        if current.is_passing() || !schedule.is_due(before, load, began) {
+            return Ok(has_checkpoint);
+        }
+        let after = if let Some((sweep, bytes)) = schedule.sweep(before) {
+            current.sweep(inner, sweep, bytes)?;
+            database.usage()?
+        } else {
+            drop(open);
+            let Ok(mut open) = self.open.try_write() else { return Ok(has_checkpoint) };
+            let Some(Open { database: Some(database), .. }) = &mut *open else { return Ok(false) };
+            database.compact()?;
+            database.usage()?
         };
-        if let Err(error) = compacted {
-            tracing::warn!(%error, "the store cannot be compacted now");
-            open.database = None;
-        }
-        schedule.on_compacted(open.usage(), began, Instant::now());
+        schedule.on_step(before, after, began, now());
+        Ok(true)
     }
 
     /// Whether something that was durable may be missing, because the file was damaged or written over
@@ -275,6 +314,13 @@ impl Store {
     pub(crate) fn take_incomplete(&self) -> bool {
         !self.is_irreplaceable.load(Ordering::Acquire)
             && self.is_incomplete.swap(false, Ordering::AcqRel)
+    }
+
+    /// If a value was found damaged since the last call: the keys of the entries that have to be written again.
+    #[cfg(feature = "follow")]
+    pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
+        // The caller must not wait for the disk.
+        database_of(&*self.open.try_read().ok()?)?.1.current()?.0.take_damaged()
     }
 
     /// Nobody knows everything any more. If the file loses data, all calls fail from then on: new entries among
@@ -298,14 +344,14 @@ impl Store {
             open.file.try_room(&self.path, changes.bytes()).map_err(|error| self.io(error))?;
         }
         let open = self.opened()?;
-        let Some((open, database)) = database_of(&open) else { return Err(self.stopped()) };
-        // Whoever waits for the changes must learn of a panic in the database, too.
-        let written = catch_unwind(AssertUnwindSafe(|| database.write(changes)));
-        let written = match written {
-            Ok(written) => written.map_err(|error| StoreError::database(&self.path, error)),
-            Err(_panic) => Err(self.stopped()),
-        };
-        written.and_then(|()| open.take_fingerprint().map_err(|error| self.io(error)))
+        let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
+        self.guarded(|| database.write(changes))
+    }
+
+    /// Whoever waits for a change must learn of a panic in the database, too.
+    fn guarded<T>(&self, act: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, StoreError> {
+        let result = catch_unwind(AssertUnwindSafe(act)).map_err(|_panic| self.stopped())?;
+        result.map_err(|error| StoreError::database(&self.path, error))
     }
 
     /// Whether the file is still what was opened, and makes a new one if it was deleted. Nothing that
@@ -348,15 +394,17 @@ impl Store {
 
     pub(crate) fn read<T>(
         &self,
-        read: impl FnOnce(&dyn Snapshot) -> Result<T, redb::Error>,
+        read: impl FnOnce(&Database) -> Result<T, redb::Error>,
     ) -> Result<T, StoreError> {
         let result = {
             let open = self.opened()?;
             let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
-            database.read(read)
+            read(database)
         };
         result.map_err(|error| {
-            self.close_database();
+            if !is_of_value(&error) {
+                self.close_database();
+            }
             StoreError::database(&self.path, error)
         })
     }
@@ -430,43 +478,38 @@ impl Store {
     }
 }
 
+impl Drop for Store {
+    fn drop(&mut self) {
+        let database = self.exclusive().as_mut().and_then(|open| open.database.take());
+        if let Some(Err(error)) = database.map(|database| self.guarded(|| database.close())) {
+            tracing::debug!(%error, "the next opening of the store has to recover it");
+        }
+    }
+}
+
 impl Open {
     fn new(path: &Path, (file, database): (StoreFile, Database)) -> Result<Self, StoreError> {
-        let layout = database.layout();
-        let open = Self { file, database: Some(database), layout, fingerprint: Mutex::default() };
-        open.take_fingerprint().map_err(|error| StoreError::io(path, error))?;
-        Ok(open)
+        let (_, first_page) =
+            file.beginning(HEADER_BYTES).map_err(|error| StoreError::io(path, error))?;
+        Ok(Self { file, earlier: database.earlier(), database: Some(database), first_page })
     }
 
     fn open_database(&mut self) -> Result<(), redb::Error> {
-        self.database = Some(Database::open(&self.file, self.layout)?);
-        Ok(self.take_fingerprint()?)
-    }
-
-    /// `None` if the database is closed, or of a format that is not compacted.
-    fn usage(&self) -> Option<Usage> {
-        let database = self.database.as_ref()?;
-        let occupied = database.occupied().ok()??;
-        Some(Usage { length: self.file.len().ok()?, occupied, region: database.region() })
-    }
-
-    fn compact(&mut self) -> Result<(), redb::Error> {
-        self.database.as_mut().map_or(Ok(()), Database::compact)?;
-        Ok(self.take_fingerprint()?)
-    }
-
-    fn take_fingerprint(&self) -> io::Result<()> {
-        let fingerprint = self.file.fingerprint()?;
-        *self.fingerprint.lock().unwrap_or_else(PoisonError::into_inner) = fingerprint;
+        self.database = Some(Database::open(&self.file, self.earlier)?);
         Ok(())
     }
 
     /// Whether nobody else has written into the file. After an error it is not known what this store
     /// has written itself.
     fn is_ours(&self) -> io::Result<bool> {
-        let known = self.fingerprint.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(self.database.is_none() || *known == self.file.fingerprint()?)
+        let Some(database) = &self.database else { return Ok(true) };
+        Ok(self.file.has(0, &self.first_page)? && database.is_ours()?)
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "it measures a disk, not a protocol")]
+fn now() -> Instant {
+    Instant::now()
 }
 
 fn database_of(open: &Option<Open>) -> Option<(&Open, &Database)> {

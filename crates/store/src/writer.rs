@@ -8,6 +8,7 @@ use std::{io, mem};
 use tokio::sync::watch;
 
 use crate::changes::Changes;
+use crate::compaction::Load;
 use crate::error::{Refused, StoreError};
 use crate::store::Store;
 
@@ -252,6 +253,13 @@ impl Writer {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }
 
+    /// See [`Store::take_damaged`].
+    #[cfg(feature = "follow")]
+    pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
+        let store = self.shared.state().store.clone();
+        store?.take_damaged()
+    }
+
     /// The bytes of the changes that are not yet durable: see [`WriterConfig::queue_bytes`].
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
@@ -354,21 +362,29 @@ impl Shared {
     fn run(&self) {
         let _closed = MarkClosed(self);
         let Some(store) = self.state().store.clone() else { return };
-        let mut failing = None;
-        while let Some((changes, number)) = self.next(failing.as_ref(), &store) {
+        let (mut failing, mut pause) = (None, (QUIET_AFTER, Load::Quiet));
+        while let Some((changes, number)) = self.next(failing.as_ref(), pause.0) {
+            let is_write = !changes.is_empty() || failing.is_some();
             let (written, took) = timed(|| {
-                if changes.is_empty() && failing.is_none() {
-                    // Nothing happened for a while.
-                    store.maintain()
-                } else {
-                    store.write(&changes)
+                let load = mem::replace(&mut pause, (QUIET_AFTER, Load::Quiet)).1;
+                if is_write {
+                    return store.commit(&changes);
                 }
+                let is_busy = store.maintain(load)?;
+                pause = if is_busy { (Duration::ZERO, load) } else { (IDLE_AFTER, Load::Idle) };
+                Ok(())
             });
             self.state().lasts = None;
             match written {
                 Ok(()) => {
                     failing = None;
                     self.succeed(changes.len(), number);
+                    drop(changes);
+                    if is_write {
+                        // A disk can hang here, too.
+                        self.state().lasts = Some(0);
+                        store.keep_up(Load::Busy);
+                    }
                 }
                 Err(error) => {
                     let pause = failing.get_or_insert_default();
@@ -386,14 +402,14 @@ impl Shared {
     }
 
     /// Waits for something to write; `None` at the end.
-    fn next(&self, failing: Option<&Pause>, store: &Store) -> Option<(Arc<Changes>, u64)> {
-        let idle = if store.is_compaction_pending() { COMPACT_AFTER } else { CHECK_EVERY };
+    fn next(&self, failing: Option<&Pause>, idle: Duration) -> Option<(Arc<Changes>, u64)> {
         let wait = |state, time, condition: &dyn Fn(&State) -> bool| {
             let waited = self.work.wait_timeout_while(state, time, |state| condition(state));
             waited.unwrap_or_else(PoisonError::into_inner).0
         };
         let is_open = |state: &State| state.closing_since.is_none();
         let mut state = self.state();
+        state.lasts = None;
         if let Some(pause) = failing {
             state = wait(state, FIRST_PAUSE, &|_| true);
             state = wait(state, pause.least.saturating_sub(FIRST_PAUSE), &is_open);
@@ -455,7 +471,7 @@ impl Shared {
                 self.closed.wait_timeout(state, LOOK_EVERY).unwrap_or_else(PoisonError::into_inner);
             state.lasts = state.lasts.map(|looks| looks.saturating_add(1));
             // Under the lock, so that the end of the write comes afterwards.
-            if state.lasts > Some(LONGEST_WRITE) && !state.writing.is_empty() {
+            if state.lasts > Some(LONGEST_WRITE) && state.len() > 0 {
                 let why = format!("a write has not ended within {LONGEST_WRITE} s");
                 self.report(StoreError::io(
                     &self.path,
@@ -546,10 +562,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// In looks.
 const LONGEST_WRITE: u32 = 10;
-/// How often an idle writer looks whether its file is still there.
-const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// After so long without changes, a compaction that was put off probably delays none.
-const COMPACT_AFTER: Duration = Duration::from_millis(250);
+/// How often an idle writer looks whether its file is still there, and does the upkeep that saves little.
+const IDLE_AFTER: Duration = Duration::from_secs(60);
+/// After so long without changes, upkeep probably delays none.
+const QUIET_AFTER: Duration = Duration::from_millis(250);
 /// For an attempt that is under way when the time to close is over.
 const GRACE: Duration = Duration::from_secs(1);
 /// So many changes may wait before it is worth a look which of them are none.

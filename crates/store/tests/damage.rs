@@ -113,14 +113,10 @@ fn a_flipped_bit_of_the_database_header_is_harmless_or_found() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
         // All bits of the byte that says which commit is the latest, and one of each other.
-        let state = 4096 + 9;
-        let others = (4096..4096 + 320).map(|byte| byte * 8 + byte % 8);
-        for bit in (state * 8..state * 8 + 8).chain(others) {
-            // After a kill nothing tells this bit's two values apart: a write may be complete and
-            // not be marked as the latest yet. A clean end leaves the same entries in both.
-            if matches!(end, End::Clean) || bit != state * 8 {
-                flip(&sample, bit);
-            }
+        let header = sample.bytes.windows(4).position(|it| it == b"redb").unwrap();
+        let others = (header..header + 320).map(|byte| byte * 8 + byte % 8);
+        for bit in ((header + 9) * 8..(header + 10) * 8).chain(others) {
+            flip(&sample, bit);
         }
     }
 }
@@ -158,15 +154,20 @@ fn pages_of_zeros_or_of_other_places_are_found() {
 fn damage_to_the_last_write_before_a_kill_is_found() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a");
-    let store = Store::open(&path, "test 1").unwrap();
-    store.write(Changes::new().put("key", "first value")).unwrap();
-    store.write(Changes::new().put("key", "last value")).unwrap();
-    let mut bytes = fs::read(&path).unwrap();
-    drop(store);
-    let at = bytes.windows(10).position(|it| it == b"last value").unwrap();
-    bytes[at] ^= 1;
-    fs::write(&path, bytes).unwrap();
-    assert!(matches!(Store::open(&path, "test 1"), Err(StoreError::Damaged { .. })));
+    // The second write is too large for the log.
+    for others in [0, 300_000] {
+        let store = Store::open(&path, "test 1").unwrap();
+        store.write(Changes::new().put("key", "first value")).unwrap();
+        store
+            .write(Changes::new().put("key", "last value").put("others", vec![0; others]))
+            .unwrap();
+        let mut bytes = fs::read(&path).unwrap();
+        drop(store);
+        let at = bytes.windows(10).position(|it| it == b"last value").unwrap();
+        bytes[at] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        assert!(matches!(Store::open(&path, "test 1"), Err(StoreError::Damaged { .. })));
+    }
 }
 
 fn flip(sample: &Sample, bit: usize) -> bool {

@@ -73,7 +73,7 @@ fn a_file_of_a_later_format_is_left_as_it_is() {
     }
     fs::write(&path, &later).unwrap();
     let error = Store::open(&path, "sync 1").unwrap_err();
-    assert!(matches!(error, StoreError::NewerFormat { found: 3, known: 2, .. }), "{error}");
+    assert!(matches!(error, StoreError::NewerFormat { found: 4, known: 3, .. }), "{error}");
     assert_eq!(fs::read(&path).unwrap(), later);
     assert_eq!(names(directory.path()), ["a"]);
 }
@@ -84,7 +84,8 @@ fn a_database_of_another_format_is_left_as_it_is() {
     let path = directory.path().join("a");
     for (sample, format) in SAMPLES.into_iter().flat_map(|sample| [(sample, 2), (sample, 4)]) {
         let mut other = sample.to_vec();
-        (other[4096 + 64], other[4096 + 192]) = (format, format);
+        let header = sample.windows(4).position(|it| it == b"redb").unwrap();
+        (other[header + 64], other[header + 192]) = (format, format);
         fs::write(&path, &other).unwrap();
         let error = Store::open(&path, "sample 1").unwrap_err();
         let StoreError::OtherDatabase { found, .. } = error else { unreachable!("{error}") };
@@ -95,8 +96,11 @@ fn a_database_of_another_format_is_left_as_it_is() {
 }
 
 /// The same entries in each format. Never write them anew.
-const SAMPLES: [&[u8]; 2] =
-    [include_bytes!("samples/format-1.store"), include_bytes!("samples/format-2.store")];
+const SAMPLES: [&[u8]; 3] = [
+    include_bytes!("samples/format-1.store"),
+    include_bytes!("samples/format-2.store"),
+    include_bytes!("samples/format-3.store"),
+];
 
 fn assert_is_sample(path: &Path) {
     let store = Store::open(path, "sample 1").unwrap();
@@ -119,7 +123,7 @@ fn a_file_of_each_format_opens_whole() {
         for zeros in [0, 65_700] {
             fs::write(&path, [sample, &vec![0; zeros]].concat()).unwrap();
             assert_is_sample(&path);
-            assert_eq!(fs::read(&path).unwrap()[16], 2);
+            assert_eq!(fs::read(&path).unwrap()[16], 3);
             assert_is_sample(&path);
             assert_eq!(names(directory.path()), ["a"]);
         }

@@ -57,6 +57,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "it allows no metric that the release's manual lacks",
     ),
     (
+        "rs2p-store/opening",
+        "a_file_of_a_later_format_is_left_as_it_is",
+        "its later format of a file is today's",
+    ),
+    (
         "rs2p-simnet/engine",
         "every_kind_of_fault_is_tested_here",
         "it allows no kind of fault that the release lacks",

@@ -63,7 +63,15 @@ impl Export {
         partial.as_file().sync_all().map_err(failed)?;
         partial.persist(&path).map_err(|error| failed(error.error))?;
         if cfg!(unix) {
-            File::open(directory).and_then(|it| it.sync_all()).map_err(failed)?;
+            match File::open(directory).and_then(|it| it.sync_all()) {
+                // Some file systems cannot sync a directory.
+                Err(it)
+                    if matches!(
+                        it.kind(),
+                        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported
+                    ) => {}
+                synced => synced.map_err(failed)?,
+            }
         }
         Ok(count)
     }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex};
 use std::{fs, io};
 
-use super::{HEADER_BYTES, START};
+use crate::current::LOG_BYTES;
+use crate::header::HEADER_BYTES;
 
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
@@ -18,10 +19,12 @@ pub(crate) struct Disk {
 #[derive(Debug, Default)]
 struct State {
     full: bool,
+    is_uncached: bool,
     panics: bool,
     stands_still: bool,
     stood_still: u64,
     syncs: u64,
+    bytes: usize,
     fails_next_sync: bool,
     /// So many operations succeed before one fails.
     fails_after: Option<usize>,
@@ -46,9 +49,18 @@ impl Disk {
         DISK.with_borrow(Arc::clone)
     }
 
-    /// From now on nothing can be written, but where something is already: the headers.
+    /// From now on nothing can be written, except for the headers.
     pub(crate) fn fill(&self) {
         self.state.lock().unwrap().full = true;
+    }
+
+    /// Each read of the stores that are opened from now on reaches the file.
+    pub(crate) fn bypass_cache(&self) {
+        self.state.lock().unwrap().is_uncached = true;
+    }
+
+    pub(crate) fn is_cached(&self) -> bool {
+        !self.state.lock().unwrap().is_uncached
     }
 
     /// From now on writing panics, as a bug in the database might.
@@ -103,6 +115,11 @@ impl Disk {
         self.state.lock().unwrap().syncs
     }
 
+    /// How many were written.
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.lock().unwrap().bytes
+    }
+
     pub(crate) fn before_operation(&self) -> io::Result<()> {
         let mut state = self.state.lock().unwrap();
         if let Some((directory, images)) = &mut state.recording {
@@ -116,17 +133,21 @@ impl Disk {
         if left == 0 { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    pub(crate) fn before_write(&self, offset: u64) -> io::Result<()> {
+    pub(crate) fn before_write(&self, offset: u64, bytes: usize) -> io::Result<()> {
         self.before_operation()?;
-        let state = self.state.lock().unwrap();
+        let mut state = self.state.lock().unwrap();
+        state.bytes += bytes;
         let (full, panics) = (state.full, state.panics);
         drop(state);
         assert!(!panics, "a test says so");
-        let is_new = offset >= START + HEADER_BYTES as u64;
-        if full && is_new { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        if full && ![0, HEADER_BYTES + LOG_BYTES].contains(&(offset as usize)) {
+            Err(io::ErrorKind::StorageFull.into())
+        } else {
+            Ok(())
+        }
     }
 
-    pub(super) fn before_sync(&self) -> io::Result<()> {
+    pub(crate) fn before_sync(&self) -> io::Result<()> {
         self.before_operation()?;
         let mut state = self.state.lock().unwrap();
         state.syncs += 1;

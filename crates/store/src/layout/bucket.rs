@@ -10,21 +10,21 @@
 use super::pages::{PIECE, Run};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry<'a> {
-    pub(super) key: &'a [u8],
-    pub(super) value: Value<'a>,
+pub(crate) struct Entry<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) value: Value<'a>,
 }
 
 /// A value, or where to find it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Value<'a> {
-    pub(super) length: usize,
-    pub(super) run: Option<Run>,
+pub(crate) struct Value<'a> {
+    pub(crate) length: usize,
+    pub(crate) run: Option<Run>,
     /// What follows the bytes of the run.
-    pub(super) tail: &'a [u8],
+    pub(crate) tail: &'a [u8],
 }
 
-pub(super) fn decode(mut bytes: &[u8]) -> Result<Vec<Entry<'_>>, redb::Error> {
+pub(crate) fn decode(mut bytes: &[u8]) -> Result<Vec<Entry<'_>>, redb::Error> {
     let mut entries = Vec::with_capacity(128);
     while !bytes.is_empty() {
         entries.push(Entry::take(&mut bytes).ok_or_else(malformed)?);
@@ -32,8 +32,8 @@ pub(super) fn decode(mut bytes: &[u8]) -> Result<Vec<Entry<'_>>, redb::Error> {
     Ok(entries)
 }
 
-pub(super) fn encode(entries: &[Entry<'_>]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(size(entries));
+pub(crate) fn encode(entries: &[Entry<'_>]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(size(entries) + CHECKSUM);
     for entry in entries {
         put_number(&mut bytes, entry.key.len() as u64);
         bytes.extend_from_slice(entry.key);
@@ -43,25 +43,27 @@ pub(super) fn encode(entries: &[Entry<'_>]) -> Vec<u8> {
 }
 
 /// The length of what [`encode`] returns.
-pub(super) fn size(entries: &[Entry<'_>]) -> usize {
+pub(crate) fn size(entries: &[Entry<'_>]) -> usize {
     entries.iter().map(Entry::size).sum()
 }
 
 /// Cuts entries into buckets of at most [`max_bytes`], or of one entry. Returns them in order, each
-/// with the shortest key that is above all keys of the one before; for the first, that is `start`.
-pub(super) fn split<'a, 'b>(
+/// with the shortest key that is above all keys of the one before; for the first, that is `start`. Each leaves room for a
+/// checksum.
+pub(crate) fn split<'a, 'b>(
     mut start: &'a [u8],
     entries: &'b mut [Entry<'a>],
 ) -> Vec<(&'a [u8], &'b [Entry<'a>])> {
     let mut left = size(entries);
-    let most = max_bytes(left, entries.len());
+    let most = max_bytes(left, entries.len()) - CHECKSUM;
     if left > most {
         entries.sort_by_key(|entry| entry.key);
     }
     let (mut buckets, mut rest) = (Vec::new(), &*entries);
     while let Some(first) = rest.first() {
         // Equal parts, which fill their last pieces.
-        let limit = left.div_ceil(left.div_ceil(most)).next_multiple_of(PIECE);
+        let limit =
+            (left.div_ceil(left.div_ceil(most)) + CHECKSUM).next_multiple_of(PIECE) - CHECKSUM;
         let (mut count, mut bytes) = (1, first.size());
         while let Some(next) = rest.get(count).map(Entry::size).filter(|it| bytes + it <= limit) {
             (count, bytes) = (count + 1, bytes + next);
@@ -78,7 +80,7 @@ pub(super) fn split<'a, 'b>(
 }
 
 /// Whether a bucket that has shrunk to `count` entries of `size` bytes should join a neighbour.
-pub(super) fn is_small(size: usize, count: usize) -> bool {
+pub(crate) fn is_small(size: usize, count: usize) -> bool {
     size < max_bytes(size, count) / 3
 }
 
@@ -102,11 +104,11 @@ impl<'a> Entry<'a> {
 }
 
 impl<'a> Value<'a> {
-    pub(super) fn decode(mut bytes: &'a [u8]) -> Result<Self, redb::Error> {
+    pub(crate) fn decode(mut bytes: &'a [u8]) -> Result<Self, redb::Error> {
         Self::take(&mut bytes).ok_or_else(malformed)
     }
 
-    pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, bytes: &mut Vec<u8>) {
         put_number(bytes, self.length as u64);
         if let Some(run) = self.run {
             put_number(bytes, run);
@@ -121,7 +123,7 @@ impl<'a> Value<'a> {
     }
 }
 
-fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number.to_le_bytes()[0] | 0x80);
         number >>= 7;
@@ -129,7 +131,7 @@ fn put_number(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number.to_le_bytes()[0]);
 }
 
-fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+pub(crate) fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     let (mut number, mut shift) = (0, 0);
     while shift < u64::BITS {
         let byte = *bytes.split_off_first()?;
@@ -146,8 +148,9 @@ const fn number_size(number: u64) -> usize {
     (number | 1).ilog2() as usize / 7 + 1
 }
 
-pub(super) fn malformed() -> redb::Error {
+pub(crate) fn malformed() -> redb::Error {
     redb::Error::Corrupted("an entry is incomplete".to_owned())
 }
 
-pub(super) const MAX_BYTES: usize = 12 * PIECE;
+pub(crate) const MAX_BYTES: usize = 12 * PIECE;
+pub(crate) const CHECKSUM: usize = 4;

@@ -9,7 +9,7 @@ use redb::{
 };
 
 use super::bucket::{self, Entry, MAX_BYTES, Value};
-use super::pages::{self, PAGE, PAGES, PIECE, Pages, Run};
+use super::pages::{self, Change, PAGE, PAGES, Pages, Run};
 use super::{Snapshot, Visitor};
 use crate::changes::Changes;
 
@@ -37,11 +37,7 @@ impl Reader {
     }
 
     fn load(&self, value: Value<'_>) -> Result<Vec<u8>, redb::Error> {
-        let mut bytes = Vec::with_capacity(value.length.min(crate::MAX_VALUE_BYTES));
-        if let Some(run) = value.run {
-            pages::read(&self.pages, run, &mut bytes)?;
-        }
-        bytes.extend_from_slice(value.tail);
+        let bytes = pages::load(&self.pages, value)?;
         if bytes.len() == value.length { Ok(bytes) } else { Err(bucket::malformed()) }
     }
 }
@@ -112,9 +108,9 @@ pub(super) fn write(transaction: &WriteTransaction, changes: &Changes) -> Result
     }
     for (name, value) in changes.meta() {
         let mut bytes = Vec::new();
-        editor.store(value)?.encode(&mut bytes);
+        editor.pages.store(value)?.encode(&mut bytes);
         if let Some(old) = named.insert(name.as_bytes(), bytes.as_slice())? {
-            editor.free(Value::decode(old.value())?)?;
+            editor.pages.free(Value::decode(old.value())?)?;
         }
     }
     if editor.count != before {
@@ -123,8 +119,6 @@ pub(super) fn write(transaction: &WriteTransaction, changes: &Changes) -> Result
     Ok(())
 }
 
-/// A key and its new value; `None` removes it.
-type Change<'a> = (&'a [u8], Option<&'a [u8]>);
 /// The start of a bucket's range, and its run.
 type Place = (Vec<u8>, Run);
 
@@ -145,7 +139,9 @@ impl Editor<'_> {
             (start, run) = (place.0, Some(place.1));
         }
         let mut neighbour = Vec::new();
-        let mut entries = self.apply(&old, changes)?;
+        let before = bucket::decode(&old)?;
+        let mut entries = self.pages.apply(&before, changes)?;
+        self.count = (self.count + entries.len() as u64).saturating_sub(before.len() as u64);
         let size = bucket::size(&entries);
         if size < old.len() && bucket::is_small(size, entries.len()) {
             self.index.remove(start.as_slice())?;
@@ -173,36 +169,6 @@ impl Editor<'_> {
         Ok(())
     }
 
-    /// The entries of a bucket after the changes. Entries stay in place and new ones come last, so
-    /// that few pieces change.
-    fn apply<'a>(
-        &mut self,
-        bucket: &'a [u8],
-        changes: &[Change<'a>],
-    ) -> Result<Vec<Entry<'a>>, redb::Error> {
-        let mut values: Vec<_> = changes.iter().map(|(_, value)| *value).collect();
-        let old = bucket::decode(bucket)?;
-        self.count = self.count.saturating_sub(old.len() as u64);
-        let mut entries = Vec::with_capacity(old.len() + changes.len());
-        for entry in old {
-            let Ok(at) = changes.binary_search_by_key(&entry.key, |(key, _)| key) else {
-                entries.push(entry);
-                continue;
-            };
-            self.free(entry.value)?;
-            if let Some(value) = values[at].take_if(|value| value.len() == entry.value.length) {
-                entries.push(Entry { key: entry.key, value: self.store(value)? });
-            }
-        }
-        for ((key, _), value) in changes.iter().zip(values) {
-            if let Some(value) = value {
-                entries.push(Entry { key, value: self.store(value)? });
-            }
-        }
-        self.count += entries.len() as u64;
-        Ok(entries)
-    }
-
     fn clear(&mut self) -> Result<(), redb::Error> {
         while !self.index.is_empty()? {
             let Some((_, run)) = self.index.pop_first()?.map(place) else { break };
@@ -210,7 +176,7 @@ impl Editor<'_> {
             self.pages.read(run, &mut bytes)?;
             self.pages.remove(run, bytes.len())?;
             for entry in bucket::decode(&bytes)? {
-                self.free(entry.value)?;
+                self.pages.free(entry.value)?;
             }
         }
         self.count = 0;
@@ -220,16 +186,6 @@ impl Editor<'_> {
     /// The first bucket whose range starts above `key`.
     fn after(&self, key: &[u8]) -> Result<Option<Place>, redb::Error> {
         Ok(self.index.range((Excluded(key), Unbounded))?.next().transpose()?.map(place))
-    }
-
-    fn store<'a>(&mut self, value: &'a [u8]) -> Result<Value<'a>, redb::Error> {
-        let (whole, tail) = value.split_at(value.len() - value.len() % PIECE);
-        let run = if whole.is_empty() { None } else { Some(self.pages.add(whole)?) };
-        Ok(Value { length: value.len(), run, tail })
-    }
-
-    fn free(&mut self, value: Value<'_>) -> Result<(), redb::Error> {
-        value.run.map_or(Ok(()), |run| self.pages.remove(run, value.length - value.tail.len()))
     }
 }
 

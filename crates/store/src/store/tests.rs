@@ -6,13 +6,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::body::faulty::{Disk, Image};
+use crate::compaction::Load;
+use crate::current::LOG_BYTES;
 use crate::{Changes, Store, StoreError};
 
 /// The entries, and the named value `id`.
 type State = (BTreeMap<Vec<u8>, Vec<u8>>, Option<Vec<u8>>);
 
 const KIND: &str = "sample 1";
-const FORMAT_1: &[u8] = include_bytes!("../../tests/samples/format-1.store");
+const EARLIER: [&[u8]; 2] = [
+    include_bytes!("../../tests/samples/format-1.store"),
+    include_bytes!("../../tests/samples/format-2.store"),
+];
+/// Lengths of values with which a write goes to the log, and into a checkpoint.
+const LENGTHS: [usize; 2] = [4_500, 45_000];
 
 struct Bench {
     directory: tempfile::TempDir,
@@ -38,7 +45,7 @@ impl Bench {
 
     fn record(&self, act: impl FnOnce()) -> Vec<Image> {
         let images = self.disk.record(self.directory.path(), act);
-        assert!(images.len() > 5, "only {} images", images.len());
+        assert!(images.len() > 2, "only {} images", images.len());
         images
     }
 
@@ -54,6 +61,10 @@ fn values(keys: std::ops::Range<u8>, length: usize) -> Changes {
         changes.put([key], vec![key; length]);
     }
     changes
+}
+
+fn tidy(store: &Store) {
+    assert!((0..1_000).any(|_| !store.keep_up(Load::Idle)));
 }
 
 fn state(store: &Store) -> State {
@@ -82,7 +93,7 @@ fn assert_recovers(images: &[Image], states: &[&State]) {
         let steps = states[reached..].iter().position(|state| **state == found);
         reached += steps.unwrap_or_else(|| unreachable!("image {number} has other data"));
         store.write(&values(200..201, 1)).unwrap();
-        assert_eq!(bench.files(), (2, 1), "image {number}");
+        assert_eq!(bench.files(), (3, 1), "image {number}");
     }
     assert_eq!(reached, states.len() - 1);
 }
@@ -112,17 +123,21 @@ fn a_kill_at_any_step_of_a_retry_after_a_full_disk_loses_nothing() {
 
 #[test]
 fn a_power_cut_during_a_write_leaves_all_of_it_or_nothing() {
+    LENGTHS.into_iter().for_each(cut_power);
+}
+
+fn cut_power(length: usize) {
     let bench = Bench::new();
     let store = bench.filled();
     let (before, old) = (state(&store), fs::read(&bench.path).unwrap());
-    let images = bench.record(|| store.write(&values(5..8, 4500)).unwrap());
+    let images = bench.record(|| store.write(&values(5..8, length)).unwrap());
     let after = state(&store);
-    // What the sync has to write. Only the seal follows it.
+    // What the sync has to write. Only the next tag of the log follows it.
     let new = images[images.len() - 2].values().next().unwrap();
     let page = |number: usize| number * 4096..(number + 1) * 4096;
     let changed = (0..new.len() / 4096).filter(|it| old.get(page(*it)) != new.get(page(*it)));
     let changed: Vec<_> = changed.collect();
-    assert!(changed.len() > 5, "{changed:?}");
+    assert!(changed.len() > 3, "{changed:?}");
     let reopened = |lost: &dyn Fn(usize) -> bool| {
         let mut bytes = new.clone();
         for number in changed.iter().copied().filter(|it| lost(*it)) {
@@ -130,7 +145,7 @@ fn a_power_cut_during_a_write_leaves_all_of_it_or_nothing() {
         }
         state(&restore(&[("a".into(), bytes)].into()).open())
     };
-    assert!(reopened(&|_| false) == after, "an acknowledged write needs no seal");
+    assert!(reopened(&|_| false) == after, "an acknowledged write needs no tag");
     for number in changed.iter().copied() {
         assert!([&before, &after].contains(&&reopened(&|it| it == number)), "without {number}");
         assert!(reopened(&|it| it != number) == before, "with {number} alone");
@@ -146,12 +161,14 @@ fn a_write_syncs_once_and_is_taken_back_if_that_fails() {
     store.write(&values(0..1, 2)).unwrap();
     assert_eq!(bench.disk.syncs(), syncs + 1);
 
-    let before = state(&store);
-    bench.disk.fail_next_sync();
-    store.write(&values(0..1, 3)).unwrap_err();
-    assert!(state(&store) == before);
-    store.write(&values(0..1, 3)).unwrap();
-    assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; 3]));
+    for length in LENGTHS {
+        let before = state(&store);
+        bench.disk.fail_next_sync();
+        store.write(&values(0..3, length)).unwrap_err();
+        assert!(state(&store) == before);
+        store.write(&values(0..3, length)).unwrap();
+        assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; length]));
+    }
 }
 
 #[test]
@@ -171,7 +188,7 @@ fn a_kill_at_any_step_of_the_recovery_from_a_kill_loses_nothing() {
     let first = Bench::new();
     let store = first.filled();
     let before = state(&store);
-    let images = first.record(|| store.write(&values(5..15, 9001)).unwrap());
+    let images = first.record(|| store.write(&values(5..8, LENGTHS[1])).unwrap());
     let bench = restore(&images[images.len() / 2]);
     assert_recovers(&bench.record(|| drop(bench.open())), &[&before]);
 }
@@ -188,75 +205,124 @@ fn a_kill_while_a_deleted_file_is_written_again_leaves_all_entries_or_none() {
 }
 
 /// A store whose last entries lie behind 1.5 MiB, and the changes that free these.
-fn ready_to_shrink(bench: &Bench) -> (Store, Changes) {
+fn ready_to_shrink(bench: &Bench, length: usize) -> (Store, Changes) {
     let store = bench.open();
     store.write(&values(100..101, 3 << 19)).unwrap();
-    store.write(&values(0..3, 5000)).unwrap();
+    store.write(&values(0..3, length)).unwrap();
+    tidy(&store);
     (store, Changes::new().remove([100]).clone())
 }
 
+/// With the longer ones, it takes several steps.
+const COMPACTED: [usize; 2] = [5_000, 22_000];
+
 #[test]
 fn a_kill_at_any_step_of_a_compaction_loses_nothing() {
-    let bench = Bench::new();
-    let (store, removal) = ready_to_shrink(&bench);
-    let before = state(&store);
-    let images = bench.record(|| store.write(&removal).unwrap());
-    assert!(store.file_size().unwrap() < 200_000);
-    assert_recovers(&images, &[&before, &state(&store)]);
+    for length in COMPACTED {
+        let bench = Bench::new();
+        let (store, removal) = ready_to_shrink(&bench, length);
+        let before = state(&store);
+        let images = bench.record(|| {
+            store.write(&removal).unwrap();
+            tidy(&store);
+        });
+        assert!(store.file_size().unwrap() < 1_400_000, "{:?}", store.file_size());
+        assert_recovers(&images, &[&before, &state(&store)]);
+    }
 }
 
 #[test]
 fn an_error_at_any_step_of_a_compaction_loses_nothing() {
-    let first = Bench::new();
-    let (store, removal) = ready_to_shrink(&first);
-    let mut expected = state(&store);
-    expected.0.remove(&[100][..]);
-    drop(store);
-    let last = (0..1000).find(|number| {
-        let bench = Bench::new();
-        fs::copy(&first.path, &bench.path).unwrap();
-        let store = bench.open();
-        let has_failed = bench.disk.fail_once(*number, || drop(store.write(&removal)));
-        store.write(&removal).unwrap();
-        assert!(state(&store) == expected, "operation {number}");
-        !has_failed
+    for (length, step) in COMPACTED.into_iter().zip([1, 5]) {
+        let first = Bench::new();
+        let (store, removal) = ready_to_shrink(&first, length);
+        let mut expected = state(&store);
+        expected.0.remove(&[100][..]);
+        drop(store);
+        let last = (0..1000).step_by(step).find(|number| {
+            let bench = Bench::new();
+            fs::copy(&first.path, &bench.path).unwrap();
+            let store = bench.open();
+            let has_failed = bench.disk.fail_once(*number, || {
+                drop(store.write(&removal));
+                tidy(&store);
+            });
+            store.write(&removal).unwrap();
+            assert!(state(&store) == expected, "operation {number}");
+            !has_failed
+        });
+        assert!(last.unwrap() > 20, "{last:?}");
+    }
+}
+
+#[test]
+fn a_kill_at_any_step_of_the_checkpoints_and_of_a_pass_loses_nothing() {
+    let bench = Bench::new();
+    let store = bench.open();
+    let round = |value: u8, step| {
+        let mut changes = Changes::new();
+        for key in (u16::from(value)..2_000).step_by(step) {
+            match key % 7 == value.into() {
+                true => changes.remove(key.to_be_bytes()),
+                false => changes.put(key.to_be_bytes(), [value; 100]),
+            };
+        }
+        changes
+    };
+    store.write(&round(0, 1)).unwrap();
+    let mut states = vec![state(&store)];
+    let images = bench.record(|| {
+        for value in 1..4 {
+            store.write(&round(value, 25)).unwrap();
+            states.push(state(&store));
+            store.keep_up(Load::Idle);
+        }
+        tidy(&store);
     });
-    assert!(last.unwrap() > 20, "{last:?}");
+    assert!(images.len() > 80, "the pass rewrites all buckets: {}", images.len());
+    assert_recovers(&images, &Vec::from_iter(&states));
 }
 
 #[test]
 fn a_kill_at_any_step_of_a_migration_loses_nothing() {
-    let bench = Bench::new();
-    fs::write(&bench.path, FORMAT_1).unwrap();
-    let images = bench.record(|| drop(bench.open()));
-    let migrated = state(&bench.open());
-    assert_eq!(migrated.0.len(), 42);
-    assert!(images.iter().any(|image| image.len() == 2), "the old file stays beside the new one");
-    assert_recovers(&images, &[&migrated]);
+    for sample in EARLIER {
+        let bench = Bench::new();
+        fs::write(&bench.path, sample).unwrap();
+        let images = bench.record(|| drop(bench.open()));
+        let migrated = state(&bench.open());
+        assert_eq!(migrated.0.len(), 42);
+        assert!(
+            images.iter().any(|image| image.len() == 2),
+            "the old file stays beside the new one"
+        );
+        assert_recovers(&images, &[&migrated]);
+    }
 }
 
 #[test]
 fn a_file_that_cannot_be_migrated_is_used_as_it_is() {
-    let mut in_format_1 = 0;
-    let last = (0..1000).find(|number| {
-        let bench = Bench::new();
-        fs::write(&bench.path, FORMAT_1).unwrap();
-        let mut opened = None;
-        let has_failed = bench.disk.fail_once(*number, || {
-            opened = Store::open(&bench.path, KIND).ok();
+    for (sample, format) in EARLIER.into_iter().zip(1..) {
+        let mut unmigrated = 0;
+        let last = (0..1000).find(|number| {
+            let bench = Bench::new();
+            fs::write(&bench.path, sample).unwrap();
+            let mut opened = None;
+            let has_failed = bench.disk.fail_once(*number, || {
+                opened = Store::open(&bench.path, KIND).ok();
+            });
+            let store = opened.unwrap_or_else(|| bench.open());
+            unmigrated += usize::from(bench.files() == (format, 1));
+            store.write(values(0..1, 9000).remove("key 1")).unwrap();
+            assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; 9000]));
+            let written = state(&store);
+            assert_eq!(written.0.len(), 42);
+            drop(store);
+            assert!(state(&bench.open()) == written, "operation {number}");
+            assert_eq!(bench.files(), (3, 1));
+            !has_failed
         });
-        let store = opened.unwrap_or_else(|| bench.open());
-        in_format_1 += usize::from(bench.files() == (1, 1));
-        store.write(values(0..1, 9000).remove("key 1")).unwrap();
-        assert_eq!(store.get(&[0]).unwrap(), Some(vec![0; 9000]));
-        let written = state(&store);
-        assert_eq!(written.0.len(), 42);
-        drop(store);
-        assert!(state(&bench.open()) == written, "operation {number}");
-        assert_eq!(bench.files(), (2, 1));
-        !has_failed
-    });
-    assert!(last.is_some() && in_format_1 > 20, "{last:?}, {in_format_1}");
+        assert!(last.is_some() && unmigrated > 20, "{last:?}, {unmigrated}");
+    }
 }
 
 #[test]
@@ -269,7 +335,7 @@ fn a_kill_at_any_step_of_a_backup_leaves_a_whole_copy_or_none() {
             store.backup(&bench.path).unwrap();
         }
         assert!(state(&bench.open()) == state(&store));
-        assert_eq!(bench.files(), (2, 1));
+        assert_eq!(bench.files(), (3, 1));
     }
 }
 
@@ -277,7 +343,7 @@ fn a_kill_at_any_step_of_a_backup_leaves_a_whole_copy_or_none() {
 fn a_file_whose_regions_are_too_large_for_its_data_is_rewritten() {
     let bench = Bench::new();
     let before = state(&bench.filled());
-    let region_pages = 4096 + 20..4096 + 24;
+    let region_pages = 4096 + LOG_BYTES + 20..4096 + LOG_BYTES + 24;
     let mut bytes = fs::read(&bench.path).unwrap();
     bytes[region_pages.clone()].copy_from_slice(&4096_u32.to_le_bytes());
     fs::write(&bench.path, bytes).unwrap();

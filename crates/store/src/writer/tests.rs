@@ -229,8 +229,8 @@ async fn an_idle_writer_makes_up_for_a_compaction_that_a_reader_has_prevented() 
     assert!(bench.store.file_size().unwrap() > 2 << 20);
     let writer = bench.writer(WriterConfig::default());
     let mut progress = writer.shared.progress.subscribe();
-    in_time(progress.wait_for(|progress| progress.attempts > 0)).await.unwrap();
-    assert!(writer.file_size().unwrap() < 200_000);
+    let shrunk = 200_000 + crate::current::LOG_BYTES as u64;
+    in_time(progress.wait_for(|_| writer.file_size().unwrap() < shrunk)).await.unwrap();
 }
 
 #[tokio::test]

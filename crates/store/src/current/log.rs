@@ -1,0 +1,125 @@
+//! The log: a fixed part of the file with the writes since the last checkpoint, one frame each.
+//!
+//! ```text
+//! frame = tag (8 bytes), length (4), checksum (4), changes, padding to a multiple of 8
+//! ```
+//!
+//! A *tag* encodes its own offset and the number of the checkpoint, hidden by a secret so that no value can imitate it.
+//! It is written only when everything before it is on the disk, and so tells damage from a write that never ended.
+
+use std::io;
+
+use super::op::Op;
+use crate::file::StoreFile;
+use crate::header::HEADER_BYTES;
+
+#[derive(Debug)]
+pub(super) struct Log {
+    file: StoreFile,
+    salt: u64,
+    checkpoint: u32,
+    end: usize,
+    /// Whether the next frame's tag is written.
+    is_tagged: bool,
+}
+
+impl Log {
+    /// Allocates its part of a new file, so that a sync has no metadata to write.
+    pub(super) fn reserve(file: &StoreFile) -> io::Result<()> {
+        file.write(START, &vec![0; LOG_BYTES])
+    }
+
+    /// Passes on the changes since a checkpoint.
+    pub(super) fn open(
+        file: &StoreFile,
+        salt: u64,
+        checkpoint: u32,
+        mut apply: impl FnMut(Op<'_>),
+    ) -> Result<Self, redb::Error> {
+        let mut log = Self { file: file.clone(), salt, checkpoint, end: 0, is_tagged: false };
+        let mut bytes = vec![0; LOG_BYTES];
+        file.read(START, &mut bytes)?;
+        while let Some(mut changes) = log.frame(&bytes[log.end..]) {
+            log.end += framed(changes.len());
+            std::iter::from_fn(|| Op::take(&mut changes)).for_each(&mut apply);
+        }
+        for (word, at) in bytes.as_chunks::<TAG>().0.iter().zip((0..).step_by(TAG)) {
+            if at > log.end && *word == log.tag(checkpoint, at)
+                || *word == log.tag(checkpoint.wrapping_add(1), at)
+            {
+                return Err(redb::Error::Corrupted("a write that was complete has changed".into()));
+            }
+        }
+        log.write_tag();
+        Ok(log)
+    }
+
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        self.end + framed(bytes) + TAG <= LOG_BYTES
+    }
+
+    /// Whether the file still has what was written last.
+    pub(super) fn is_ours(&self) -> io::Result<bool> {
+        let tag = self.tag(self.checkpoint, self.end);
+        Ok(!self.is_tagged || self.file.has(self.offset(), &tag)?)
+    }
+
+    /// Makes encoded changes durable.
+    pub(super) fn append(&mut self, changes: &[u8]) -> io::Result<()> {
+        let (tag, length) = (self.tag(self.checkpoint, self.end), changes.len() as u32);
+        let sum = checksum(tag, changes);
+        let frame = [&tag[..], &length.to_le_bytes(), &sum.to_le_bytes(), changes].concat();
+        if let Err(error) = self.file.write(self.offset(), &frame).and_then(|()| self.file.sync()) {
+            // The system can show a frame that it will never write.
+            let _ = self.file.write(self.offset() + TAG as u64, &[0; HEAD - TAG]);
+            return Err(error);
+        }
+        self.end += framed(changes.len());
+        self.write_tag();
+        Ok(())
+    }
+
+    /// A checkpoint with all its changes is on the disk.
+    pub(super) fn restart(&mut self, checkpoint: u32) {
+        (self.checkpoint, self.end) = (checkpoint, 0);
+        self.write_tag();
+    }
+
+    /// Without a sync: it survives a kill at once, and a power cut when the system has written it.
+    fn write_tag(&mut self) {
+        let tag = self.tag(self.checkpoint, self.end);
+        self.is_tagged = self.file.write(self.offset(), &tag).is_ok();
+    }
+
+    /// The changes of the next frame, if it is whole.
+    fn frame<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
+        let (tag, rest) = bytes.split_first_chunk::<TAG>()?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let (sum, rest) = rest.split_first_chunk()?;
+        let changes = rest.get(..u32::from_le_bytes(*length) as usize)?;
+        let is_whole = *tag == self.tag(self.checkpoint, self.end)
+            && u32::from_le_bytes(*sum) == checksum(*tag, changes);
+        is_whole.then_some(changes)
+    }
+
+    fn tag(&self, checkpoint: u32, at: usize) -> [u8; TAG] {
+        self.salt.wrapping_add(u64::from(checkpoint) << 32 | at as u64).to_le_bytes()
+    }
+
+    fn offset(&self) -> u64 {
+        START + self.end as u64
+    }
+}
+
+fn framed(bytes: usize) -> usize {
+    (HEAD + bytes).next_multiple_of(TAG)
+}
+
+fn checksum(tag: [u8; TAG], changes: &[u8]) -> u32 {
+    super::checksum(&[&tag, changes])
+}
+
+pub(crate) const LOG_BYTES: usize = 256 << 10;
+const START: u64 = HEADER_BYTES as u64;
+const TAG: usize = 8;
+const HEAD: usize = 16;
