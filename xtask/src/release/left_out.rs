@@ -62,6 +62,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "its later format of a file is today's",
     ),
     (
+        "rs2p-store/opening",
+        "a_file_of_each_format_opens_whole",
+        "it expects that a migration ends with the release's format; today's copy has its samples",
+    ),
+    (
         "rs2p-simnet/engine",
         "every_kind_of_fault_is_tested_here",
         "it allows no kind of fault that the release lacks",

@@ -262,7 +262,7 @@ fn a_kill_at_any_step_of_the_checkpoints_and_of_a_pass_loses_nothing() {
     let round = |value: u8, step| {
         let mut changes = Changes::new();
         for key in (u16::from(value)..2_000).step_by(step) {
-            match key % 7 == value.into() {
+            match key % 7 == u16::from(value) {
                 true => changes.remove(key.to_be_bytes()),
                 false => changes.put(key.to_be_bytes(), [value; 100]),
             };
