@@ -24,6 +24,8 @@ use crate::status::Problems;
 
 /// Clocks that differ by less, in seconds, are left alone.
 const TOLERATED: u64 = 20;
+/// By how many seconds two measurements of the same clocks can differ.
+const INEXACT: u64 = 2;
 const JUDGED_EVERY: Duration = Duration::from_secs(1);
 /// Larger differences, in seconds, are only corrected if peers agree: an hour, and what clocks differ by.
 const MAX_CORRECTION: u64 = 3_600 + TOLERATED;
@@ -51,9 +53,11 @@ impl Clock {
         self.off
     }
 
-    /// Whether a message is dated far from now, ahead or behind.
+    /// Whether a message is dated far from now, ahead or behind. A correction may have been measured while messages were
+    /// late, so less is tolerated with one.
     pub(crate) fn disagrees_with(&self, now: Time, message: &Message) -> bool {
-        message.time().abs_diff(self.network_time(now).as_secs()) > TOLERATED
+        let tolerated = if self.off == 0 { TOLERATED } else { INEXACT };
+        message.time().abs_diff(self.network_time(now).as_secs()) > tolerated
     }
 
     /// Compares this node's clock with the median of those of its peers and itself, at most once per second.
@@ -90,7 +94,7 @@ impl Clock {
         let is_followed =
             is_confirmed && difference.unsigned_abs() <= MAX_CORRECTION || do_most_agree;
         let off = if is_followed { difference } else { self.off * i64::from(is_upheld) };
-        if difference.abs_diff(self.reported) <= 2 && off.abs_diff(self.off) <= 2 {
+        if difference.abs_diff(self.reported) <= INEXACT && off.abs_diff(self.off) <= INEXACT {
             return;
         }
         (self.reported, self.off) = (difference, off);

@@ -173,6 +173,16 @@ fn written(old: &OldPeer, now: Time, ahead: i64) -> Message {
 }
 
 #[test]
+fn a_correction_that_was_measured_with_late_messages_becomes_exact() {
+    let mut net = with_liars(0, 3, 583);
+    for _ in 0..2 {
+        (10..13).for_each(|number| tell_time(&mut net, number, 600));
+        net.run_for(2_000);
+    }
+    assert!(clock_off(&net, 1).abs_diff(600) <= 2, "{}", clock_off(&net, 1));
+}
+
+#[test]
 fn a_minority_that_lies_changes_nothing() {
     for ahead in [-YEAR, -HOUR, HOUR, YEAR] {
         for (honest, liars) in [(0, 1), (1, 2), (2, 3), (3, 3), (3, 1)] {
