@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rs2p_simnet::{Broken, NodeIndex, World};
-use rs2p_sync::SyncNode;
+use rs2p_sync::{SyncConfig, SyncNode};
 
 use super::truth::{Key, Truth};
 
@@ -98,5 +98,8 @@ fn is_valid(world: &World<SyncNode>, node: NodeIndex, key: Key) -> bool {
     let Some(sync) = world.machine(node) else { return false };
     let Some(entry) = sync.entry(Truth::name(key)) else { return false };
     let is_own = entry.meta.owner.node_id() == Some(sync.id());
-    is_own && entry.meta.lease_end.is_some_and(|end| end > world.sim.now())
+    // A single peer cannot correct a clock. It rejects the writes from the future, as if it were cut off.
+    let latest = world.sim.now() + SyncConfig::default().max_ahead;
+    let is_cut_off = entry.meta.timestamp > latest.as_secs() && sync.mesh().peer_count() < 2;
+    is_own && !is_cut_off && entry.meta.lease_end.is_some_and(|end| end > world.sim.now())
 }

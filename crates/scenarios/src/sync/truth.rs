@@ -220,17 +220,17 @@ impl Truth {
         }
         let known = self.by_mark.get(&mark).copied();
         let known = known.or_else(|| self.stamped(key, mark, record));
-        known.or_else(|| self.repeated(key, mark)).or_else(|| self.merged(key, record))
+        known.or_else(|| self.repeated(key, mark, record.term)).or_else(|| self.merged(key, record))
     }
 
     /// The write that a node has made again, because the first one was dated in the future, or lost against an
     /// earlier one that had left the key free.
-    fn repeated(&mut self, key: Key, mark: Mark) -> Option<WriteId> {
+    fn repeated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
         let (_, owner, _, time, _, value) = mark;
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
-            let (_, wrote, _, before, _, what) = self.write(*id).mark;
-            what == value && (!is_deletion || (wrote == owner && before != time))
+            let Write { term: first, mark: (_, wrote, _, before, _, what), .. } = *self.write(*id);
+            what == value && (!is_deletion || wrote == owner && (before != time || first < term))
         })?;
         self.by_mark.insert(mark, id);
         Some(id)
