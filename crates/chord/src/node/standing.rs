@@ -112,7 +112,7 @@ impl Standing {
     }
 
     pub(super) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
-        let is_busy = replica.is_working() || replica.awaits_disk();
+        let is_busy = replica.is_working() || replica.awaits_disk() || has_unsaved(replica);
         if self.is_unwell() || is_busy || replica.store().is_overfull(cx) {
             self.due.get_or_insert(cx.now + TICK);
             cx.wake(Timer::Standing, TICK);
@@ -209,7 +209,10 @@ impl Standing {
 
     fn check_storage(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
         let is_due = self.ticks.is_multiple_of(PROBE_EVERY);
-        replica.tick_disk(cx, is_due && (self.failing > 0 || self.has_withdrawn()));
+        replica.tick_disk(
+            cx,
+            is_due && (self.failing > 0 || self.has_withdrawn() || has_unsaved(replica)),
+        );
         self.is_overfull = replica.store().is_overfull(cx);
         // No claim should wait for a node that was too slow for its own range.
         let is_bad = self.is_overfull
@@ -242,6 +245,11 @@ impl Standing {
             peers.witnesses(cx.id).for_each(|id| cx.send(id, RING, &message));
         }
     }
+}
+
+/// No reply waits for the value of a mirror, so only a probe shows that the disk hangs.
+fn has_unsaved(replica: &Replica) -> bool {
+    replica.store().unsaved_bytes() > 0
 }
 
 const TICK: Duration = Duration::from_millis(250);
