@@ -1,11 +1,12 @@
-//! Three members of etcd without TLS, and clients of their gRPC service `etcdserverpb.KV`.
+//! Three members of etcd without TLS, and clients of their gRPC services.
 
 use std::env;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use bytes::{BufMut as _, Bytes};
-use h2::client::SendRequest;
+use h2::SendStream;
+use h2::client::{ResponseFuture, SendRequest};
 use http::Request;
 use tokio::net::TcpStream;
 
@@ -91,22 +92,26 @@ impl Channel {
         Ok(channel)
     }
 
-    /// A unary call whose request consists of these byte fields, numbered from 1.
-    async fn call(&mut self, method: &str, fields: &[&str]) -> Result<Vec<u8>> {
-        let mut message = Vec::new();
-        for (number, field) in (1..).zip(fields) {
-            put_varint(&mut message, number << 3 | BYTES);
-            put_varint(&mut message, field.len());
-            message.put_slice(field.as_bytes());
-        }
-        let frame = [&[0][..], &u32::try_from(message.len())?.to_be_bytes(), &message].concat();
-        let request = Request::post(format!("http://{}/etcdserverpb.KV/{method}", self.address))
+    /// Begins a call with its first message.
+    async fn send(
+        &self,
+        method: &str,
+        message: &[u8],
+        is_last: bool,
+    ) -> Result<(ResponseFuture, SendStream<Bytes>)> {
+        let frame = [&[0][..], &u32::try_from(message.len())?.to_be_bytes(), message].concat();
+        let request = Request::post(format!("http://{}/etcdserverpb.{method}", self.address))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())?;
         let mut requests = self.requests.clone().ready().await?;
         let (response, mut body) = requests.send_request(request, false)?;
-        body.send_data(frame.into(), true)?;
+        body.send_data(frame.into(), is_last)?;
+        Ok((response, body))
+    }
+
+    async fn call(&self, method: &str, fields: &[Vec<u8>]) -> Result<Vec<u8>> {
+        let (response, _) = self.send(method, &fields.concat(), true).await?;
         let (head, mut body) = response.await?.into_parts();
         let mut frame = Vec::new();
         while let Some(data) = body.data().await.transpose()? {
@@ -122,38 +127,101 @@ impl Channel {
     }
 }
 
+/// The numbers of the fields are those of etcd's `rpc.proto` and `kv.proto`.
 impl Client for Channel {
     async fn set(&mut self, key: &str, value: &str) -> Result<()> {
-        self.call("Put", &[key, value]).await.map(drop)
+        self.call("KV/Put", &[bytes(1, key), bytes(2, value)]).await.map(drop)
     }
 
     async fn get(&mut self, key: &str) -> Result<Option<String>> {
-        let response = self.call("Range", &[key]).await?;
-        // `RangeResponse.kvs`, and `KeyValue.value`.
-        let value = field(&response, 2).and_then(|pair| field(pair, 5));
-        Ok(value.map(|value| String::from_utf8_lossy(value).into()))
+        let response = self.call("KV/Range", &[bytes(1, key)]).await?;
+        let value = fields(&response, 2).next().and_then(|(_, pair)| fields(pair, 5).next());
+        Ok(value.map(|(_, value)| String::from_utf8_lossy(value).into()))
     }
-}
 
-/// The first byte field with this number, in a protobuf message of integers and byte fields.
-fn field(mut message: &[u8], number: usize) -> Option<&[u8]> {
-    loop {
-        let (tag, value) = (take_varint(&mut message)?, take_varint(&mut message)?);
-        if tag & 7 == BYTES as u64 {
-            let bytes = message.split_off(..usize::try_from(value).ok()?)?;
-            if tag >> 3 == number as u64 {
-                return Some(bytes);
+    async fn set_expiring(&mut self, key: &str, value: &str) -> Result<()> {
+        let granted = self.call("Lease/LeaseGrant", &[integer(1, 3_600)]).await?;
+        let (lease, _) = fields(&granted, 2).next().ok_or("etcd has granted no lease")?;
+        self.call("KV/Put", &[bytes(1, key), bytes(2, value), integer(3, lease)]).await.map(drop)
+    }
+
+    async fn swap(&mut self, key: &str, expected: &str, value: &str) -> Result<()> {
+        const TARGET_VALUE: u64 = 3;
+        let compare = [integer(2, TARGET_VALUE), bytes(3, key), bytes(7, expected)].concat();
+        let put = bytes(2, [bytes(1, key), bytes(2, value)].concat());
+        let response = self.call("KV/Txn", &[bytes(1, compare), bytes(2, put)]).await?;
+        let has_succeeded = fields(&response, 2).any(|(flag, _)| flag == 1);
+        if has_succeeded { Ok(()) } else { Err(format!("etcd: {key} has another value").into()) }
+    }
+
+    async fn delete(&mut self, key: &str) -> Result<()> {
+        self.call("KV/DeleteRange", &[bytes(1, key)]).await.map(drop)
+    }
+
+    async fn list(&mut self, prefix: &str) -> Result<usize> {
+        let keys_only = integer(8, 1);
+        Ok(fields(&self.call("KV/Range", &[range(prefix), keys_only]).await?, 2).count())
+    }
+
+    async fn watch(self, prefix: &str) -> Result<impl AsyncFnMut() -> Result<()>> {
+        let (response, requests) =
+            self.send("Watch/Watch", &bytes(1, range(prefix)), false).await?;
+        let (mut body, mut received) = (response.await?.into_body(), Vec::new());
+        Ok(async move || {
+            // The watch would end with its requests.
+            let _ = &requests;
+            loop {
+                if let Some((head, rest)) = received.split_first_chunk::<5>()
+                    && let [_, length @ ..] = *head
+                    && let Some(message) = rest.get(..u32::from_be_bytes(length) as usize)
+                {
+                    let has_event = fields(message, 11).next().is_some();
+                    received.drain(..5 + message.len());
+                    if has_event {
+                        return Ok(());
+                    }
+                } else {
+                    let data = body.data().await.ok_or("etcd has ended a watch")??;
+                    body.flow_control().release_capacity(data.len())?;
+                    received.put_slice(&data);
+                }
             }
-        }
+        })
     }
 }
 
-fn put_varint(message: &mut Vec<u8>, mut number: usize) {
+/// The first key and the end of the keys with a prefix that ends with a slash.
+fn range(prefix: &str) -> Vec<u8> {
+    [bytes(1, prefix), bytes(2, format!("{}0", prefix.trim_end_matches('/')))].concat()
+}
+
+fn integer(number: u64, value: u64) -> Vec<u8> {
+    [varint(number << 3), varint(value)].concat()
+}
+
+fn bytes(number: u64, value: impl AsRef<[u8]>) -> Vec<u8> {
+    let value = value.as_ref();
+    [&varint(number << 3 | BYTES), &varint(value.len() as u64), value].concat()
+}
+
+/// The fields with this number in a protobuf message of integers and byte fields: an integer, or a length and bytes.
+fn fields(mut message: &[u8], number: u64) -> impl Iterator<Item = (u64, &[u8])> {
+    let all = std::iter::from_fn(move || {
+        let (tag, value) = (take_varint(&mut message)?, take_varint(&mut message)?);
+        let length = if tag & 7 == BYTES { usize::try_from(value).ok()? } else { 0 };
+        Some((tag >> 3, value, message.split_off(..length)?))
+    });
+    all.filter(move |field| field.0 == number).map(|(_, value, bytes)| (value, bytes))
+}
+
+fn varint(mut number: u64) -> Vec<u8> {
+    let mut message = Vec::new();
     while number >= 0x80 {
         message.push(number as u8 | 0x80);
         number >>= 7;
     }
     message.push(number as u8);
+    message
 }
 
 fn take_varint(message: &mut &[u8]) -> Option<u64> {
@@ -163,4 +231,4 @@ fn take_varint(message: &mut &[u8]) -> Option<u64> {
 }
 
 /// The wire type of byte fields.
-const BYTES: usize = 2;
+const BYTES: u64 = 2;

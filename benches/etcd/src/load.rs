@@ -1,7 +1,6 @@
 //! The operations of a measurement, which are the same for both stores.
 
 use std::cell::Cell;
-use std::fmt;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -26,20 +25,44 @@ pub(crate) trait Client {
 
     /// A linearizable read.
     async fn get(&mut self, key: &str) -> Result<Option<String>>;
+
+    /// The value expires after an hour, independently of others.
+    async fn set_expiring(&mut self, key: &str, value: &str) -> Result<()>;
+
+    /// Fails unless the key has the expected value.
+    async fn swap(&mut self, key: &str, expected: &str, value: &str) -> Result<()>;
+
+    async fn delete(&mut self, key: &str) -> Result<()>;
+
+    /// Lists the keys with a prefix that ends with a slash, and returns their number.
+    async fn list(&mut self, prefix: &str) -> Result<usize>;
+
+    /// Returns what waits for the next change of a key with such a prefix.
+    async fn watch(self, prefix: &str) -> Result<impl AsyncFnMut() -> Result<()>>;
 }
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Verb {
     Set,
     Get,
+    /// Sets and gets in turn.
+    Mixed,
+    SetExpiring,
+    Swap,
+    Delete,
+    /// The hundred keys around one.
+    List,
+    /// A set that ends when a watch at another member reports it. Only for one client.
+    Watched,
 }
 
 pub(crate) struct Load {
+    pub(crate) name: &'static str,
     pub(crate) verb: Verb,
     /// They are spread evenly over the members.
     pub(crate) clients: usize,
     pub(crate) keys: Range<u64>,
-    /// The number of operations, on keys at equal distances.
+    /// The number of operations. They take the keys in turn, or jump between them if these are more.
     pub(crate) count: u64,
     pub(crate) bytes: usize,
 }
@@ -50,49 +73,77 @@ pub(crate) struct Cost {
     pub(crate) cpu_micros: f64,
     /// Operations per second.
     pub(crate) rate: f64,
+    /// The 99th percentile of their durations.
+    pub(crate) tail_millis: f64,
+    /// Of all members, per operation.
+    pub(crate) disk_bytes: f64,
 }
 
 impl Load {
-    /// Fails if an operation fails, or a read returns a wrong value.
+    /// Fails if an operation fails, or a read returns a wrong result.
     pub(crate) async fn run(&self, store: &impl Store) -> Result<Cost> {
         let clients = (0..self.clients).map(|client| store.connect(client % MEMBERS));
         let clients = try_join_all(clients).await?;
-        let next = Cell::new(0);
-        let (used, start) = (store.servers().cpu_time(), Instant::now());
-        try_join_all(clients.into_iter().map(|client| self.work(client, &next))).await?;
+        let (prefix, mut watches) = (self.prefix(self.keys.start), Vec::new());
+        if self.verb == Verb::Watched {
+            watches.push(store.connect(1).await?.watch(&prefix).await?);
+            sleep(AFTERWARDS).await;
+        }
+        let (servers, next) = (store.servers(), Cell::new(0));
+        let (used, written, start) = (servers.cpu_time(), servers.written()?, Instant::now());
+        let work = clients.into_iter().map(|client| self.work(client, watches.pop(), &next));
+        let mut durations = try_join_all(work).await?.concat();
         let elapsed = start.elapsed();
         sleep(AFTERWARDS).await;
-        let used = store.servers().cpu_time() - used;
+        durations.sort_unstable();
         let count = self.count as f64;
         Ok(Cost {
-            cpu_micros: used.as_secs_f64() * 1e6 / count,
+            cpu_micros: (servers.cpu_time() - used).as_secs_f64() * 1e6 / count,
             rate: count / elapsed.as_secs_f64(),
+            tail_millis: durations[durations.len() * 99 / 100].as_secs_f64() * 1e3,
+            disk_bytes: (servers.written()? - written) as f64 / count,
         })
     }
 
-    async fn work(&self, mut client: impl Client, next: &Cell<u64>) -> Result<()> {
+    /// Returns the durations of its operations.
+    async fn work(
+        &self,
+        mut client: impl Client,
+        mut watch: Option<impl AsyncFnMut() -> Result<()>>,
+        next: &Cell<u64>,
+    ) -> Result<Vec<Duration>> {
+        let (keys, mut durations) = (self.keys.end - self.keys.start, Vec::new());
         while next.get() < self.count {
-            let index = next.replace(next.get() + 1);
-            let number = self.keys.start + index * (self.keys.end - self.keys.start) / self.count;
-            let (key, value) = (format!("{}/{number}", self.bytes), value(number, self.bytes));
-            let late = |_| format!("no reply for the key {key} within {DEADLINE:?}");
-            if self.verb == Verb::Set {
-                timeout(DEADLINE, client.set(&key, &value)).await.map_err(late)??;
-            } else if timeout(DEADLINE, client.get(&key)).await.map_err(late)?? != Some(value) {
-                return Err(format!("the key {key} does not have the value that was set").into());
-            }
+            let (index, start) = (next.replace(next.get() + 1), Instant::now());
+            let number = self.keys.start + index * if self.count < keys { JUMP } else { 1 } % keys;
+            let operation = async {
+                self.execute(&mut client, index, number).await?;
+                if let Some(changed) = &mut watch { changed().await } else { Ok(()) }
+            };
+            let late = |_| format!("{}: no reply within {DEADLINE:?}", self.name);
+            timeout(DEADLINE, operation).await.map_err(late)??;
+            durations.push(start.elapsed());
         }
-        Ok(())
+        Ok(durations)
     }
-}
 
-impl fmt::Display for Load {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verb = if self.verb == Verb::Set { "writes" } else { "reads" };
-        match self.clients {
-            1 => write!(f, "{verb} of {} B, one client", self.bytes),
-            clients => write!(f, "{verb} of {} B, {clients} clients", self.bytes),
-        }
+    async fn execute(&self, client: &mut impl Client, index: u64, number: u64) -> Result<()> {
+        let prefix = self.prefix(number);
+        let (key, value) = (format!("{prefix}{:02}", number % LISTED), value(number, self.bytes));
+        let is_right = match self.verb {
+            Verb::Set | Verb::Watched => return client.set(&key, &value).await,
+            Verb::Mixed if index.is_multiple_of(2) => return client.set(&key, &value).await,
+            Verb::SetExpiring => return client.set_expiring(&key, &value).await,
+            Verb::Swap => return client.swap(&key, &value, &value).await,
+            Verb::Delete => return client.delete(&key).await,
+            Verb::Get | Verb::Mixed => client.get(&key).await? == Some(value),
+            Verb::List => client.list(&prefix).await? as u64 == LISTED,
+        };
+        if is_right { Ok(()) } else { Err(format!("{}: wrong result for {key}", self.name).into()) }
+    }
+
+    fn prefix(&self, number: u64) -> String {
+        format!("{}/{:06}/", self.bytes, number / LISTED)
     }
 }
 
@@ -104,7 +155,12 @@ impl Cost {
             all.sort_by(f64::total_cmp);
             all[all.len() / 2]
         };
-        Self { cpu_micros: median(|it| it.cpu_micros), rate: median(|it| it.rate) }
+        Self {
+            cpu_micros: median(|it| it.cpu_micros),
+            rate: median(|it| it.rate),
+            tail_millis: median(|it| it.tail_millis),
+            disk_bytes: median(|it| it.disk_bytes),
+        }
     }
 }
 
@@ -123,4 +179,8 @@ fn value(number: u64, bytes: usize) -> String {
 
 /// Work that continues after the last reply counts for this long.
 const AFTERWARDS: Duration = Duration::from_secs(1);
+/// The keys that share a prefix.
+const LISTED: u64 = 100;
+/// A prime, so that no key comes twice.
+const JUMP: u64 = 1_000_003;
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -48,22 +48,27 @@ async fn compare() -> Result<()> {
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         eprintln!("round {} of {ROUNDS}", round + 1);
-        ours.push(run_small(&rs2p, round).await?);
-        theirs.push(run_small(&etcd, round).await?);
+        ours.push(run_all(&rs2p, &workloads(round)).await?);
+        theirs.push(run_all(&etcd, &workloads(round)).await?);
     }
     println!("\nThree members of rs2p and of {}, with values of {SMALL} B:\n", etcd.version());
-    println!("| what | CPU time | etcd | / etcd | per second | etcd | / etcd |");
-    println!("| --- | ---: | ---: | ---: | ---: | ---: | ---: |");
-    for (index, load) in small_loads(0).iter().enumerate() {
+    println!(
+        "| what | CPU time | etcd | / etcd | per second | / etcd | p99 / etcd | to disk | etcd |"
+    );
+    println!("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |");
+    for (index, load) in workloads(0).iter().enumerate() {
         let [ours, theirs] = [&ours, &theirs].map(|all| Cost::median(all, index));
         println!(
-            "| {load} | {:.0} µs | {:.0} µs | {:.2} | {:.0} | {:.0} | {:.2} |",
+            "| {} | {:.0} µs | {:.0} µs | {:.2} | {:.0} | {:.2} | {:.2} | {:.1} kB | {:.1} kB |",
+            load.name,
             ours.cpu_micros,
             theirs.cpu_micros,
             ours.cpu_micros / theirs.cpu_micros,
             ours.rate,
-            theirs.rate,
             ours.rate / theirs.rate,
+            ours.tail_millis / theirs.tail_millis,
+            ours.disk_bytes / 1e3,
+            theirs.disk_bytes / 1e3,
         );
     }
     Ok(())
@@ -78,22 +83,23 @@ async fn grow(sizes: &[u64]) -> Result<()> {
     let mut stored = 0;
     for (step, size) in (0..).zip(sizes) {
         let keys = size / LARGE as u64;
-        let large = |verb, keys, count| Load { verb, clients: 6, keys, count, bytes: LARGE };
-        let fill = large(Verb::Set, stored..keys, keys - stored);
-        let read = large(Verb::Get, 0..keys, keys.min(3_000));
+        let large =
+            |name, verb, keys, count| Load { name, verb, clients: 6, keys, count, bytes: LARGE };
+        let fill = large("write of 100 kB, 6 clients", Verb::Set, stored..keys, keys - stored);
+        let read = large("read of 100 kB, 6 clients", Verb::Get, 0..keys, keys.min(3_000));
         let mut rows = Vec::new();
         for load in [fill, read] {
-            rows.push((load.to_string(), load.run(&rs2p).await?));
+            rows.push((load.name, load.run(&rs2p).await?));
         }
         let mut small = Vec::new();
         for round in 0..ROUNDS {
-            small.push(run_small(&rs2p, step * ROUNDS + round).await?);
+            small.push(run_all(&rs2p, &small_loads(step * ROUNDS + round)).await?);
         }
         let loads = small_loads(0).into_iter().enumerate();
-        rows.extend(loads.map(|(index, load)| (load.to_string(), Cost::median(&small, index))));
+        rows.extend(loads.map(|(index, load)| (load.name, Cost::median(&small, index))));
         let (memory, disk) = (rs2p.servers().peak_memory()? >> 20, rs2p.servers().disk()?);
         let [data, disk] = [*size, disk].map(|bytes| bytes as f64 / 1e9);
-        for (what, Cost { cpu_micros, rate }) in rows {
+        for (what, Cost { cpu_micros, rate, .. }) in rows {
             println!(
                 "| {data} GB | {what} | {cpu_micros:.0} µs | {rate:.0} | {memory} MiB | {disk:.2} GB |"
             );
@@ -104,24 +110,45 @@ async fn grow(sizes: &[u64]) -> Result<()> {
     Ok(())
 }
 
-async fn run_small(store: &impl Store, round: u64) -> Result<Vec<Cost>> {
+async fn run_all(store: &impl Store, loads: &[Load]) -> Result<Vec<Cost>> {
     let mut costs = Vec::new();
-    for load in small_loads(round) {
+    for load in loads {
         costs.push(load.run(store).await?);
     }
     Ok(costs)
 }
 
+/// Each round adds keys, and then uses those of all rounds so far.
+fn workloads(round: u64) -> [Load; 11] {
+    const NEW: u64 = 50_000;
+    let load =
+        |name, verb, clients, keys, count| Load { name, verb, clients, keys, count, bytes: SMALL };
+    let (all, others) = (0..(round + 1) * NEW, ROUNDS * NEW..ROUNDS * NEW + 5_000);
+    [
+        load("new keys", Verb::Set, 48, round * NEW..all.end, NEW),
+        load("overwrites, one client", Verb::Set, 1, all.clone(), 1_500),
+        load("overwrites", Verb::Set, 48, all.clone(), 15_000),
+        load("writes of one key", Verb::Set, 48, 7..8, 5_000),
+        load("reads", Verb::Get, 48, all.clone(), 15_000),
+        load("one key, half reads", Verb::Mixed, 48, 7..8, 8_000),
+        load("listings of 100 keys, 4 clients", Verb::List, 4, all.clone(), 1_000),
+        load("compare-and-set", Verb::Swap, 48, all, 8_000),
+        load("expiring keys", Verb::SetExpiring, 48, others.clone(), 5_000),
+        load("deletions", Verb::Delete, 48, others, 5_000),
+        load("write and its event at a watch, one client", Verb::Watched, 1, 0..100, 1_000),
+    ]
+}
+
 /// Each round writes new keys, and reads those of its concurrent writes.
 fn small_loads(round: u64) -> [Load; 3] {
-    let load = |verb, clients, first: u64, count| {
+    let load = |name, verb, clients, first: u64, count| {
         let first = round * 100_000 + first;
-        Load { verb, clients, keys: first..first + count, count, bytes: SMALL }
+        Load { name, verb, clients, keys: first..first + count, count, bytes: SMALL }
     };
     [
-        load(Verb::Set, 1, 0, 1_500),
-        load(Verb::Set, 48, 1_500, 15_000),
-        load(Verb::Get, 48, 1_500, 15_000),
+        load("write of 100 B, one client", Verb::Set, 1, 0, 1_500),
+        load("write of 100 B, 48 clients", Verb::Set, 48, 1_500, 15_000),
+        load("read of 100 B, 48 clients", Verb::Get, 48, 1_500, 15_000),
     ]
 }
 

@@ -73,7 +73,11 @@ impl Control {
         let mut line = serde_json::to_vec(words)?;
         line.push(b'\n');
         self.0.write_all(&line).await?;
-        line.clear();
+        self.receive().await
+    }
+
+    async fn receive(&mut self) -> Result<Value> {
+        let mut line = Vec::new();
         if self.0.read_until(b'\n', &mut line).await? == 0 {
             return Err("a member of rs2p has ended".into());
         }
@@ -92,5 +96,29 @@ impl Client for Control {
 
     async fn get(&mut self, key: &str) -> Result<Option<String>> {
         Ok(self.ask(&["get", key]).await?["value"].as_str().map(Into::into))
+    }
+
+    async fn set_expiring(&mut self, key: &str, value: &str) -> Result<()> {
+        self.ask(&["set", key, value, "--expire=1h"]).await.map(drop)
+    }
+
+    async fn swap(&mut self, key: &str, expected: &str, value: &str) -> Result<()> {
+        self.ask(&["cas", key, expected, value]).await.map(drop)
+    }
+
+    async fn delete(&mut self, key: &str) -> Result<()> {
+        self.ask(&["del", key]).await.map(drop)
+    }
+
+    async fn list(&mut self, prefix: &str) -> Result<usize> {
+        Ok(self.ask(&["ls", prefix]).await?["keys"].as_array().map_or(0, Vec::len))
+    }
+
+    async fn watch(mut self, prefix: &str) -> Result<impl AsyncFnMut() -> Result<()>> {
+        self.ask(&["watch", prefix]).await?;
+        Ok(async move || {
+            while self.receive().await?["event"] != "update" {}
+            Ok(())
+        })
     }
 }

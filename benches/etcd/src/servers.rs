@@ -69,6 +69,18 @@ impl Servers {
         self.children.iter().map(Process::cpu_time).sum()
     }
 
+    /// The bytes that all members have caused their disks to write.
+    pub(crate) fn written(&self) -> Result<u64> {
+        self.children.iter().try_fold(0, |sum, process| {
+            let counts = fs::read_to_string(format!("/proc/{}/io", process.child.id()))?;
+            let bytes = counts.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+            Ok(sum
+                + bytes
+                    .ok_or("the kernel does not count the writes of processes")?
+                    .parse::<u64>()?)
+        })
+    }
+
     /// The most bytes that any member has had in memory.
     pub(crate) fn peak_memory(&self) -> Result<u64> {
         self.children.iter().try_fold(0, |most, child| {
