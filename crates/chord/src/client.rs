@@ -1,9 +1,11 @@
 //! The operations of this node's user. Each is a request to the owner of the key's home.
 
 mod copies;
+mod queue;
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,20 +13,20 @@ use rs2p_base::{NodeId, RequestId, Time};
 use rs2p_wire::RawValue;
 
 use self::copies::Copies;
+use self::queue::Queue;
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
-use crate::event::{self, Acknowledgement, ChordEvent, Path};
+use crate::event::{self, Acknowledgement, ChordEvent, Path, SortedKeys};
 use crate::lock_state::LockHolder;
-use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Reply};
-use crate::space::{Expiry, LOCK_PREFIX, Signed, Slot, Table, WriteId, lock_key};
+use crate::route::{Answer, Caller, Calls, Change, Completed, Item, Op, Order, Reply};
+use crate::space::{Expiry, LOCK_PREFIX, Signed, Slot, Table, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
     /// By the number of their call.
     running: BTreeMap<u64, Operation>,
-    /// The keys that are being written, and the writes that wait for that. Owners recognise repeated
-    /// attempts only if a client has one write per key in progress.
-    queues: BTreeMap<Bytes, VecDeque<(Operation, Op)>>,
+    /// The keys that are being written.
+    queues: BTreeMap<Bytes, Queue>,
     explanations: BTreeMap<RequestId, Vec<Path>>,
     /// The reads that end with an entry, and the expiries that their owners have reported.
     entries: BTreeMap<RequestId, Option<Time>>,
@@ -45,6 +47,7 @@ enum Kind {
     Get,
     Holder,
     List,
+    Sorted,
     Count,
     Explain(Slot),
     Write(Bytes),
@@ -108,10 +111,25 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let op = match (prefix, counts) {
             ([], false) => Op::List { from },
-            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts },
+            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts, order: None },
         };
         let operation =
             self.admit::<ReadError>(cx, if counts { Kind::Count } else { Kind::List })?;
+        Ok(self.run(cx, calls, operation, op))
+    }
+
+    pub(crate) fn list_sorted(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        from: NodeId,
+        prefix: &[u8],
+        (after, limit): (Option<&[u8]>, usize),
+    ) -> Result<RequestId, ReadError> {
+        let after = after.map(|key| checked(cx, key)).transpose()?;
+        let order = Some(Order { after, limit: limit as u64 });
+        let op = Op::Scan { from, prefix: checked(cx, prefix)?, counts: false, order };
+        let operation = self.admit::<ReadError>(cx, Kind::Sorted)?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -150,16 +168,23 @@ impl Client {
         let operation = self.admit::<WriteError>(cx, kind)?;
         let request = operation.request;
         match self.queues.entry(key) {
-            Entry::Occupied(mut queue) => queue.get_mut().push_back((operation, op)),
+            Entry::Occupied(mut queue) => queue.get_mut().waiting.push_back((operation, op)),
             Entry::Vacant(queue) => {
-                queue.insert(VecDeque::new());
+                queue.insert(Queue::default());
                 self.run(cx, calls, operation, op);
             }
         }
         Ok(request)
     }
 
-    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, call: Completed) {
+    /// The next writes of the key share a request if its owner `knows_earlier`: see [`Op::Write`].
+    pub(crate) fn on_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        call: Completed,
+        knows_earlier: bool,
+    ) {
         let Some(mut operation) = self.running.remove(&call.number) else {
             let event = self.copies.on_completed(cx, call);
             return self.finish(cx, event);
@@ -168,7 +193,12 @@ impl Client {
         if !call.extension.is_zero()
             && let Kind::Write(key) | Kind::Pop(key) = &operation.kind
         {
-            let queued = self.queues.get_mut(key).into_iter().flatten().map(|(it, _)| it);
+            let queued = self
+                .queues
+                .get_mut(key)
+                .into_iter()
+                .flat_map(|it| &mut it.waiting)
+                .map(|(it, _)| it);
             for it in queued.chain([&mut operation]) {
                 it.began = it.began + call.extension;
             }
@@ -200,6 +230,8 @@ impl Client {
             }
             answer => answer,
         });
+        let outcome =
+            answer.as_ref().ok().and_then(|it| queue::outcome(&operation.kind, &call.op, it));
         let event = match (&operation.kind, answer) {
             (Kind::Get, Ok(Answer::Value { value })) => {
                 ChordEvent::Read { request, result: Ok(Some(value.to_value())) }
@@ -222,6 +254,11 @@ impl Client {
                 ChordEvent::Listed { request, result: Ok((keys, next)) }
             }
             (Kind::List, other) => ChordEvent::Listed { request, result: Err(failed(other)) },
+            (Kind::Sorted, Ok(answer)) => {
+                let invalid = || failed(Err(Unavailable::InvalidReply));
+                ChordEvent::Sorted { request, result: sorted(&call.op, answer).ok_or_else(invalid) }
+            }
+            (Kind::Sorted, other) => ChordEvent::Sorted { request, result: Err(failed(other)) },
             (Kind::Count, Ok(Answer::Counted { count, next })) => {
                 ChordEvent::Counted { request, result: Ok((count, next)) }
             }
@@ -237,8 +274,9 @@ impl Client {
                 self.run(cx, calls, operation, op);
                 return;
             }
-            (Kind::Write(_) | Kind::Pop(_), answer) => {
+            (Kind::Write(key) | Kind::Pop(key), answer) => {
                 let result = write_result(cx, &operation, call.op, answer);
+                self.finish_earlier(cx, key, &result);
                 ChordEvent::Written { request, result }
             }
         };
@@ -254,14 +292,53 @@ impl Client {
                 ) => it,
                 _ => Unavailable::Queued,
             };
-            self.run_next(cx, calls, key, reason);
+            let shares = knows_earlier && !Signed::is_key(key);
+            if let Some(value) = outcome.filter(|_| shares) {
+                self.fail_swaps(cx, key, value.as_ref());
+            }
+            self.run_next(cx, calls, key, reason, shares);
+        }
+    }
+
+    /// The writes that have shared a request share its result.
+    fn finish_earlier(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &Bytes,
+        last: &Result<Acknowledgement, WriteError>,
+    ) {
+        let earlier =
+            self.queues.get_mut(key).map(|it| mem::take(&mut it.earlier)).unwrap_or_default();
+        for (writes, operation) in (1..=earlier.len() as u64).rev().zip(earlier) {
+            let result =
+                last.clone().map(|it| Acknowledgement { version: it.version.before(writes), ..it });
+            self.finish(cx, Some(ChordEvent::Written { request: operation.request, result }));
+        }
+    }
+
+    fn fail_swaps(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
+        while let Some((swap, _)) =
+            self.queues.get_mut(key).and_then(|it| it.pop_failing(cx, value))
+        {
+            let result = Err(WriteError::Conflict);
+            self.finish(cx, Some(ChordEvent::Written { request: swap.request, result }));
         }
     }
 
     /// Starts the next write of a key. Those whose time is up fail for this reason, without a request.
-    fn run_next(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, key: &Bytes, reason: Unavailable) {
-        while let Some((next, op)) = self.queues.get_mut(key).and_then(VecDeque::pop_front) {
+    fn run_next(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &Bytes,
+        reason: Unavailable,
+        shares: bool,
+    ) {
+        while let Some(queue) = self.queues.get_mut(key)
+            && let Some((next, op)) = queue.waiting.pop_front()
+        {
             if cx.now.since(next.began) < next.timeout {
+                let (next, op) = queue.begin(cx, (next, op), shares);
                 self.run(cx, calls, next, op);
                 return;
             }
@@ -361,6 +438,29 @@ fn write_result(
     }
 }
 
+/// The answer to a listing in the order of the keys, or to an ordinary one, which older owners send instead.
+fn sorted(op: &Op, answer: Answer) -> Option<SortedKeys> {
+    let Op::Scan { prefix, order: Some(Order { after, .. }), .. } = op else { return None };
+    let follows = |key: &Bytes| key.starts_with(prefix) && after.as_ref().is_none_or(|it| key > it);
+    let entry = |Item { key, value, expiry }| {
+        let (value, expiry) =
+            (value.filter(|it| it.len() <= Op::SMALL), expiry.and_then(Expiry::time));
+        (key, value.map(|value| event::Entry { value: value.to_value(), expiry }))
+    };
+    let (mut items, until, next): (Vec<_>, _, _) = match answer {
+        Answer::Sorted { items, until, next } => {
+            (items.into_iter().map(entry).collect(), until, next)
+        }
+        Answer::Listed { keys, next } => {
+            (keys.into_iter().map(|key| (key, None)).collect(), None, next)
+        }
+        _ => return None,
+    };
+    items.retain(|(key, _)| follows(key));
+    items.sort_by(|a, b| a.0.cmp(&b.0));
+    until.as_ref().is_none_or(follows).then_some(SortedKeys { items, until, next })
+}
+
 /// Reads the record of a lock, to which its owner can append the holder's node.
 fn holder(record: &RawValue) -> Option<LockHolder> {
     let mut fields = record.element().as_array()?;
@@ -397,5 +497,5 @@ fn get(key: Bytes) -> Op {
 }
 
 fn write(key: Bytes, change: Change) -> Op {
-    Op::Write { slot: Slot::of(Table::HOME, &key), key: Some(key), id: WriteId::default(), change }
+    Op::writing(Slot::of(Table::HOME, &key), Some(key), change)
 }

@@ -67,6 +67,13 @@ pub enum ChordEvent {
         /// Keys, and the point from which to continue; `None` at the end of the ring.
         result: Result<(Vec<Bytes>, Option<NodeId>), ReadError>,
     },
+    /// Some keys of a part of the ring, in their own order.
+    Sorted {
+        /// The id of the operation.
+        request: RequestId,
+        /// The keys, and where to continue.
+        result: Result<SortedKeys, ReadError>,
+    },
     /// The number of keys in a part of the ring.
     Counted {
         /// The id of the operation.
@@ -169,6 +176,7 @@ impl ChordEvent {
             | Self::Written { request, .. }
             | Self::Listed { request, .. }
             | Self::Entry { request, .. }
+            | Self::Sorted { request, .. }
             | Self::Counted { request, .. }
             | Self::Holder { request, .. }
             | Self::Place { request, .. }
@@ -186,4 +194,16 @@ impl ChordEvent {
             | Self::Unsaved => None,
         }
     }
+}
+
+/// One owner's part of a [listing in the order of the keys](crate::Chord::list_sorted).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SortedKeys {
+    /// The keys. Those without an entry have to be read, as with a large value.
+    pub items: Vec<(Bytes, Option<Entry>)>,
+    /// The owner has not looked beyond this key; `None` if it has no further keys.
+    pub until: Option<Bytes>,
+    /// The point at which the next owner's part begins; `None` at the end of the ring.
+    pub next: Option<NodeId>,
 }

@@ -1,15 +1,15 @@
 //! Moves misplaced records to their owners: after a join, a partition, or when this node leaves.
 //!
 //! No message makes a node delete a value. It decides itself that a record is misplaced, and deletes
-//! it when the owner has confirmed that its replicas have this record or a later one. It withholds one
-//! that the owner rejects as outdated.
+//! it when the owner has confirmed that its replicas have this record or a later one: by its answer to an offer, or by
+//! the commit of a claim in which a leaving node has voted. It withholds one that the owner rejects as outdated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::Partition;
 use crate::context::Cx;
-use crate::error::Refusal;
+use crate::error::{Refusal, Unavailable};
 use crate::replica::Replica;
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
@@ -24,6 +24,8 @@ pub(crate) struct Handoff {
     offers: BTreeMap<u64, u64>,
     bytes: usize,
     window: Window,
+    /// Whether the last offer was late for another reason than a range that is not ready.
+    is_congested: bool,
     /// Heartbeats since this node has withdrawn from the ring.
     withdrawn: Option<u32>,
 }
@@ -44,10 +46,12 @@ impl Handoff {
         }
     }
 
-    /// For a leaving node. It has little time, and a range that is not ready must not delay the others.
+    /// For a leaving node: a range that is not ready must not delay the others.
     pub(crate) fn begin_with_full_window(&mut self) {
         self.begin();
-        self.window.open();
+        if !self.is_congested {
+            self.window.open();
+        }
     }
 
     fn can_offer(&self) -> bool {
@@ -57,7 +61,7 @@ impl Handoff {
     /// Offers records that are outside the ranges of this node.
     pub(crate) fn flush(
         &mut self,
-        cx: &Cx<'_>,
+        cx: &mut Cx<'_>,
         peers: &Peers,
         calls: &mut Calls,
         replica: &mut Replica,
@@ -69,14 +73,22 @@ impl Handoff {
         if !self.can_offer() || peers.members().next().is_none() {
             return;
         }
-        let (store, kept) = (replica.store(), replica.kept());
+        let (kept, mut dropped) = (replica.kept(), 0);
         while self.can_offer()
+            && dropped < DROPPED_AT_ONCE
             && let Some((rest, after)) = self.pass.take()
         {
-            let Some((slot, _)) = store.iter(rest, after).next() else { return };
+            let store = replica.store();
+            let Some((slot, held)) = store.iter(rest, after).next() else { return };
             if let Some(range) = kept.iter().find(|range| range.contains(slot.point())) {
                 self.pass =
                     (range.to > slot.point()).then_some((Range { from: range.to, to: ZERO }, None));
+                continue;
+            }
+            if replica.has_passed_on(slot, held) {
+                replica.discard(slot);
+                (self.pass, dropped) = (Some((rest, Some(slot))), dropped + 1);
+                cx.counts.moved += 1;
                 continue;
             }
             let record = match store.load(slot) {
@@ -109,7 +121,10 @@ impl Handoff {
             return;
         };
         self.bytes -= record.size();
-        self.window.on_completed(TIMEOUT.saturating_sub(call.deadline.since(cx.now)));
+        let took = TIMEOUT.saturating_sub(call.deadline.since(cx.now));
+        self.window.on_completed(took);
+        self.is_congested =
+            took >= LATE && matches!(call.result, Ok(_) | Err(Unavailable::NoReply));
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
             && !replica.kept().iter().any(|it| it.contains(slot.point()));
@@ -130,4 +145,6 @@ impl Handoff {
 }
 
 const WITHDRAWN_EVERY: u32 = 12;
+const DROPPED_AT_ONCE: usize = 8_192;
+const LATE: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(5);

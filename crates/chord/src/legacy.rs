@@ -154,7 +154,7 @@ impl Legacy {
                 self.effects.push_back(Effect::Answer(route, self.keys.list(*from)));
                 true
             }
-            Op::Scan { from, prefix, counts } => {
+            Op::Scan { from, prefix, counts, .. } => {
                 let answer = self.keys.list(*from).scanned(prefix, *counts);
                 self.effects.push_back(Effect::Answer(route, answer));
                 true

@@ -132,7 +132,7 @@ pub use error::{
     KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, TooManyOperations, Unavailable,
     WriteError,
 };
-pub use event::{Acknowledgement, ChordEvent, Entry, Path};
+pub use event::{Acknowledgement, ChordEvent, Entry, Path, SortedKeys};
 pub use lock_state::{LockError, LockHolder, LockState};
 #[cfg(feature = "plain")]
 pub use net::{

@@ -11,6 +11,7 @@ mod ready;
 mod recovery;
 mod seeds;
 mod socket;
+mod sorted;
 mod transfer;
 #[cfg(feature = "serde")]
 mod typed;

@@ -286,8 +286,11 @@ impl Node {
                 self.locks.on_completed(cx, &mut self.calls, call)
             }
             Caller::Client => {
+                let owner = call.result.as_ref().ok().and_then(|it| it.route.hops.last());
+                let knows_earlier = !self.legacy.is_present()
+                    && owner.is_some_and(|id| *id == cx.id || self.peers.is_revised(*id));
                 if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
-                    self.client.on_completed(cx, &mut self.calls, call);
+                    self.client.on_completed(cx, &mut self.calls, call, knows_earlier);
                 }
             }
             Caller::Legacy => self.legacy.on_completed(cx, &mut self.calls, &call),
@@ -318,7 +321,9 @@ impl Node {
                 match effect {
                     Effect::Serve(route, op) => self.serve(cx, route, op),
                     Effect::Answer(route, answer) => self.answer(cx, route, answer),
-                    Effect::Complete(call) => self.client.on_completed(cx, &mut self.calls, *call),
+                    Effect::Complete(call) => {
+                        self.client.on_completed(cx, &mut self.calls, *call, false)
+                    }
                 }
             } else if let Some((route, poll)) = self.publisher.poll_released(&mut self.replica) {
                 self.publisher.serve(cx, &self.peers, &mut self.replica, route, poll);

@@ -6,7 +6,7 @@
 //! | --- | --- | --- |
 //! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
-//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans` |
+//! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 
@@ -16,6 +16,7 @@ mod claim;
 mod claimant;
 mod condition;
 mod copies;
+mod departure;
 mod disk;
 mod intake;
 mod leases;
@@ -38,6 +39,7 @@ use rs2p_base::{NodeId, Time};
 
 use self::acceptor::{Acceptor, Preparation};
 use self::claimant::Claimant;
+use self::departure::Departure;
 pub(crate) use self::disk::{HUNG, SLOW};
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
@@ -71,6 +73,7 @@ pub(crate) struct Replica {
     /// `None` without a lease.
     owner: Option<Owner>,
     acceptor: Acceptor,
+    departure: Departure,
     intake: Intake,
     outbox: Outbox,
     answers: Answers,
@@ -120,11 +123,6 @@ impl Replica {
         !self.acceptor.promises.is_empty()
     }
 
-    /// Whether no range depends on this node.
-    pub(crate) fn is_dispensable(&self, now: Time) -> bool {
-        self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
-    }
-
     /// The peer that reaches the owner of a point in this node's range, if this node does not.
     pub(crate) fn detour(&self, point: NodeId) -> Option<NodeId> {
         self.claimant.planner.detour(point)
@@ -149,11 +147,6 @@ impl Replica {
 
     pub(crate) fn recovered(&self) -> Option<Recovered> {
         self.claimant.recovery.result()
-    }
-
-    /// This node leaves the ring on purpose, so its groups need not keep it.
-    pub(crate) fn note_leaving(&mut self) {
-        self.acceptor.has_left = true;
     }
 
     /// Gives up the lease, although no other node has claimed it.
@@ -230,6 +223,9 @@ impl Replica {
                     return out.push_back((from, ReplicaMessage::Report { number, report }));
                 }
                 store.touch();
+                if acceptor.has_left {
+                    self.departure.on_handover(up_to(end), epoch, &acceptor.copies, report.head);
+                }
                 let reply = ReplicaMessage::Handover { number, report };
                 acceptor.disk.reply_when_saved(cx, out, store, from, reply);
                 claimant.on_granted(cx.id, up_to(end));
@@ -253,6 +249,7 @@ impl Replica {
                 acceptor.on_commit(cx, store, up_to(end), epoch);
                 acceptor.copies.confirm(from, epoch);
                 acceptor.transfers.on_commit(from);
+                self.departure.on_commit(cx, peers, &acceptor.promises, from, epoch);
                 self.has_regrouped = true;
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
@@ -296,15 +293,16 @@ impl Replica {
                 let is_revised = peers.is_revised(from);
                 let changes =
                     transfer::list_changes(store, number, range, since, has_spares, is_revised);
-                out.push_back((from, changes))
+                out.push_back((from, changes));
+                if from == range.from {
+                    self.on_working(peers, from);
+                }
             }
             ReplicaMessage::FetchRecords { number, slots } => {
-                let is_owed = owner.as_ref().is_some_and(|it| it.lease.range.contains(from));
-                if is_owed && self.assigned.is_some_and(|range| range.to == from) {
-                    claimant.claim.iter_mut().for_each(|it| it.postpone(!peers.has_strangers()));
-                }
-                out.push_back((from, transfer::fetch_records(store, number, &slots)))
+                out.push_back((from, transfer::fetch_records(store, number, &slots)));
+                self.on_working(peers, from);
             }
+            ReplicaMessage::Working => self.on_working(peers, from),
             ReplicaMessage::Recover { number, members, forced } => {
                 let is_operable = is_member && cx.config.partition == Partition::Consistency;
                 if is_operable && (from == cx.id || !peers.is_gone(from)) {
@@ -401,7 +399,9 @@ impl Replica {
         }
         if mem::replace(&mut self.assigned, assigned) != assigned {
             self.claimant.is_due = true;
-            self.acceptor.has_left &= assigned.is_none();
+            if assigned.is_some() {
+                (self.acceptor.has_left, self.departure) = (false, Departure::default());
+            }
         }
         self.claimant.is_due |=
             self.claimant.claim.is_none() && self.owner.as_ref().is_some_and(|it| it.is_outdated);

@@ -16,6 +16,6 @@ pub(crate) use fingers::Fingers;
 pub(crate) use hop::{NextHop, forward, next_hop, send_reply};
 pub(crate) use locator::Locator;
 pub(crate) use lock::{LockAnswer, LockStep, Ticket};
-pub(crate) use message::{Answer, Change, Op, REPLY, REQUEST, Reply, Request, Route};
+pub(crate) use message::{Answer, Change, Item, Op, Order, REPLY, REQUEST, Reply, Request, Route};
 pub(crate) use watch::{Changes, Cursor, Entry, Page, Poll};
 pub(crate) use window::Window;

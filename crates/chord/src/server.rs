@@ -3,11 +3,13 @@
 //! | module | responsibility |
 //! | --- | --- |
 //! | `execute` | what operations do to records |
+//! | `listing` | keys in the order of the ring, or in their own |
 //! | `owned` | lets locks and expiries decide on a record |
 //!
 //! Every write and answer passes through a [`Permit`], which replicates the one and delays the other.
 
 mod execute;
+mod listing;
 mod owned;
 
 use std::borrow::Cow;
@@ -90,16 +92,24 @@ fn run(
             let record = permit.store().load(slot).ok()?.map(Cow::into_owned);
             (Some(slot), Answer::Record { record })
         }
-        Op::List { from } => (None, execute::list(store, from, lease.range.to, &[], false)),
-        Op::Scan { from, prefix, counts } => {
-            (None, execute::list(store, from, lease.range.to, &prefix, counts))
+        Op::List { from } => (None, listing::list(store, from, lease.range.to, &[], false)),
+        Op::Scan { from, prefix, order: Some(order), .. } => {
+            (None, listing::sorted(cx, store, lease, from, &prefix, &order))
+        }
+        Op::Scan { from, prefix, counts, .. } => {
+            (None, listing::list(store, from, lease.range.to, &prefix, counts))
+        }
+        Op::Write { slot, key, change, earlier: Some(earlier), .. }
+            if !execute::may_precede(slot, key.as_deref(), &earlier, &change) =>
+        {
+            (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
         Op::Write { slot, .. }
             if store.get(slot).is_some_and(|it| it.indexed().expiry() == Some(Expiry::LOCK)) =>
         {
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
-        Op::Write { slot, key, id, change } => {
+        Op::Write { slot, key, id, change, earlier } => {
             let held = match change {
                 Change::Merge { .. } | Change::Swap { .. } | Change::Replace { .. } => {
                     store.load(slot)
@@ -113,6 +123,8 @@ fn run(
             let rank_before = store.get(slot).map(|held| held.rank());
             let is_versioned = slot.is_home() && key.is_some();
             record.key = record.key.or(key);
+            let earlier = earlier.filter(|_| record.writers.lookup(id) == Lookup::New);
+            record.version.counter += earlier.as_ref().map_or(0, Vec::len) as u64;
             let results = permit.results();
             let mut answer =
                 execute::write(cx, results, lease.epoch, is_versioned, &mut record, id, &change);
@@ -122,6 +134,8 @@ fn run(
             }
             if is_written && let Err(reason) = write(cx, permit, slot, record) {
                 answer = Answer::Refused { reason };
+            } else if let Some(values) = earlier {
+                permit.announce_earlier(slot, values);
             }
             (Some(slot), answer)
         }
@@ -159,10 +173,12 @@ fn run(
 /// With consistency, makes a record final before a read shows it: see [`execute::needs_epoch`].
 fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), Refusal> {
     let epoch = permit.lease().epoch;
-    if cx.config.partition == Partition::Consistency
-        && slot.is_home()
+    if slot.is_home()
+        && permit
+            .store()
+            .get(slot)
+            .is_some_and(|it| execute::needs_confirmation(cx, epoch, it.indexed()))
         && let Ok(Some(held)) = permit.store().load(slot)
-        && execute::needs_epoch(cx, epoch, &held)
     {
         let record = Record { version: Version { epoch, ..held.version }, ..held.into_owned() };
         permit.absorb(cx, slot, record)?;

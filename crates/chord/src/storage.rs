@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! | --- | --- |
-//! | `store`, `held` | the index: records by slot, and in the order of their changes |
+//! | `store`, `held` | the index: records by slot, by key, and in the order of their changes |
 //! | `values`, `cache` | large values, which the positions of a key share, and reads from the disk |
 //! | `capacity` | which records the node accepts |
 //! | `outdated` | purged tombstones, and copies of the records that they had deleted |

@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::error::{Unavailable, WriteError};
 use crate::replica::Replica;
 use crate::route::{Answer, Caller, Calls, Change, Completed, Op};
-use crate::space::{Expiry, Range, RingId, Slot, Table, WriteId};
+use crate::space::{Expiry, Range, RingId, Slot, Table};
 use crate::storage::Unloaded;
 
 #[derive(Debug, Default)]
@@ -74,8 +74,7 @@ impl Withheld {
             };
             let millis = record.expiry().and_then(Expiry::time).map(|time| time.as_millis());
             let change = Change::Replace { expected: None, value, millis, is_relative: false };
-            let (home, id) = (Slot::of(Table::HOME, &key), WriteId::default());
-            let op = Op::Write { slot: home, key: Some(key), id, change };
+            let op = Op::writing(Slot::of(Table::HOME, &key), Some(key), change);
             self.running.insert(calls.start(cx, Caller::Replica, op, cx.config.timeout), slot);
         }
     }

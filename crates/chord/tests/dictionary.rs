@@ -2,8 +2,10 @@
 #![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use rs2p_chord::{ChordError, ChordSocket, LockError, Time, Value, WriteOptions};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -33,6 +35,44 @@ async fn owners_filter_count_and_clear_keys_by_prefix() {
     assert_eq!(client.clear_prefix("users/").await.unwrap(), 599);
     assert_eq!(client.clear().await.unwrap(), 1);
     assert!(client.is_empty().await.unwrap() && guard.is_held());
+}
+
+#[tokio::test]
+async fn sorted_pages_have_each_key_of_a_prefix_once_in_byte_order() {
+    let [member, client] = pair().await;
+    let mut others = Vec::new();
+    for _ in 0..3 {
+        let other = ChordSocket::builder().start().await.unwrap();
+        other.connect(member.address().unwrap()).await.unwrap();
+        other.joined().await.unwrap();
+        others.push(other);
+    }
+    // Owners leave the large values out of their answers.
+    let value = |number: usize| {
+        Value::from("x".repeat(if number % 50 == 7 { 9_000 } else { number % 300 }))
+    };
+    let mut all =
+        BTreeMap::from_iter((0..1_500).map(|it| (Bytes::from(format!("b/{it}")), value(it))));
+    all.extend([&b"b/"[..], b"b/\xff", b"b/\0"].map(|key| (Bytes::from(key), true.into())));
+    client.update(all.clone()).await.unwrap();
+    client.update([("a", 1), ("b", 2), ("b0", 3)]).await.unwrap();
+    client.del("b/7").await.unwrap();
+    all.remove(&b"b/7"[..]);
+    for limit in [7, 600, all.len(), usize::MAX] {
+        let (mut found, mut after) = (Vec::new(), None);
+        for _ in 0..all.len().div_ceil(limit) {
+            let page = client.sorted_page("b/", after.as_deref(), limit).await.unwrap();
+            assert_eq!(page.items.len(), limit.min(all.len() - found.len()));
+            found.extend(page.items);
+            after = page.next;
+        }
+        assert!(after.is_none() && found == Vec::from_iter(all.clone()), "{limit}");
+    }
+    let (time, _guard) = (Time::from_secs(1 << 33), client.lock("c", HOUR).await.unwrap());
+    client.set_with("b1", 4, WriteOptions::new().expire_at(time)).await.unwrap();
+    let page = client.sorted_page("", Some(b"b/\xff\xff"), 9).await.unwrap();
+    assert_eq!(page.items, [("b0".into(), 3.into()), ("b1".into(), 4.into())]);
+    assert_eq!((page.expiries, page.next), ([("b1".into(), time)].into(), None));
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use super::view::View;
 use crate::context::{Cx, Timer};
 use crate::limits;
 use crate::route::{Answer, Caller, Calls, Change, Op};
-use crate::space::{Record, Slot, WriteId};
+use crate::space::{Record, Slot};
 
 #[derive(Debug, Default)]
 pub(super) struct Gateway {
@@ -83,7 +83,7 @@ impl Gateway {
                 let record = Record { value: Some(value), ..Record::default() };
                 Op::Offer { slot, record }
             }
-            change => Op::Write { slot, key: None, id: WriteId::default(), change },
+            change => Op::writing(slot, None, change),
         };
         // A value makes the waiting write before it pointless.
         if matches!(op, Op::Write { change: Change::Set { .. }, .. })

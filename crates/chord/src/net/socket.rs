@@ -345,7 +345,7 @@ impl ChordSocket {
         self.joined().await
     }
 
-    /// Leaves the ring, and waits up to 30 s until its records are handed over. Returns the number
+    /// Leaves the ring, and hands over its records, until none has moved for 30 s. Returns the number
     /// of records that no other member has accepted. The node continues as a client. Cancel safe:
     /// if the future is dropped, the node still leaves.
     ///
@@ -417,6 +417,7 @@ impl ChordSocket {
                 | ChordEvent::Written { .. }
                 | ChordEvent::Listed { .. }
                 | ChordEvent::Entry { .. }
+                | ChordEvent::Sorted { .. }
                 | ChordEvent::Counted { .. }
                 | ChordEvent::Lock { .. }
                 | ChordEvent::Holder { .. }

@@ -200,7 +200,7 @@ pub(crate) fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Resu
     })
 }
 
-/// Some keys and values of a ring: see [`ChordSocket::page`].
+/// Some keys and values of a ring: see [`ChordSocket::page`] and [`ChordSocket::sorted_page`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Page {
@@ -260,7 +260,7 @@ pub(crate) async fn page(socket: &ChordSocket, after: Option<Bytes>) -> Result<P
 }
 
 /// The bytes of memory that a value takes, roughly.
-fn weight(value: &Value) -> usize {
+pub(crate) fn weight(value: &Value) -> usize {
     size_of::<Value>()
         + match value {
             Value::String(text) => text.as_bytes().len(),

@@ -52,7 +52,10 @@ wire_struct!(Saved { settings, neighbours });
 #[derive(Debug)]
 struct Leaving {
     requests: Vec<RequestId>,
+    /// It moves with each progress.
     deadline: Time,
+    /// The fewest records that the node has had since it began.
+    records: usize,
 }
 
 impl Lifecycle {
@@ -204,7 +207,11 @@ impl Lifecycle {
         self.redials.set_neighbours([]);
         if member.ring().is_some() || self.has_withdrawn && !self.is_leaving() {
             tracing::info!("leaving the ring: handing over all records");
-            self.leaving = Some(Leaving { requests: Vec::new(), deadline: cx.now + LEAVE_TIMEOUT });
+            self.leaving = Some(Leaving {
+                requests: Vec::new(),
+                deadline: cx.now + LEAVE_TIMEOUT,
+                records: usize::MAX,
+            });
         }
         member.leave(cx);
         match &mut self.leaving {
@@ -232,8 +239,13 @@ impl Lifecycle {
         if std::mem::take(&mut self.needs_redials) && self.wants_to_join && self.is_consistent() {
             self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
         }
-        if self.is_leaving() {
+        if let Some(leaving) = &mut self.leaving {
             replica.note_leaving();
+            let records = replica.store().len();
+            if replica.take_others_progress() || records < leaving.records {
+                (leaving.deadline, leaving.records) =
+                    (cx.now + LEAVE_TIMEOUT, records.min(leaving.records));
+            }
         }
         let is_alone = || is_alone(peers);
         self.seeds.take_if(|_| peers.members().next().is_some());

@@ -86,6 +86,25 @@ impl Chord {
         self.enter(cx, |node, cx| node.client.scan(cx, &mut node.calls, from, prefix, false))
     }
 
+    /// As [`list_prefix`](Self::list_prefix), but the owner lists its first keys `after` a key in their own order, with
+    /// small values. It sends its share of `limit` keys of the whole ring. Ends with [`Sorted`](crate::ChordEvent::Sorted).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get).
+    pub fn list_sorted(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        prefix: impl AsRef<[u8]>,
+        from: Option<NodeId>,
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<RequestId, ReadError> {
+        let (from, prefix) = (from.unwrap_or(ZERO), prefix.as_ref());
+        self.enter(cx, |node, cx| {
+            node.client.list_sorted(cx, &mut node.calls, from, prefix, (after, limit))
+        })
+    }
+
     /// As [`list_prefix`](Self::list_prefix), but the owner only counts the keys. Ends with
     /// [`Counted`](crate::ChordEvent::Counted).
     ///

@@ -48,6 +48,8 @@ pub(super) struct Claim {
     pass_age: u32,
     /// Whether the replicas should follow this node's changes, while it waits for others.
     needs_reminder: bool,
+    /// Whether records have moved in the last tick, and the voters do not know it yet.
+    is_working: bool,
     /// The age of this step when enough voters had completed it.
     sufficed: Option<u32>,
     /// Voters without which it has gone on.
@@ -126,6 +128,7 @@ impl Claim {
             passes: 0,
             pass_age: 0,
             needs_reminder: false,
+            is_working: false,
             sufficed: None,
             late: Vec::new(),
             has_progressed: false,
@@ -210,7 +213,7 @@ impl Claim {
         }
     }
 
-    /// Claiming ends this node's whole lease. While a new successor fetches its part of that, the
+    /// Claiming ends this node's whole lease. While a new successor works on its part of that, the
     /// claim waits, or no node would serve this part.
     pub(super) fn postpone(&mut self, is_fetching: bool) {
         if !self.has_claimed() {
@@ -219,6 +222,8 @@ impl Claim {
     }
 
     pub(super) fn on_tick(&mut self) {
+        self.is_working =
+            self.ticks == 0 && self.age > 0 && self.step != Step::Probe && self.expiry == 0;
         self.ticks += 1;
         self.age += 1;
         self.pass_age += u32::from(self.step != Step::Probe);
@@ -240,6 +245,10 @@ impl Claim {
     ) -> Progress {
         if std::mem::take(&mut self.needs_reminder) && !self.has_claimed() {
             self.remind(out, store);
+        }
+        if std::mem::take(&mut self.is_working) {
+            let told = self.voters.keys().filter(|id| peers.is_revised(**id));
+            out.extend(told.map(|id| (*id, ReplicaMessage::Working)));
         }
         loop {
             let mut awaited = match self.step {

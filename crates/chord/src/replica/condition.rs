@@ -61,6 +61,18 @@ impl Replica {
         self.claimant.planner.blocking()
     }
 
+    /// A peer is moving records. If it is a new successor, this node goes on serving its part meanwhile.
+    pub(super) fn on_working(&mut self, peers: &Peers, peer: NodeId) {
+        self.departure.has_progressed |= peers.is_live_member(peer);
+        let Some(owner) = self.owner.as_ref().filter(|it| it.lease.range.contains(peer)) else {
+            return;
+        };
+        if self.assigned.is_some_and(|range| range.to == peer) {
+            let serves = !peers.has_strangers() && !owner.is_stalled();
+            self.claimant.claim.iter_mut().for_each(|it| it.postpone(serves));
+        }
+    }
+
     /// Whether a round or a claim is in progress.
     pub(crate) fn is_working(&self) -> bool {
         self.claimant.needs_ticks() || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)

@@ -63,6 +63,11 @@ impl Copies {
         self.confirmed().any(|(copy, _)| copy.range.from == owner)
     }
 
+    /// The ranges of which this node has all records.
+    pub(super) fn complete(&self) -> impl Iterator<Item = Range> {
+        self.confirmed().map(|(copy, _)| copy.range)
+    }
+
     /// Whether this node had all records of a range when an epoch began.
     pub(super) fn has_begun(&self, range: Range, epoch: u64) -> bool {
         let is_meant = |it: &Replicated| (it.range.from, it.epoch) == (range.from, epoch);

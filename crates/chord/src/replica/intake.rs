@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use rs2p_wire::RawValue;
 
 use super::owner::Owner;
 use crate::context::Cx;
@@ -36,6 +37,8 @@ pub(crate) struct Written {
     pub(crate) record: Record,
     pub(crate) before: Version,
     pub(crate) had_value: bool,
+    /// The values that its write has set and replaced at once.
+    pub(crate) earlier: Vec<RawValue>,
 }
 
 impl Intake {
@@ -68,7 +71,13 @@ impl Intake {
                 self.notices.extend(record.key.clone().map(written));
             }
             if let Some(all) = self.written.as_mut().filter(|_| slot.is_home()) {
-                all.push(Written { slot, record: record.clone(), before, had_value });
+                all.push(Written {
+                    slot,
+                    record: record.clone(),
+                    before,
+                    had_value,
+                    earlier: Vec::new(),
+                });
             }
             owner.replicate(slot, record);
         }

@@ -110,6 +110,8 @@ pub(crate) enum ReplicaMessage {
         members: u64,
         forced: u64,
     },
+    /// Records are moving for the sender's claim, in which the receiver votes. Only for revised peers.
+    Working,
 }
 
 /// What a node knows about a range.
@@ -174,6 +176,7 @@ wire_enum!(ReplicaMessage {
     14 => Recover { number, members, forced },
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
+    22 => Working {},
 });
 wire_struct!(Report { incarnation, head, occupant, promises; forgotten, is_partial, has_left, quiet });
 wire_struct!(Batch { records, purged; after });

@@ -350,7 +350,10 @@ impl Owner {
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     // They show a range, and the round is not valid for all of it.
-                    Answer::Listed { .. } | Answer::Counted { .. } | Answer::Changes { .. }
+                    Answer::Listed { .. }
+                    | Answer::Sorted { .. }
+                    | Answer::Counted { .. }
+                    | Answer::Changes { .. }
                         if has_shrunk =>
                     {
                         answer = Answer::NotReady

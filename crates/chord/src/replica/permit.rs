@@ -1,6 +1,7 @@
 //! What a node may do while it may answer for a point. Other modules write and answer only in this way.
 
 use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
 
 use super::intake::Intake;
 use super::owner::{Answers, Owner, Waiting};
@@ -67,6 +68,14 @@ impl Permit<'_> {
             return Err(Refusal::Full);
         }
         self.absorb(cx, slot, record)
+    }
+
+    /// The record that a slot has just accepted follows these values, which only watches learn of.
+    pub(crate) fn announce_earlier(&mut self, slot: Slot, values: Vec<RawValue>) {
+        let last = self.intake.written.as_mut().and_then(|all| all.last_mut());
+        if let Some(written) = last.filter(|it| it.slot == slot) {
+            written.earlier = values;
+        }
     }
 
     /// Sends a stored record to the replicas again.

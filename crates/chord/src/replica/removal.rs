@@ -1,13 +1,34 @@
 //! The ways in which records leave this node.
 
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 
 use super::Replica;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::{Range, Slot, Version, distance};
+use crate::storage::Held;
 
 impl Replica {
+    /// This node leaves the ring on purpose, so its groups need not keep it.
+    pub(crate) fn note_leaving(&mut self) {
+        self.acceptor.has_left = true;
+    }
+
+    /// Whether no range depends on this node.
+    pub(crate) fn is_dispensable(&self, now: Time) -> bool {
+        self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
+    }
+
+    /// Whether a record has reached a new group with a claim, so that a leaving node need not offer it.
+    pub(crate) fn has_passed_on(&self, slot: Slot, held: Held<'_>) -> bool {
+        self.departure.has_passed_on(slot.point(), held.change())
+    }
+
+    /// Whether records have moved for another node's claim since the last call.
+    pub(crate) fn take_others_progress(&mut self) -> bool {
+        std::mem::take(&mut self.departure.has_progressed)
+    }
+
     /// Drops all records, because legacy peers have taken them over.
     pub(crate) fn clear(&mut self) {
         let slots: Vec<_> = self.store.iter(Range::WHOLE, None).map(|(slot, _)| slot).collect();

@@ -111,7 +111,7 @@ impl Calls {
         // Replies to an earlier incarnation can still arrive.
         let number = (cx.incarnation >> 16) + self.count;
         let mut step = Step::Operation;
-        if let Op::Write { slot, key, id, change } = &mut op {
+        if let Op::Write { slot, key, id, change, .. } = &mut op {
             // Each writer has one write per slot in progress.
             let writer = match caller {
                 Caller::Legacy => cx.incarnation ^ 1,

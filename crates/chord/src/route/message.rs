@@ -59,6 +59,8 @@ pub(crate) enum Op {
         key: Option<Bytes>,
         id: WriteId,
         change: Change,
+        /// Values that the key is set to first, each in a version of its own. Only before a change that [sets](Change::sets) one.
+        earlier: Option<Vec<RawValue>>,
     },
     /// Lists keys by their home slots, from a point on.
     List {
@@ -105,6 +107,8 @@ pub(crate) enum Op {
         from: NodeId,
         prefix: Bytes,
         counts: bool,
+        /// Asks for [`Answer::Sorted`]. Owners that do not know it answer as if it were missing.
+        order: Option<Order>,
     },
     /// A step of a request for the lock `name`, whose record is in the slot.
     Lock {
@@ -117,6 +121,22 @@ pub(crate) enum Op {
     Watch {
         poll: Poll,
     },
+}
+
+/// A page of a listing in the order of the keys.
+#[derive(Clone, Debug)]
+pub(crate) struct Order {
+    pub(crate) after: Option<Bytes>,
+    /// The keys that the client wants from the whole ring. The owner sends a little more than its share.
+    pub(crate) limit: u64,
+}
+
+/// A key of such a listing. Without a value, the client has to read it.
+#[derive(Clone, Debug)]
+pub(crate) struct Item {
+    pub(crate) key: Bytes,
+    pub(crate) value: Option<RawValue>,
+    pub(crate) expiry: Option<Expiry>,
 }
 
 /// What a write does.
@@ -226,9 +246,25 @@ pub(crate) enum Answer {
     Changes {
         changes: Changes,
     },
+    /// All keys of the owner up to the key `until`, or without exception. `next` is as in [`Listed`](Self::Listed).
+    Sorted {
+        items: Vec<Item>,
+        until: Option<Bytes>,
+        next: Option<NodeId>,
+    },
 }
 
 impl Op {
+    /// The most writes that precede another in one request.
+    pub(crate) const MAX_EARLIER: usize = 64;
+    /// The longest value of such a write, and of an [`Item`]. Watches receive those without a request.
+    pub(crate) const SMALL: usize = 4 << 10;
+
+    /// A single write. It gets its id when it is sent.
+    pub(crate) fn writing(slot: Slot, key: Option<Bytes>, change: Change) -> Self {
+        Self::Write { slot, key, id: WriteId::default(), change, earlier: None }
+    }
+
     /// Whether it or its answer can be large.
     pub(super) fn has_payload(&self) -> bool {
         matches!(
@@ -264,6 +300,16 @@ impl Op {
     }
 }
 
+impl Change {
+    /// The value that it sets whatever the key had before.
+    pub(crate) fn sets(&self) -> Option<&RawValue> {
+        match self {
+            Self::Set { value } | Self::SetExpiring { value, .. } => Some(value),
+            _ => None,
+        }
+    }
+}
+
 impl Answer {
     /// Turns a listing into the answer to a [`Scan`](Op::Scan).
     pub(crate) fn scanned(self, prefix: &[u8], counts: bool) -> Self {
@@ -289,13 +335,15 @@ impl Route {
     }
 }
 
+wire_struct!(Order { after, limit });
+wire_struct!(Item { key, value, expiry });
 wire_struct!(Request { route, to, op });
 wire_struct!(Route { number, is_retry, hops });
 wire_struct!(Reply { route, address, answer });
 wire_enum!(Op {
     0 => Find { point, wants_neighbours },
     1 => Get { slot, key },
-    2 => Write { slot, key, id, change },
+    2 => Write { slot, key, id, change; earlier },
     3 => List { from },
     4 => Offer { slot, record },
     5 => Fetch { slot },
@@ -303,7 +351,7 @@ wire_enum!(Op {
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
     10 => Watch { poll },
-    14 => Scan { from, prefix, counts },
+    14 => Scan { from, prefix, counts; order },
     15 => Lock { slot, name, ticket, step },
     28 => Inquire { point, attempt },
     29 => Check { slot, key },
@@ -337,6 +385,7 @@ wire_enum!(Answer {
     29 => Missing { attempt },
     34 => Checked { has_value },
     35 => Forgotten {},
+    36 => Sorted { items, until, next },
 });
 wire_enum!(Refusal {
     0 => Full {},

@@ -1,18 +1,15 @@
 //! What operations do to records. Nothing here depends on leases or messages.
 
-use bytes::Bytes;
-use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::results::Results;
-use crate::route::{Answer, Change};
+use crate::route::{Answer, Change, Op};
 use crate::space::{
-    Execution, Expiry, FORCED_EPOCHS, Lookup, Range, Record, Signed, Version, WriteId, ZERO,
+    Execution, Expiry, FORCED_EPOCHS, Lookup, Record, Signed, Slot, Version, WriteId,
 };
-use crate::storage::Store;
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
     let expiry = held.and_then(Record::expiry).filter(|_| key.is_some());
@@ -131,45 +128,27 @@ pub(super) fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
         && has_full_history(cx, epoch, record)
 }
 
+/// Whether a read has to do that.
+pub(super) fn needs_confirmation(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
+    cx.config.partition == Partition::Consistency && needs_epoch(cx, epoch, record)
+}
+
 /// Whether all claims since a record was written have had a quorum.
 fn has_full_history(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
     cx.config.partition == Partition::Consistency
         || epoch.saturating_sub(record.version.epoch) < FORCED_EPOCHS
 }
 
-/// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring.
-pub(super) fn list(
-    store: &Store,
-    from: NodeId,
-    end: NodeId,
-    prefix: &[u8],
-    counts: bool,
-) -> Answer {
-    let mut next = Some(end).filter(|end| *end > from);
-    let (mut keys, mut bytes, mut count): (Vec<Bytes>, _, _) = (Vec::new(), 0, 0);
-    for (scanned, (slot, record)) in
-        store.iter(Range { from, to: next.unwrap_or(ZERO) }, None).enumerate()
-    {
-        if (keys.len() >= MAX_KEYS || bytes >= MAX_BYTES || scanned >= MAX_SCANNED)
-            && slot.point() > from
-        {
-            next = Some(slot.point());
-            break;
-        }
-        if let Some(key) = record.key().filter(|_| slot.is_home() && !record.is_tombstone())
-            && key.starts_with(prefix)
-            && record.expiry() != Some(Expiry::LOCK)
-        {
-            count += 1;
-            if !counts {
-                bytes += key.len();
-                keys.push(key.clone());
-            }
-        }
-    }
-    if counts { Answer::Counted { count, next } } else { Answer::Listed { keys, next } }
+/// Whether one request may set these values before its change.
+pub(super) fn may_precede(
+    slot: Slot,
+    key: Option<&[u8]>,
+    earlier: &[RawValue],
+    change: &Change,
+) -> bool {
+    slot.is_home()
+        && key.is_some_and(|key| !Signed::is_key(key))
+        && change.sets().is_some()
+        && earlier.len() <= Op::MAX_EARLIER
+        && earlier.iter().all(|value| value.len() <= Op::SMALL)
 }
-
-const MAX_KEYS: usize = 512;
-const MAX_BYTES: usize = 32 << 10;
-const MAX_SCANNED: usize = 8_192;

@@ -39,6 +39,20 @@ pub struct Record {
     pub(crate) replaced: Option<(u64, u64)>,
 }
 
+impl Version {
+    /// That of a write which has shared a request with this one, and came so many writes earlier.
+    pub(crate) fn before(self, writes: u64) -> Self {
+        Self { counter: self.counter.saturating_sub(writes), ..self }
+    }
+}
+
+impl Rank {
+    /// See [`Version::before`].
+    pub(crate) fn before(self, writes: u64) -> Self {
+        Self { version: self.version.before(writes), ..self }
+    }
+}
+
 impl Record {
     /// Bytes of the key and the value.
     pub(crate) fn size(&self) -> usize {

@@ -73,7 +73,8 @@ macro_rules! wire_enum {
 
             fn weight(&self) -> usize {
                 match self {
-                    $(Self::$variant { $($field,)* .. } => 2 $(+ $crate::space::Wire::weight($field))*,)*
+                    $(Self::$variant { $($field,)* $($added)? } => 2 $(+ $crate::space::Wire::weight($field))*
+                        $(+ $added.as_ref().map_or(0, $crate::space::Wire::weight))?,)*
                 }
             }
 

@@ -34,6 +34,8 @@ pub(super) struct Cache {
     /// Those that have failed since the last heartbeat, and whether they were reported as `missed`.
     failed: BTreeMap<u64, bool>,
     missed: Vec<Slot>,
+    /// Those that the storage has found by itself, so that their slots are unknown.
+    unrequested: BTreeSet<u64>,
 }
 
 impl Cache {
@@ -105,13 +107,19 @@ impl Cache {
         self.reading_bytes -= self.reading.remove(&id).unwrap_or(0);
     }
 
+    /// Precedes the [end](Self::end_read) of the read.
     pub(super) fn on_failed(&mut self, id: u64) {
+        self.unrequested.extend((!self.reading.contains_key(&id)).then_some(id));
         self.failed.insert(id, false);
         self.damaged.insert(id);
     }
 
     pub(super) fn is_damaged(&self, id: u64) -> bool {
         self.damaged.contains(&id)
+    }
+
+    pub(super) fn take_unrequested(&mut self) -> BTreeSet<u64> {
+        mem::take(&mut self.unrequested)
     }
 
     pub(super) fn take_missed(&mut self) -> Vec<Slot> {

@@ -1,5 +1,6 @@
 //! An entry of the index, and what other modules see of it.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -15,6 +16,11 @@ pub(crate) struct Held<'a>(pub(super) &'a Entry);
 impl<'a> Held<'a> {
     pub(crate) fn version(self) -> Version {
         self.0.record.version
+    }
+
+    /// The number of the change that stored it.
+    pub(crate) fn change(self) -> u64 {
+        self.0.change
     }
 
     pub(crate) fn key(self) -> Option<&'a Bytes> {
@@ -141,3 +147,43 @@ impl PartialEq for BySlot {
 }
 
 impl Eq for BySlot {}
+
+/// Orders the homes that have a key and a value by that key.
+#[derive(Debug)]
+pub(super) struct ByKey(pub(super) Arc<Entry>);
+
+impl ByKey {
+    pub(super) fn of(entry: &Entry) -> Option<&[u8]> {
+        entry.record.key.as_deref().filter(|_| entry.slot.is_home() && !entry.record.is_tombstone())
+    }
+
+    pub(super) fn key(&self) -> &[u8] {
+        self.0.record.key.as_deref().unwrap_or_default()
+    }
+}
+
+impl Borrow<[u8]> for ByKey {
+    fn borrow(&self) -> &[u8] {
+        self.key()
+    }
+}
+
+impl Ord for ByKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.key().cmp(other.key())
+    }
+}
+
+impl PartialOrd for ByKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ByKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.key() == other.key()
+    }
+}
+
+impl Eq for ByKey {}

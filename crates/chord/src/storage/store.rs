@@ -1,4 +1,4 @@
-//! The records of a node, by slot and in the order of their changes.
+//! The records of a node, by slot, by key, and in the order of their changes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,9 +6,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use rs2p_base::Time;
+use rs2p_wire::RawValue;
 
 use super::cache::Unloaded;
-use super::held::{BySlot, Entry, Held, Large, placeholder};
+use super::held::{ByKey, BySlot, Entry, Held, Large, placeholder};
 use super::outdated::Outdated;
 use super::persist::{Disk, Unsaved};
 use super::values::Values;
@@ -20,6 +21,7 @@ use crate::space::{Expiry, Lookup, Range, Record, Signed, Slot, WriteId};
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     records: BTreeSet<BySlot>,
+    keys: BTreeSet<ByKey>,
     changes: BTreeMap<u64, Arc<Entry>>,
     /// The changes that have stored an expiring value in a home.
     expiring: BTreeSet<(Expiry, u64)>,
@@ -64,6 +66,11 @@ impl Store {
         Ok(Some(Cow::Owned(Record { value, ..entry.record.clone() })))
     }
 
+    /// The value of a record, if it is in memory.
+    pub(crate) fn peek(&self, Held(entry): Held<'_>) -> Option<RawValue> {
+        self.on_disk(entry).map_or_else(|| entry.record.value.clone(), |it| self.values.peek(it.id))
+    }
+
     /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for one that cannot be
     /// read, unless it is a repetition, which replicates the record again, or has to compare signed values.
     pub(crate) fn load_to_replace(
@@ -81,8 +88,19 @@ impl Store {
         }
     }
 
-    /// The slots whose values were needed and cannot be read, each once per heartbeat.
+    /// The slots whose values were needed and cannot be read, each once per heartbeat, and those that the storage has reported.
     pub(crate) fn take_unreadable(&mut self) -> Vec<Slot> {
+        let ids = self.values.cache().take_unrequested();
+        if !ids.is_empty() {
+            let is_damaged =
+                |it: &&Arc<Entry>| it.large.as_ref().is_some_and(|it| ids.contains(&it.id));
+            for slot in Vec::from_iter(self.changes.values().filter(is_damaged).map(|it| it.slot)) {
+                // The cache may still have the value. Otherwise the slot is missed.
+                if let Ok(Some(copy)) = self.load(slot).map(|it| it.map(Cow::into_owned)) {
+                    self.repair(slot, &copy);
+                }
+            }
+        }
         self.values.cache().take_missed()
     }
 
@@ -159,6 +177,33 @@ impl Store {
         all.filter(|(slot, _)| !slot.is_withheld())
     }
 
+    /// The homes with a value whose keys have a prefix, in the order of these keys: all, or those after one.
+    pub(crate) fn sorted<'a>(
+        &'a self,
+        prefix: &'a [u8],
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = (Slot, Held<'a>)> + use<'a> {
+        let start =
+            after.filter(|it| *it >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+        let keys = self.keys.range::<[u8], _>((start, Bound::Unbounded));
+        keys.take_while(move |it| it.key().starts_with(prefix)).map(|it| (it.0.slot, Held(&it.0)))
+    }
+
+    /// As [`iter`](Self::iter), but it may leave out all records that are not [`sorted`](Self::sorted) under a prefix.
+    pub(crate) fn candidates<'a>(
+        &'a self,
+        range: Range,
+        prefix: &'a [u8],
+    ) -> impl Iterator<Item = (Slot, Held<'a>)> {
+        // Each page sorts all matches again. With more than these, a walk along the ring fills it sooner.
+        let few = if prefix.is_empty() { 0 } else { (PAGE * self.records.len()).isqrt() };
+        let mut found = Vec::from_iter(self.sorted(prefix, None).take(few + 1));
+        let walk = (found.len() > few).then(|| self.iter(range, None));
+        found.retain(|(slot, _)| walk.is_none() && range.contains(slot.point()));
+        found.sort_unstable_by_key(|(slot, _)| (slot.point() < range.from, slot.point()));
+        found.into_iter().chain(walk.into_iter().flatten())
+    }
+
     /// The homes whose values expire, in that order, from a place in it on.
     pub(crate) fn expiring(
         &self,
@@ -214,6 +259,7 @@ impl Store {
     pub(crate) fn remove(&mut self, slot: Slot) {
         let Some(BySlot { entry, .. }) = self.records.take(&BySlot::probe(slot)) else { return };
         self.touch();
+        self.unlist(&entry);
         self.note_removed(&entry);
         self.outdated.withheld.remove(&slot);
         self.subtract(&entry);
@@ -285,7 +331,21 @@ impl Store {
     pub(super) fn index(&mut self, entry: Entry) -> Option<Arc<Entry>> {
         let new = BySlot::new(entry);
         self.changes.insert(new.entry.change, new.entry.clone());
-        self.records.replace(new).map(|replaced| replaced.entry)
+        let is_listed = ByKey::of(&new.entry).is_some();
+        if is_listed {
+            self.keys.replace(ByKey(new.entry.clone()));
+        }
+        let replaced = self.records.replace(new)?.entry;
+        if !is_listed {
+            self.unlist(&replaced);
+        }
+        Some(replaced)
+    }
+
+    fn unlist(&mut self, entry: &Entry) {
+        if let Some(key) = ByKey::of(entry) {
+            self.keys.remove(key);
+        }
     }
 
     fn subtract(&mut self, entry: &Entry) {
@@ -304,3 +364,5 @@ impl Store {
 
 /// The length in bytes from which a value is large. A reference would save little on smaller ones.
 const LARGE: usize = 256;
+/// The keys in one answer to a listing.
+const PAGE: usize = 512;

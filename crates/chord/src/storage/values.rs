@@ -157,16 +157,14 @@ impl Values {
     pub(super) fn on_read(&mut self, id: u64, entry: Option<&[u8]>) -> bool {
         let value = entry.and_then(|entry| self.verify(id, entry));
         let mut cache = self.cache();
-        cache.end_read(id);
+        let has_failed = value.is_none() && self.contains(id);
         match value {
             Some(value) => cache.insert(id, value),
-            None if self.contains(id) => {
-                cache.on_failed(id);
-                return false;
-            }
+            None if has_failed => cache.on_failed(id),
             None => {}
         }
-        true
+        cache.end_read(id);
+        !has_failed
     }
 
     /// The changes up to `count` are on the disk.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use rs2p_base::NodeId;
+use rs2p_wire::RawValue;
 
 use crate::replica::Written;
 use crate::route::{Changes, Cursor, Entry, Page, Poll};
@@ -29,23 +30,13 @@ impl Journal {
         Cursor { journal: self.id, position: self.first + self.entries.len() as u64 }
     }
 
-    /// Appends a record, and returns its entry unless no subscriber can be interested in it.
-    pub(super) fn push(&mut self, written: Written) -> Option<&(NodeId, Entry)> {
-        let Written { slot, record, had_value, before } = written;
-        let (rank, has_value, version) = (record.rank(), !record.is_tombstone(), record.version);
-        // Legacy peers write without a new version.
-        let is_write = before == version && !(has_value && had_value && record.is_native())
-            || before.counter != version.counter && record.writers.has_applied(version.counter);
-        let key = record.key.filter(|key| is_public(key) && (had_value || has_value))?;
-        let value = record.value.filter(|value| value.len() <= MAX_VALUE);
-        let entry = Entry { key, rank, had_value, has_value, is_write, value };
+    pub(super) fn push(&mut self, home: NodeId, entry: Entry) {
         self.bytes += entry.size();
-        self.entries.push_back((slot.point(), entry));
+        self.entries.push_back((home, entry));
         while let Some((_, oldest)) = self.entries.pop_front_if(|_| self.bytes > MAX_BYTES) {
             self.bytes -= oldest.size();
             self.first += 1;
         }
-        self.entries.back()
     }
 
     /// The entries after the cursor of a request. If those are all, a page of its listing follows.
@@ -77,13 +68,36 @@ impl Journal {
     }
 }
 
+/// The entries for a new record, unless no subscriber can be interested in it.
+pub(super) fn entries(written: Written) -> Vec<Entry> {
+    let Written { record, had_value, before, earlier, .. } = written;
+    let (rank, has_value, version) = (record.rank(), !record.is_tombstone(), record.version);
+    // Legacy peers write without a new version.
+    let is_write = before == version && !(has_value && had_value && record.is_native())
+        || before.counter != version.counter && record.writers.has_applied(version.counter);
+    let Some(key) = record.key.filter(|key| is_public(key) && (had_value || has_value)) else {
+        return Vec::new();
+    };
+    let count = earlier.len() as u64;
+    let values = earlier.into_iter().map(Some).chain([record.value]);
+    let entry = |(index, value): (u64, Option<RawValue>)| Entry {
+        key: key.clone(),
+        rank: rank.before(count - index),
+        had_value: had_value || index > 0,
+        has_value,
+        is_write,
+        value: value.filter(|value| value.len() <= MAX_VALUE),
+    };
+    (0..).zip(values).map(entry).collect()
+}
+
 pub(super) fn is_wanted(poll: &Poll, entry: &Entry) -> bool {
     entry.key.starts_with(&poll.prefix) && (poll.wants_values || entry.had_value != entry.has_value)
 }
 
 fn list(store: &Store, range: Range, prefix: &[u8]) -> Page {
     let (mut keys, mut bytes, mut last) = (Vec::new(), 0, range.from);
-    for (scanned, (slot, record)) in store.iter(range, None).enumerate() {
+    for (scanned, (slot, record)) in store.candidates(range, prefix).enumerate() {
         let is_full = keys.len() >= PAGE_ITEMS || bytes >= PAGE_BYTES || scanned >= MAX_SCANNED;
         // Several slots can share a point, and a page ends between two points.
         if is_full && slot.point() != last {

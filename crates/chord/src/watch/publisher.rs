@@ -110,10 +110,11 @@ impl Publisher {
             active.release(&mut self.released, active.journal.head(), |_| true);
         }
         for written in replica.written().iter_mut().flat_map(|all| all.drain(..)) {
-            let before = active.journal.head();
-            if let Some((home, entry)) = active.journal.push(written).cloned() {
+            let home = written.slot.point();
+            for entry in journal::entries(written) {
                 let wants = |it: &Poll| it.range.contains(home) && journal::is_wanted(it, &entry);
-                active.release(&mut self.released, before, wants);
+                active.release(&mut self.released, active.journal.head(), wants);
+                active.journal.push(home, entry);
             }
         }
     }

@@ -1,8 +1,10 @@
-//! The cost of writes and of an idle ring. `--nocapture` shows the measurements.
+//! The cost of writes, listings, changes of members, and an idle ring. `--nocapture` shows the measurements.
 
-use rs2p_chord::ChordConfig;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, Slot, Table, WriteError};
+use rs2p_simnet::{Effect, NodeSet, Rule};
+use rs2p_wire::Value;
 
-use crate::chord::network::{Net, SECOND};
+use crate::chord::network::{Net, SECOND, both_modes};
 
 /// The messages and bytes that arrive during an action.
 fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {
@@ -68,4 +70,99 @@ fn versions_count_writes_and_not_time() {
         let version = net.acknowledged(node, request).unwrap().version;
         assert_eq!((version.epoch, version.counter), (1, counter));
     }
+}
+
+#[test]
+fn a_listing_of_few_keys_takes_one_request_per_owner() {
+    let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..ChordConfig::default() });
+    let node = net.ring()[0];
+    net.write_all(node, 16_000, 0);
+    let (mut from, mut found) = (None, Vec::new());
+    // The ring begins within a range, so its owner is asked twice.
+    for _ in 0..3 {
+        net.call(node, |chord, cx| chord.list_prefix(cx, "key 1599", from)).unwrap().unwrap();
+        let until = net.sim.elapsed() + SECOND;
+        let listed = std::iter::from_fn(|| net.next_event(until)).find_map(|(_, it)| match it {
+            ChordEvent::Listed { result, .. } => result.ok(),
+            _ => None,
+        });
+        let (keys, next) = listed.unwrap();
+        found.extend(keys);
+        from = next;
+    }
+    assert_eq!((found.len(), from), (11, None));
+    assert!(found.is_sorted_by_key(|key| Slot::of(Table::HOME, key)));
+}
+
+#[test]
+fn swaps_that_expect_the_same_value_share_a_round() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 1, &config);
+        let node = net.ring_from("key")[1];
+        let begin = net.sim.elapsed();
+        net.set(node, "key", 0).unwrap();
+        let (round, begin) = (net.sim.elapsed() - begin, net.sim.elapsed());
+        let mut swap = |from: u64, to: u64| {
+            let [from, to] = [from, to].map(Value::from);
+            net.call(node, |chord, cx| chord.compare_and_set(cx, "key", Some(&from), Some(&to)))
+        };
+        let swaps = (1..50).map(|to| (0, to)).chain([(1, 50), (1, 51)]);
+        let requests = Vec::from_iter(swaps.map(|(from, to)| swap(from, to).unwrap().unwrap()));
+        for (index, request) in requests.into_iter().enumerate() {
+            let conflict = (index % 49 > 0).then_some(WriteError::Conflict);
+            assert_eq!(net.written(node, request).err(), conflict, "{index}");
+        }
+        assert!(net.sim.elapsed() - begin < 10 * round);
+        assert_eq!(net.get(node, "key"), Ok(Some(50.into())));
+    }
+}
+
+#[test]
+fn a_member_that_leaves_sends_no_record_that_the_others_have() {
+    for config in both_modes() {
+        let mut net = Net::settled(4, 1, &config);
+        let ring = net.ring();
+        net.write_all(ring[0], 2_000, 0);
+        net.run_for(30 * SECOND);
+        let homes = |net: &Net| net.chord(ring[1]).records().filter(|it| it.0.is_home()).count();
+        let served = |net: &Net| -> u64 {
+            ring.iter().map(|node| net.chord(*node).status().counts.served).sum()
+        };
+        let (had, before) = (homes(&net), served(&net));
+        let mirrors = net.chord(ring[1]).records().count() - had;
+        assert_eq!(net.unjoin(ring[1]), 0);
+        assert!(had > 500 && served(&net) - before < (mirrors + had / 10) as u64);
+        net.read_all(&[ring[0]], 2_000, 0);
+    }
+}
+
+#[test]
+fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
+    let config = ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() };
+    let mut net = Net::settled(3, 1, &config);
+    let first = net.ring()[0];
+    net.write_all(first, 16_000, 0);
+    let (from, to) = (NodeSet::all(), NodeSet::all());
+    // A page of a transfer takes a round trip.
+    net.sim.add_rule(Rule { from, to, effect: Effect::Delay(SECOND / 10) });
+    let newcomer = net.join(&config);
+    for number in 0..200 {
+        let begin = net.sim.elapsed();
+        net.set(first, &format!("probe {number}"), 1).unwrap();
+        assert!(net.sim.elapsed() - begin < 3 * SECOND, "{:?}", net.sim.elapsed() - begin);
+    }
+    assert!(net.chord(newcomer).serves().is_ok());
+    let (from, to) = (NodeSet::all(), NodeSet::all());
+    net.sim.add_rule(Rule { from, to, effect: Effect::Bandwidth(20_000) });
+    let (begin, request) = (net.sim.elapsed(), net.call(first, Chord::unjoin).unwrap());
+    let left =
+        std::iter::from_fn(|| net.next_event(begin + 600 * SECOND)).find_map(|(_, it)| match it {
+            ChordEvent::Left { request: Some(it), lost } if it == request => Some(lost),
+            _ => None,
+        });
+    assert!(
+        left == Some(0) && net.sim.elapsed() - begin > 30 * SECOND,
+        "{left:?}, {:?}",
+        net.sim.elapsed() - begin
+    );
 }

@@ -107,7 +107,7 @@ fn a_key_that_was_deleted_after_a_forced_claim_stays_deleted_however_late_the_ot
     let (alone, absent) = (members[0], &members[1..]);
     net.write_all(alone, 30, 0);
     net.run_for(SECOND);
-    absent.iter().for_each(|node| _ = net.sim.crash(*node, Crash::Host));
+    absent.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
     net.run_for(20 * SECOND);
     net.write_all(alone, 40, 100);
     for number in 0..40 {

@@ -187,6 +187,20 @@ fn a_member_replaces_an_unreadable_value_with_the_copy_of_the_last_replica() {
 }
 
 #[test]
+fn a_value_whose_damage_the_storage_reports_is_replaced_before_anybody_needs_it() {
+    let (mut net, members) = ring(3, &consistent());
+    net.set(members[0], "key", value(1, SIZE)).unwrap();
+    net.run_for(15 * SECOND);
+    for node in members {
+        let (name, whole, _) = large_entry(&net, node);
+        damage(&mut net, node);
+        net.call(node, |chord, cx| chord.on_read(cx, &name, None)).unwrap();
+        net.run_for(SECOND);
+        assert!(large_entry(&net, node).1 == whole, "{node}");
+    }
+}
+
+#[test]
 fn a_value_that_no_replica_can_read_can_be_set_and_deleted() {
     for config in both_modes() {
         let (mut net, members) = ring(3, &config);

@@ -354,3 +354,30 @@ fn an_owner_holds_a_limited_number_of_requests_and_still_serves_all_watches() {
     net.run_for(SECOND);
     assert!(readers.iter().all(|reader| reader.take(&mut net).len() == 2));
 }
+
+#[test]
+fn sets_of_one_key_share_rounds_and_each_has_its_version_and_its_event() {
+    for config in both_modes() {
+        let mut net = Net::settled(3, 1, &config);
+        let node = net.ring_from("key")[1];
+        let reader = Reader::new(&mut net, node, "");
+        assert_eq!(reader.lines(&mut net), ["caught up"]);
+        let begin = net.sim.elapsed();
+        net.set(node, "key", 0).unwrap();
+        let (round, begin) = (net.sim.elapsed() - begin, net.sim.elapsed());
+        let mut write = |value: u64| {
+            let request = net.call(node, |chord, cx| match value {
+                100 => chord.del(cx, "key"),
+                _ => chord.set(cx, "key", &value.into()),
+            });
+            request.unwrap().unwrap()
+        };
+        for (counter, request) in (2..).zip(Vec::from_iter((1..200).map(&mut write))) {
+            assert_eq!(net.acknowledged(node, request).unwrap().version.counter, counter);
+        }
+        assert!(net.sim.elapsed() - begin < 20 * round);
+        let line =
+            |value| if value == 100 { "del key".to_owned() } else { format!("set key {value}") };
+        assert_eq!(reader.lines(&mut net), Vec::from_iter((0..200).map(line)));
+    }
+}

@@ -67,7 +67,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
             (12, "Superseded Changes"),
             (16, "Expiring Counted Lock"),
             (28, "Pending Missing"),
-            (34, "Checked Forgotten"),
+            (34, "Checked Forgotten Sorted"),
         ],
         RING => &[
             (0, "Ping Pong GetView View Notify Changed Hello"),
@@ -77,8 +77,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
         REPLICA => &[
             (0, "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated"),
             (9, "ListChanges Changes FetchRecords Records Lost Recover"),
-            (20, "Poll Polled"),
-            (23, "Vacated"),
+            (20, "Poll Polled Working Vacated"),
         ],
         _ => &[],
     };

@@ -1,0 +1,71 @@
+//! Which records a leaving node has passed on by voting.
+//!
+//! A claimant fetches what its voters had at their handovers, and a majority of its group saves that before it commits.
+//! Only the voters from which it has fetched receive the commit.
+
+use rs2p_base::NodeId;
+
+use super::copies::Copies;
+use super::promises::Promises;
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::ring::Peers;
+use crate::space::Range;
+
+#[derive(Debug, Default)]
+pub(super) struct Departure {
+    handovers: Vec<Handover>,
+    /// Whether records have moved for a claim. The reader resets it.
+    pub(super) has_progressed: bool,
+}
+
+#[derive(Debug)]
+struct Handover {
+    claimed: Range,
+    epoch: u64,
+    /// The ranges that this node replicated. Its other records may be outdated, which only an offer shows.
+    copies: Vec<Range>,
+    head: u64,
+    is_committed: bool,
+}
+
+impl Departure {
+    pub(super) fn on_handover(&mut self, claimed: Range, epoch: u64, copies: &Copies, head: u64) {
+        // The claimant uses the first reply.
+        if self.find(claimed.from, epoch).is_none() {
+            self.handovers.retain(|it| it.is_committed || it.claimed.from != claimed.from);
+            let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
+            if !copies.is_empty() && self.handovers.len() < MAX_HANDOVERS {
+                self.handovers.push(Handover { claimed, epoch, copies, head, is_committed: false });
+            }
+        }
+    }
+
+    pub(super) fn on_commit(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        promises: &Promises,
+        claimant: NodeId,
+        epoch: u64,
+    ) {
+        let group = promises.at(claimant).committed.as_ref().filter(|it| it.epoch == epoch);
+        let Some((group, handover)) = group.zip(self.find(claimant, epoch)) else { return };
+        // With availability, a replica whose disk fails votes without saving.
+        let is_saved = cx.config.partition == Partition::Consistency
+            || group.replicas.len() > 1 && !group.ids().any(|id| peers.is_failing(id));
+        handover.is_committed = is_saved && !group.contains(cx.id);
+    }
+
+    pub(super) fn has_passed_on(&self, point: NodeId, change: u64) -> bool {
+        self.handovers.iter().filter(|it| it.is_committed && change <= it.head).any(|it| {
+            it.claimed.contains(point) && it.copies.iter().any(|copy| copy.contains(point))
+        })
+    }
+
+    fn find(&mut self, claimant: NodeId, epoch: u64) -> Option<&mut Handover> {
+        self.handovers.iter_mut().find(|it| (it.claimed.from, it.epoch) == (claimant, epoch))
+    }
+}
+
+const MAX_HANDOVERS: usize = 64;
