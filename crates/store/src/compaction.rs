@@ -12,7 +12,6 @@ pub(crate) enum Load {
     /// There were none for a moment.
     Quiet,
     /// There were none for long.
-    #[cfg_attr(not(feature = "writer"), expect(dead_code, reason = "only a writer knows"))]
     Idle,
 }
 

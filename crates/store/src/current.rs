@@ -225,7 +225,7 @@ impl Current {
         sweep: &mut Sweep,
         bytes: u64,
     ) -> Result<(), redb::Error> {
-        let _writing = self.writing();
+        let mut writing = self.writing();
         let transaction = database.begin_write()?;
         match sweep.stage.wrapping_sub(Sweep::WAIT) {
             0 => sweep.rewrite(&mut transaction.open_table(PAGES)?, bytes)?,
@@ -238,7 +238,14 @@ impl Current {
         }
         transaction.commit()?;
         self.view_mut().tables = Tables::new(&database.begin_read()?)?;
-        Ok(())
+        Ok(writing.log.advance()?)
+    }
+
+    /// Opens the file again after the database has compacted it.
+    pub(crate) fn reopen(file: &StoreFile, database: &redb::Database) -> Result<Self, redb::Error> {
+        let current = Self::open(file, database)?;
+        current.writing().log.advance()?;
+        Ok(current)
     }
 
     fn checkpoint(

@@ -161,7 +161,7 @@ impl Database {
         // It has tables open.
         drop(content);
         inner.compact(CompactionMode::Balanced)?;
-        self.open = Some((Content::Current(Current::open(&self.file, &inner)?.into()), inner));
+        self.open = Some((Content::Current(Current::reopen(&self.file, &inner)?.into()), inner));
         Ok(())
     }
 

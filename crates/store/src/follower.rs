@@ -243,6 +243,8 @@ impl Shared {
                 tracing::warn!("the store has lost data, and is written anew from memory");
                 changes.clear();
             } else if let Some(keys) = damaged {
+                // A node that is asked for all its records can leave out its removals.
+                self.write(&mut handed_over, Changes::new(), self.node.take_unsaved(false)?)?;
                 tracing::error!(
                     values = keys.len(),
                     "values have changed in the store, and are written anew: check the disk"

@@ -480,7 +480,12 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        let database = self.exclusive().as_mut().and_then(|open| open.database.take());
+        let database = self.exclusive().as_mut().and_then(|open| {
+            if matches!(open.is_ours(), Ok(false)) {
+                open.file.cut_off();
+            }
+            open.database.take()
+        });
         if let Some(Err(error)) = database.map(|database| self.guarded(|| database.close())) {
             tracing::debug!(%error, "the next opening of the store has to recover it");
         }

@@ -191,3 +191,17 @@ fn aside(path: &Path) -> PathBuf {
     name.push(".damaged-1");
     path.canonicalize().unwrap_or_else(|_| path.to_owned()).with_file_name(name)
 }
+
+#[test]
+fn a_copy_that_is_put_back_before_the_store_closes_opens_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a");
+    let store = Store::open(&path, "test 1").unwrap();
+    store.write(Changes::new().put("key", "first value")).unwrap();
+    let copy = fs::read(&path).unwrap();
+    store.write(Changes::new().put("key", "last value").put("others", vec![0; 300_000])).unwrap();
+    fs::write(&path, &copy).unwrap();
+    drop(store);
+    assert!(fs::read(&path).unwrap() == copy);
+    assert_eq!(Store::open(&path, "test 1").unwrap().get(b"key").unwrap().unwrap(), b"first value");
+}

@@ -79,6 +79,11 @@ impl Log {
         Ok(())
     }
 
+    /// Pages of the database have moved, so an earlier copy of the file must not pass for [ours](Self::is_ours).
+    pub(super) fn advance(&mut self) -> io::Result<()> {
+        if self.has_room(0) { self.append(&[]) } else { Ok(()) }
+    }
+
     /// A checkpoint with all its changes is on the disk.
     pub(super) fn restart(&mut self, checkpoint: u32) {
         (self.checkpoint, self.end) = (checkpoint, 0);
