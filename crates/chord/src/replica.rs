@@ -302,7 +302,11 @@ impl Replica {
                 out.push_back((from, transfer::fetch_records(store, number, &slots)));
                 self.on_working(peers, from);
             }
-            ReplicaMessage::Working => self.on_working(peers, from),
+            ReplicaMessage::Working => {
+                // A request for records proves no progress, because it is repeated until they arrive.
+                self.departure.has_progressed |= peers.is_live_member(from);
+                self.on_working(peers, from);
+            }
             ReplicaMessage::Recover { number, members, forced } => {
                 let is_operable = is_member && cx.config.partition == Partition::Consistency;
                 if is_operable && (from == cx.id || !peers.is_gone(from)) {

@@ -63,7 +63,6 @@ impl Replica {
 
     /// A peer is moving records. If it is a new successor, this node goes on serving its part meanwhile.
     pub(super) fn on_working(&mut self, peers: &Peers, peer: NodeId) {
-        self.departure.has_progressed |= peers.is_live_member(peer);
         let Some(owner) = self.owner.as_ref().filter(|it| it.lease.range.contains(peer)) else {
             return;
         };
