@@ -12,6 +12,7 @@ use std::io;
 use super::op::Op;
 use crate::file::StoreFile;
 use crate::header::HEADER_BYTES;
+use crate::layout::pages::PAGE;
 
 #[derive(Debug)]
 pub(super) struct Log {
@@ -26,7 +27,8 @@ pub(super) struct Log {
 impl Log {
     /// Allocates its part of a new file, so that a sync has no metadata to write.
     pub(super) fn reserve(file: &StoreFile) -> io::Result<()> {
-        file.write(START, &vec![0; LOG_BYTES])
+        // After one large write, Linux would cache it in large pages, and count a whole one as written for each frame.
+        (0..LOG_BYTES as u64).step_by(PAGE).try_for_each(|at| file.write(START + at, &[0; PAGE]))
     }
 
     /// Passes on the changes since a checkpoint.
