@@ -145,11 +145,9 @@ impl Store {
     pub fn backup(&self, path: impl AsRef<Path>) -> Result<u64, StoreError> {
         match self.read(|database| Ok(backup::write(path.as_ref(), &self.kind, database)))? {
             // It is the original that is damaged, and this finds out how badly.
-            Err(error @ StoreError::WentBad { .. }) => {
-                Err(self.entries(|_, _| ()).err().unwrap_or(StoreError::WentBad {
-                    path: self.path.clone(),
-                    why: error.to_string(),
-                }))
+            Err(StoreError::WentBad { why, .. }) => {
+                let found = StoreError::WentBad { path: self.path.clone(), why };
+                Err(self.entries(|_, _| ()).err().unwrap_or(found))
             }
             written => written,
         }
