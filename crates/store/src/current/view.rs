@@ -39,7 +39,7 @@ pub(super) struct Tables {
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     pub(super) keys: BTreeSet<Vec<u8>>,
-    /// Whether one was added that nobody knows of yet.
+    /// Whether a key was added since the last report.
     pub(super) is_new: bool,
 }
 
