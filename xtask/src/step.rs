@@ -5,7 +5,7 @@ use std::error::Error;
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -74,14 +74,24 @@ impl Step {
         self.report(|| self.command(root).status())
     }
 
-    /// As [`run`](Self::run), and calls `read` for each line of its standard error, which is shown.
+    /// As [`run`](Self::run), and calls `read` for each line of its output and its errors, which are shown.
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    pub(crate) fn run_reading(&self, root: &Path, read: impl FnMut(&str)) -> Result<(), StepError> {
+    pub(crate) fn run_reading(
+        &self,
+        root: &Path,
+        mut read: impl FnMut(&str),
+    ) -> Result<(), StepError> {
         self.report(|| {
-            let mut child = self.command(root).stderr(Stdio::piped()).spawn()?;
-            show_errors(&mut child, read)?;
+            let (lines, output) = io::pipe()?;
+            let mut child =
+                self.command(root).stdout(output.try_clone()?).stderr(output).spawn()?;
+            for line in BufReader::new(lines).split(b'\n') {
+                let line = String::from_utf8_lossy(&line?).into_owned();
+                println!("{line}");
+                read(&line);
+            }
             child.wait()
         })
     }
@@ -172,17 +182,6 @@ impl Step {
     }
 }
 
-fn show_errors(child: &mut Child, mut read: impl FnMut(&str)) -> io::Result<()> {
-    let Some(errors) = child.stderr.take() else { return Ok(()) };
-    for line in BufReader::new(errors).split(b'\n') {
-        let line = line?;
-        let line = String::from_utf8_lossy(&line);
-        eprintln!("{line}");
-        read(&line);
-    }
-    Ok(())
-}
-
 /// A step that did not end well.
 #[derive(Debug)]
 pub(crate) struct StepError {
@@ -224,13 +223,13 @@ mod tests {
     }
 
     #[test]
-    fn the_standard_error_of_a_step_can_be_read() {
+    fn the_output_of_a_step_can_be_read() {
         let step =
             Step::new("errors", "sh -c").arg("echo shown; echo one >&2; echo two >&2; exit 3");
         let mut lines = Vec::new();
         let error = step.run_reading(Path::new("."), |line| lines.push(line.to_owned()));
         assert!(error.unwrap_err().to_string().contains("exit status: 3"));
-        assert_eq!(lines, ["one", "two"]);
+        assert_eq!(lines, ["shown", "one", "two"]);
     }
 
     #[test]

@@ -86,6 +86,7 @@ fn build_beside_interop(
     })
 }
 
+const QUOTED_LINES: usize = 12;
 /// Makes the allocator of glibc use huge pages. Not for tests that measure their memory.
 const HUGE_PAGES: &str = "glibc.malloc.hugetlb=1";
 
@@ -98,6 +99,7 @@ pub(crate) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
 pub(crate) struct Report {
     failures: Vec<StepError>,
     notes: BTreeSet<String>,
+    quotes: Vec<String>,
 }
 
 impl Report {
@@ -109,7 +111,13 @@ impl Report {
 
     /// Runs tests. One that cannot run here writes a line that begins with `skipped` to standard error.
     pub(crate) fn run(&mut self, step: &Step, root: &Path) {
+        let mut quoted = 0;
         let result = step.run_reading(root, |line| {
+            // A long log may be cut, so the summary repeats how each failed test begins its report.
+            quoted = if line.starts_with("---- ") { QUOTED_LINES } else { quoted.max(1) - 1 };
+            if quoted > 0 {
+                self.quotes.push(line.chars().take(400).collect());
+            }
             if line.starts_with("skipped") {
                 self.notes.insert(line.to_owned());
             }
@@ -129,6 +137,7 @@ impl Report {
     pub(crate) fn add(&mut self, other: Self) {
         self.failures.extend(other.failures);
         self.notes.extend(other.notes);
+        self.quotes.extend(other.quotes);
     }
 
     /// Prints the summary.
@@ -137,7 +146,7 @@ impl Report {
     /// A step has failed.
     pub(crate) fn finish(self) -> Result<(), Box<dyn Error>> {
         println!();
-        self.notes.iter().for_each(|note| println!("{note}"));
+        self.quotes.iter().chain(&self.notes).for_each(|line| println!("{line}"));
         if !self.failures.is_empty() {
             let failures: Vec<_> = self.failures.iter().map(ToString::to_string).collect();
             return Err(failures.join("\n\n").into());
@@ -182,7 +191,10 @@ mod tests {
     #[test]
     fn a_failure_fails_the_run_after_the_other_steps_have_run() {
         let skips = Step::new("two", "sh -c").arg("echo 'skipped: needs root' >&2");
-        let report = Report::of(&[Step::new("one", "false"), skips], Path::new("."));
+        let fails =
+            Step::new("one", "sh -c").arg("echo ok; echo '---- it stdout ----'; echo why; false");
+        let report = Report::of(&[fails, skips], Path::new("."));
+        assert_eq!(report.quotes, ["---- it stdout ----", "why"]);
         assert_eq!(report.notes, BTreeSet::from(["skipped: needs root".to_owned()]));
         assert!(report.finish().unwrap_err().to_string().contains("step `one` failed"));
     }
