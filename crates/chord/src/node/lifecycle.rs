@@ -174,7 +174,7 @@ impl Lifecycle {
             member.on_message(cx, peers, from, message);
         } else {
             if let RingMessage::Pong { is_member } = message {
-                peers.on_role(from, is_member);
+                peers.on_answer(from, is_member);
             }
             self.admission.introduce(cx, from, true);
         }

@@ -125,7 +125,7 @@ impl Member {
             RingMessage::Ping | RingMessage::GetView => {
                 cx.send(from, RING, &RingMessage::Pong { is_member })
             }
-            RingMessage::Pong { is_member } => peers.on_role(from, is_member),
+            RingMessage::Pong { is_member } => peers.on_answer(from, is_member),
             RingMessage::View { neighbours } => self.on_view(cx, peers, from, neighbours),
             RingMessage::Silent { id } if id == cx.id => peers.on_complaint(cx, from),
             RingMessage::Silent { id } => {
@@ -219,7 +219,7 @@ impl Member {
         let (State::Member(before) | State::Joining(Some(before))) = &self.state else { return };
         let is_next = before.successor() == Some(from) || before.owns(from);
         let Some(contact) = peers.contact(from).filter(|_| is_next) else { return };
-        peers.on_role(from, true);
+        peers.on_answer(from, true);
         let (mut ring, before) = (before.clone(), before.successors().to_vec());
         let view = self.learn(cx, neighbours);
         self.contacts.insert(from, contact);

@@ -363,14 +363,19 @@ impl Peers {
         true
     }
 
+    /// A peer has answered, so messages reach it.
+    pub(crate) fn on_answer(&mut self, id: NodeId, is_member: bool) {
+        self.peers.get_mut(&id).into_iter().for_each(|peer| peer.is_deaf = false);
+        self.on_role(id, is_member);
+    }
+
     pub(crate) fn on_role(&mut self, id: NodeId, is_member: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
             self.has_changed |=
                 peer.is_member.replace(is_member) != Some(is_member) || peer.is_suspect();
-            peer.is_deaf = false;
             peer.is_stranger &= is_member;
             peer.was_member |= is_member;
-            peer.owes = peer.owes.filter(|_| peer.hello.is_none());
+            peer.owes = peer.owes.filter(|_| peer.hello.is_none() || peer.is_deaf);
         }
     }
 
