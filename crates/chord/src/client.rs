@@ -294,7 +294,7 @@ impl Client {
             };
             let shares = knows_earlier && !Signed::is_key(key);
             if let Some(value) = outcome.filter(|_| shares) {
-                self.fail_swaps(cx, key, value.as_ref());
+                self.fail_waiting(cx, key, value.as_ref());
             }
             self.run_next(cx, calls, key, reason, shares);
         }
@@ -316,12 +316,13 @@ impl Client {
         }
     }
 
-    fn fail_swaps(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
-        while let Some((swap, _)) =
+    fn fail_waiting(&mut self, cx: &mut Cx<'_>, key: &Bytes, value: Option<&RawValue>) {
+        while let Some((write, op)) =
             self.queues.get_mut(key).and_then(|it| it.pop_failing(cx, value))
         {
-            let result = Err(WriteError::Conflict);
-            self.finish(cx, Some(ChordEvent::Written { request: swap.request, result }));
+            let is_deletion = matches!(op, Op::Write { change: Change::Delete, .. });
+            let result = Err(if is_deletion { WriteError::Absent } else { WriteError::Conflict });
+            self.finish(cx, Some(ChordEvent::Written { request: write.request, result }));
         }
     }
 

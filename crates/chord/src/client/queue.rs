@@ -20,8 +20,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Removes the next write if it is a swap that fails on the value with which the last request has left the key.
-    /// That moment lies within the call of the swap, so it can take place then.
+    /// Removes the next write if it is a swap or a deletion that fails on the value with which the last request has left the key.
+    /// That moment lies within its call, so it can take place then.
     pub(super) fn pop_failing(
         &mut self,
         cx: &Cx<'_>,
@@ -29,7 +29,7 @@ impl Queue {
     ) -> Option<(Operation, Op)> {
         self.concurrent = self.concurrent.checked_sub(1)?;
         self.waiting.pop_front_if(|(_, op)| {
-            matches!(op, Op::Write { change: change @ (Change::Swap { .. } | Change::Replace { .. }), .. }
+            matches!(op, Op::Write { change: change @ (Change::Swap { .. } | Change::Replace { .. } | Change::Delete), .. }
                 if is_small(cx, change) && !change.apply(&mut value.cloned(), &cx.limits()))
         })
     }
@@ -71,6 +71,7 @@ pub(super) fn outcome(kind: &Kind, op: &Op, answer: &Answer) -> Option<Option<Ra
             Some(Some(value.clone()))
         }
         (Change::Swap { value, .. }, true) => Some(value.clone()),
+        (Change::Delete, _) => Some(None),
         (Change::Swap { .. } | Change::Replace { .. }, false) => Some(current.clone()),
         _ => None,
     }
