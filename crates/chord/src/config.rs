@@ -37,7 +37,7 @@ pub struct ChordConfig {
     /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
     /// replicas has room, so a node holds up to twice as many. Each replica and each
     /// [mirror](ChordOptions::mirrors) of a key is a record.
-    /// Default 2,000,000.
+    /// Default 2,000,000; on Linux, a socket replaces that with one for each 600 bytes of memory.
     pub max_records: usize,
     /// The same for the bytes of all keys and values. Default 512 MiB; with a store, it
     /// [follows the free disk](ChordOptions::follows_disk).

@@ -6,6 +6,7 @@ mod dictionary;
 #[cfg(feature = "net")]
 mod disk;
 mod lock;
+mod memory;
 mod place;
 mod ready;
 mod recovery;

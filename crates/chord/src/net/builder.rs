@@ -119,7 +119,8 @@ impl ChordBuilder {
         self
     }
 
-    /// The records from which this member is full: see [`ChordConfig::max_records`]. Default 2,000,000.
+    /// The records from which this member is full: see [`ChordConfig::max_records`]. By default, one for each 600 bytes
+    /// of the memory of the machine or its container; 2,000,000 on other systems than Linux.
     #[must_use]
     pub fn max_records(mut self, records: usize) -> Self {
         self.max_records = Some(records);
@@ -193,7 +194,10 @@ impl ChordBuilder {
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
         self.chord.max_bytes = self.max_bytes.unwrap_or(self.chord.max_bytes);
-        self.chord.max_records = self.max_records.unwrap_or(self.chord.max_records);
+        let is_default = self.chord.max_records == ChordConfig::default().max_records;
+        let fitting = || is_default.then(super::memory::max_records)?;
+        self.chord.max_records =
+            self.max_records.or_else(fitting).unwrap_or(self.chord.max_records);
         self.options.follows_disk &= self.max_bytes.is_none();
         self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);

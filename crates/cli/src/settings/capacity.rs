@@ -13,7 +13,8 @@ pub(crate) struct ChordCapacity {
     #[arg(long, env = "RS2P_MAX_BYTES", value_name = "SIZE", value_parser = byte_size, help_heading = "DHT")]
     max_bytes: Option<u64>,
 
-    /// Largest number of records on this member, which keeps an index of them in memory [default: 2000000]
+    /// Largest number of records on this member, which keeps an index of them in memory
+    /// [default: one for each 600 bytes of memory; 2000000 outside Linux]
     #[arg(long, env = "RS2P_MAX_RECORDS", value_name = "COUNT", help_heading = "DHT")]
     max_records: Option<usize>,
 
