@@ -2,13 +2,13 @@
 //!
 //! No message makes a node delete a value. It decides itself that a record is misplaced, and deletes
 //! it when the owner has confirmed that its replicas have this record or a later one: by its answer to an offer, or by
-//! the commit of a claim in which a leaving node has voted. It withholds one that the owner rejects as outdated.
+//! the commit of a claim in which it has voted. It withholds one that the owner rejects as outdated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::Partition;
-use crate::context::Cx;
+use crate::context::{Cx, Timer};
 use crate::error::{Refusal, Unavailable};
 use crate::replica::Replica;
 use crate::ring::Peers;
@@ -89,10 +89,13 @@ impl Handoff {
                 replica.discard(slot);
                 (self.pass, dropped) = (Some((rest, Some(slot))), dropped + 1);
                 cx.counts.moved += 1;
+                if dropped == DROPPED_AT_ONCE {
+                    cx.wake(Timer::Rounds, PAUSE);
+                }
                 continue;
             }
             let record = match store.load(slot) {
-                Ok(Some(record)) => record.into_owned(),
+                Ok(Some(record)) => record,
                 Err(Unloaded::Pending) => return self.pass = Some((rest, after)),
                 Ok(None) | Err(Unloaded::Failed) => {
                     self.pass = Some((rest, Some(slot)));
@@ -146,5 +149,6 @@ impl Handoff {
 
 const WITHDRAWN_EVERY: u32 = 12;
 const DROPPED_AT_ONCE: usize = 8_192;
+const PAUSE: Duration = Duration::from_millis(50);
 const LATE: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -135,7 +135,7 @@ impl Mirrors {
                 && replica
                     .store()
                     .get(slot)
-                    .is_some_and(|held| held.is_spare(slot) && held.rank() <= record.rank());
+                    .is_some_and(|held| held.is_spare() && held.rank() <= record.rank());
             let answer = call.result.as_ref().map(|reply| &reply.answer);
             if is_misplaced && matches!(answer, Ok(Answer::Accepted { is_replica: false })) {
                 replica.discard(slot);

@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
@@ -18,6 +18,7 @@ mod condition;
 mod copies;
 mod departure;
 mod disk;
+mod doubts;
 mod intake;
 mod leases;
 mod message;
@@ -223,7 +224,7 @@ impl Replica {
                     return out.push_back((from, ReplicaMessage::Report { number, report }));
                 }
                 store.touch();
-                if acceptor.has_left {
+                if acceptor.has_left || cx.config.partition == Partition::Consistency {
                     self.departure.on_handover(up_to(end), epoch, &acceptor.copies, report.head);
                 }
                 let reply = ReplicaMessage::Handover { number, report };
@@ -299,7 +300,7 @@ impl Replica {
                 }
             }
             ReplicaMessage::FetchRecords { number, slots } => {
-                out.push_back((from, transfer::fetch_records(store, number, &slots)));
+                acceptor.send_records(cx, out, store, (from, number), &slots);
                 self.on_working(peers, from);
             }
             ReplicaMessage::Working => {
@@ -544,7 +545,7 @@ impl Replica {
         let Self { store, intake, .. } = &*self;
         let is_owed = |slot: &Slot| {
             range.contains(slot.point())
-                && store.get(*slot).is_some_and(|it| intake.has_legacy_peers || !it.is_spare(*slot))
+                && store.get(*slot).is_some_and(|it| intake.has_legacy_peers || !it.is_spare())
         };
         let owed = store.changes_after(head).map(|(_, slot)| slot).filter(is_owed).collect();
         self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);

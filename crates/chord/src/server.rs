@@ -12,8 +12,6 @@ mod execute;
 mod listing;
 mod owned;
 
-use std::borrow::Cow;
-
 use rs2p_base::NodeId;
 
 pub(crate) use self::owned::Owned;
@@ -85,16 +83,16 @@ fn run(
         }
         Op::Get { slot, key } => {
             confirm(cx, permit, slot).ok()?;
-            (Some(slot), execute::get(permit.store().load(slot).ok()?.as_deref(), key.as_deref()))
+            (Some(slot), execute::get(permit.store().load(slot).ok()?.as_ref(), key.as_deref()))
         }
         Op::Fetch { slot } => {
             confirm(cx, permit, slot).ok()?;
-            let record = permit.store().load(slot).ok()?.map(Cow::into_owned);
+            let record = permit.store().load(slot).ok()?;
             (Some(slot), Answer::Record { record })
         }
         Op::List { from } => (None, listing::list(store, from, lease.range.to, &[], false)),
         Op::Scan { from, prefix, order: Some(order), .. } => {
-            (None, listing::sorted(cx, store, lease, from, &prefix, &order))
+            (None, listing::sorted(cx, permit, from, &prefix, &order))
         }
         Op::Scan { from, prefix, counts, .. } => {
             (None, listing::list(store, from, lease.range.to, &prefix, counts))
@@ -105,7 +103,7 @@ fn run(
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
         Op::Write { slot, .. }
-            if store.get(slot).is_some_and(|it| it.indexed().expiry() == Some(Expiry::LOCK)) =>
+            if store.get(slot).is_some_and(|it| it.expiry() == Some(Expiry::LOCK)) =>
         {
             (Some(slot), Answer::Refused { reason: Refusal::Invalid })
         }
@@ -116,7 +114,7 @@ fn run(
                 }
                 _ => store.load_to_replace(slot, id),
             };
-            let mut record = held.ok()?.map(Cow::into_owned).unwrap_or_default();
+            let mut record = held.ok()?.unwrap_or_default();
             if store.has_purged(id) && !matches!(record.writers.lookup(id), Lookup::Executed(_)) {
                 return Some(Outcome::Now(Answer::Forgotten));
             }
@@ -170,17 +168,17 @@ fn run(
     Some(Outcome::Replicated(slot, answer))
 }
 
-/// With consistency, makes a record final before a read shows it: see [`execute::needs_epoch`].
+/// With consistency, makes a record final before a read shows it: see [`execute::needs_confirmation`].
 fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), Refusal> {
     let epoch = permit.lease().epoch;
     if slot.is_home()
         && permit
             .store()
             .get(slot)
-            .is_some_and(|it| execute::needs_confirmation(cx, epoch, it.indexed()))
+            .is_some_and(|it| execute::needs_confirmation(permit, slot, it.version()))
         && let Ok(Some(held)) = permit.store().load(slot)
     {
-        let record = Record { version: Version { epoch, ..held.version }, ..held.into_owned() };
+        let record = Record { version: Version { epoch, ..held.version }, ..held };
         permit.absorb(cx, slot, record)?;
     }
     Ok(())
@@ -195,7 +193,7 @@ fn write(
     let sequence = |it: &Record| Signed::sequence(it.key.as_ref()?, it.value.as_ref()?);
     // The write has loaded it.
     if let Ok(Some(held)) = permit.store().load(slot) {
-        if *held == record {
+        if held == record {
             // A repeated attempt finds out which replicas have the write by now.
             permit.replicate(slot, record);
             return Ok(());

@@ -29,4 +29,4 @@ pub use settings::{OtherRing, OtherSettings, RingId, RingSettings};
 pub use signed::Signed;
 pub use slot::Slot;
 pub(crate) use wire::{UNLIMITED, Wire, wire_enum, wire_struct};
-pub(crate) use writers::{Execution, Lookup, WriteId};
+pub(crate) use writers::{Execution, Lookup, WriteId, Writers};

@@ -2,7 +2,8 @@
 //!
 //! | module | responsibility |
 //! | --- | --- |
-//! | `store`, `held` | the index: records by slot, by key, and in the order of their changes |
+//! | `store` | what other modules read and write |
+//! | `entries`, `index`, `held` | packed records by slot, by key, and in the order of their changes |
 //! | `values`, `cache` | large values, which the positions of a key share, and reads from the disk |
 //! | `capacity` | which records the node accepts |
 //! | `outdated` | purged tombstones, and copies of the records that they had deleted |
@@ -10,8 +11,10 @@
 
 mod cache;
 mod capacity;
+mod entries;
 mod format;
 mod held;
+mod index;
 mod migration;
 mod outdated;
 mod persist;

@@ -67,6 +67,11 @@ const TESTS: &[(&str, &str, &str)] = &[
         "it expects that a migration ends with the release's format; today's copy has its samples",
     ),
     (
+        "rs2p-chord/chord",
+        "an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported",
+        "its second owner writes without a group, which no node does; a read writes only if a group is in doubt",
+    ),
+    (
         "rs2p-simnet/engine",
         "every_kind_of_fault_is_tested_here",
         "it allows no kind of fault that the release lacks",

@@ -219,7 +219,7 @@ impl Reconciler {
             self.unloaded.extend(self.slots.contains_key(&slot).then_some(slot));
             return;
         };
-        let held = held.as_deref();
+        let held = held.as_ref();
         let Some(mut entry) = self.slots.remove(&slot) else { return };
         let (check, paid) = entry.check.get_or_insert_with(|| {
             let (peers, waiting) =

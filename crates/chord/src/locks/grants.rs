@@ -67,7 +67,7 @@ impl Grants {
         let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
         self.follow_lease(replica);
         let Some(mut owned) = Owned::of(cx, replica, slot) else { return Some((route, op)) };
-        let (key, holder) = (lock_key(name), owned.record().and_then(Holder::of));
+        let (key, holder) = (lock_key(name), owned.record().as_ref().and_then(Holder::of));
         if Slot::of(Table::HOME, &key) != slot {
             owned.answer(cx, route, Answer::Refused { reason: Refusal::Invalid });
             return None;
@@ -171,7 +171,7 @@ impl Grants {
         for (_, slot) in store.expiring((Expiry::LOCK, 0)) {
             if lease.range.contains(slot.point())
                 && let Some(held) = store.get(slot)
-                && let Some(holder) = Holder::of(held.indexed())
+                && let Some(holder) = Holder::of(&held.indexed())
             {
                 let end = self.stopwatch + holder.lease.saturating_sub(holder.passed) + TICK;
                 let known =
@@ -188,7 +188,7 @@ impl Grants {
         let left = self.leases.get(&slot)?.since(self.stopwatch);
         self.notes.set(slot, Some(self.stopwatch + self.stopwatch.since(self.began).max(TICK)));
         let mut owned = Owned::of(cx, replica, slot)?;
-        let holder = Holder::of(owned.record()?)?;
+        let holder = Holder::of(&owned.record()?)?;
         let seconds = holder.lease.checked_sub(left + holder.passed)?.as_secs();
         (seconds > 0).then(|| owned.amend(cx, seconds).ok())?
     }
@@ -263,7 +263,7 @@ impl Grants {
     /// Wakes the first waiter of a free lock. Begins to count for a holder whose record has come from another node.
     fn review(&mut self, owned: &Owned<'_>) {
         let slot = owned.slot();
-        match owned.record().and_then(Holder::of) {
+        match owned.record().as_ref().and_then(Holder::of) {
             Some(holder) if self.leases.get(&slot).is_none() => {
                 self.restart(owned, holder);
             }

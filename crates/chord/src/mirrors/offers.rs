@@ -58,7 +58,7 @@ impl Offers {
             && let Some((slot, source)) = self.awaited.pop_first().or_else(|| self.pop())
         {
             let record = match store.load(source) {
-                Ok(Some(record)) => record.into_owned(),
+                Ok(Some(record)) => record,
                 Ok(None) => {
                     self.on_done(store, slot, None);
                     continue;

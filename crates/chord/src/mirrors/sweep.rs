@@ -61,7 +61,7 @@ impl Sweep {
                 }
                 Mode::Replicated => owned.contains(slot.point()),
             };
-            if !is_affected || !replica.store().get(slot).is_some_and(|it| it.is_spare(slot)) {
+            if !is_affected || !replica.store().get(slot).is_some_and(|it| it.is_spare()) {
                 continue;
             }
             if mode == Mode::Off {
@@ -79,7 +79,7 @@ impl Sweep {
 pub(super) fn drop_expired(cx: &Cx<'_>, replica: &mut Replica) {
     let (store, now) = (replica.store(), cx.mesh.network_time(cx.now));
     let is_spare =
-        |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|it| it.is_spare(*slot));
+        |slot: &Slot| !slot.is_withheld() && store.get(*slot).is_some_and(|it| it.is_spare());
     let expired = store.expired_copies(Time::from_secs(now.as_secs().saturating_sub(MISSED)));
     let expired: Vec<_> = expired.filter(is_spare).take(MAX_CHECKED).collect();
     expired.into_iter().for_each(|slot| replica.discard(slot));

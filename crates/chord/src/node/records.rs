@@ -21,7 +21,7 @@ impl Chord {
 
     /// All records of this node, in the order of the ring.
     ///
-    /// As with [`record`](Self::record), values may have to be read. They stay in memory until the node runs again.
+    /// As with [`record`](Self::record), values may have to be read. The copies stay in memory until the node runs again.
     pub fn records(&self) -> impl Iterator<Item = (Slot, &Record)> {
         let store = self.store();
         store.iter(Range::WHOLE, None).filter_map(|(slot, held)| Some((slot, store.lend(held)?)))
@@ -30,13 +30,14 @@ impl Chord {
     /// The key of each [record](Self::records) that has a key and a value. It reads nothing from the disk.
     pub fn stored_keys(&self) -> impl Iterator<Item = &Bytes> {
         let live = self.store().iter(Range::WHOLE, None).filter(|(_, held)| !held.is_tombstone());
-        live.filter_map(|(_, held)| held.key())
+        live.filter_map(|(_, held)| self.store().lend_key(held))
     }
 
     /// The keys whose old values this node keeps to itself, because the ring has deleted them while the node was away.
     /// Only a ring with [availability](crate::Partition::Availability) has any.
     pub fn withheld(&self) -> impl Iterator<Item = &Bytes> {
-        self.store().withheld().iter().filter_map(|slot| self.store().get(*slot)?.key())
+        let store = self.store();
+        store.withheld().iter().filter_map(|slot| store.lend_key(store.get(*slot)?))
     }
 
     /// Deletes the [withheld](Self::withheld) values on this node, and returns their number.

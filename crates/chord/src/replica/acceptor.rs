@@ -8,15 +8,16 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use super::copies::Copies;
 use super::disk::Disk;
+use super::doubts::Doubts;
 use super::leases::Leases;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
-use super::transfer::Transfers;
+use super::transfer::{Transfers, fetch_records};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::Peers;
-use crate::space::{Range, ceiling};
+use crate::space::{Range, Slot, ceiling};
 use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
 
 #[derive(Debug, Default)]
@@ -46,7 +47,9 @@ impl Acceptor {
     /// Grants this node the first lease of a new ring.
     pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store) -> Option<(Range, Group)> {
         let (range, epoch) = (Range { from: cx.id, to: cx.id }, store.highest_epoch() + 1);
-        let group = Group { epoch, replicas: vec![(cx.contact()?, self.disk.incarnation(cx))] };
+        let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
+        let doubts = (cx.config.partition == Partition::Consistency).then(Doubts::default);
+        let group = Group { epoch, replicas, doubts };
         self.grant(cx, range, epoch);
         self.promises.propose(range, &group);
         self.copies.begin(range, epoch, Some(store.head()));
@@ -119,6 +122,26 @@ impl Acceptor {
         head: u64,
     ) -> bool {
         self.transfers.pull(cx, out, &self.copies, from, range, head)
+    }
+
+    /// Answers `FetchRecords`. The [`Doubts`] rely on a sender that still has the records after a crash.
+    pub(super) fn send_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        out: &mut Outbox,
+        store: &Store,
+        (to, number): (NodeId, u64),
+        slots: &[Slot],
+    ) {
+        let reply = fetch_records(store, number, slots);
+        let mut held = slots.iter().filter_map(|slot| store.get(*slot));
+        if cx.config.partition == Partition::Availability
+            || held.all(|it| self.disk.has(it.change()))
+        {
+            out.push_back((to, reply));
+        } else if !self.disk.has_records_for(to) {
+            self.disk.reply_when_saved(cx, out, store, to, reply);
+        }
     }
 
     pub(super) fn on_prepare(&mut self, out: &mut Outbox, preparation: Preparation) {

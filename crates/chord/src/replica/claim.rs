@@ -116,7 +116,7 @@ impl Claim {
         let mut claim = Self {
             range,
             assigned: range,
-            group: Group { epoch: 0, replicas: Vec::new() },
+            group: Group { epoch: 0, replicas: Vec::new(), doubts: None },
             terms: Terms::default(),
             step: Step::Probe,
             number: cx.rng.next_u64() >> 16,
@@ -232,6 +232,18 @@ impl Claim {
         if self.ticks >= 2 {
             self.voters.values_mut().for_each(|voter| voter.is_asked = false);
         }
+        // Otherwise the waits for late voters would add up.
+        if self.step == Step::Probe && self.add_replicas() {
+            self.ticks = 0;
+        }
+        if self.step == Step::Probe && self.age == 1 {
+            // The occupant may have left meanwhile.
+            let names_occupant =
+                |it: &&mut Voter| it.report.as_ref().is_some_and(|it| it.occupant.is_some());
+            for voter in self.voters.values_mut().filter(|it| it.is_done).filter(names_occupant) {
+                (voter.is_asked, voter.is_done) = (false, false);
+            }
+        }
     }
 
     /// Sends what is due, and takes all steps that need no further reply.
@@ -276,7 +288,7 @@ impl Claim {
                 awaited.iter().for_each(|id| peers.expect_reply(cx, *id));
                 // The next probe shows whether a disk is only slow.
                 let has_failed = |id: &NodeId| {
-                    self.step == Step::Claim
+                    matches!(self.step, Step::Claim | Step::Fetch)
                         && cx.config.partition == Partition::Consistency
                         && peers.is_failing(*id)
                         && self.voters.get(id).is_some_and(|it| !it.was_failing)
@@ -355,10 +367,7 @@ impl Claim {
         let reports = self.reports();
         match self.step {
             Step::Probe => {
-                let groups = reports.parts(self.range).into_iter().flat_map(|part| part.groups);
-                let replicas: Vec<_> =
-                    groups.flat_map(|it| &it.replicas).map(|(it, _)| it.clone()).collect();
-                if !self.add_voters(replicas) {
+                if !self.add_replicas() {
                     return Some(Progress::Probed);
                 }
                 self.ticks = 0;
@@ -369,6 +378,9 @@ impl Claim {
                     store.change_horizons(|it| {
                         closed.into_iter().for_each(|(range, span)| it.close(range, span))
                     });
+                    let unknown = self.is_forced().then(|| self.group.epoch - 1);
+                    self.group.doubts = (cx.config.partition == Partition::Consistency)
+                        .then(|| reports.doubts(self.range, unknown));
                 }
                 self.head = store.head_of(self.range);
                 self.begin(Step::Send);
@@ -485,7 +497,14 @@ impl Claim {
         self.voters.values_mut().for_each(|voter| (voter.is_asked, voter.is_done) = (false, false));
     }
 
-    /// Returns whether any is new.
+    /// Adds those of the groups that the reports name. Returns whether any is new.
+    fn add_replicas(&mut self) -> bool {
+        let groups = self.reports().parts(self.range).into_iter().flat_map(|part| part.groups);
+        self.add_voters(Vec::from_iter(
+            groups.flat_map(|it| &it.replicas).map(|(it, _)| it.clone()),
+        ))
+    }
+
     fn add_voters(&mut self, nodes: impl IntoIterator<Item = Contact>) -> bool {
         let before = self.voters.len();
         for contact in nodes {

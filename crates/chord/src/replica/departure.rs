@@ -1,4 +1,4 @@
-//! Which records a leaving node has passed on by voting.
+//! Which records a node has passed on by voting, if it leaves the ring or a group.
 //!
 //! A claimant fetches what its voters had at their handovers, and a majority of its group saves that before it commits.
 //! Only the voters from which it has fetched receive the commit.
@@ -35,7 +35,8 @@ impl Departure {
         if self.find(claimed.from, epoch).is_none() {
             self.handovers.retain(|it| it.is_committed || it.claimed.from != claimed.from);
             let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
-            if !copies.is_empty() && self.handovers.len() < MAX_HANDOVERS {
+            if !copies.is_empty() {
+                self.handovers.drain(..usize::from(self.handovers.len() == MAX_HANDOVERS));
                 self.handovers.push(Handover { claimed, epoch, copies, head, is_committed: false });
             }
         }
@@ -55,6 +56,8 @@ impl Departure {
         let is_saved = cx.config.partition == Partition::Consistency
             || group.replicas.len() > 1 && !group.ids().any(|id| peers.is_failing(id));
         handover.is_committed = is_saved && !group.contains(cx.id);
+        self.handovers
+            .retain(|it| it.is_committed || (it.claimed.from, it.epoch) != (claimant, epoch));
     }
 
     pub(super) fn has_passed_on(&self, point: NodeId, change: u64) -> bool {

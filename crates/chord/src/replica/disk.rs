@@ -84,6 +84,16 @@ impl Disk {
         self.saved = Some(saved);
     }
 
+    pub(super) fn has(&self, change: u64) -> bool {
+        self.saved.is_none_or(|saved| saved >= change)
+    }
+
+    /// Whether so many pages of records wait for a peer that its further requests have to be repeated.
+    pub(super) fn has_records_for(&self, peer: NodeId) -> bool {
+        let waiting = self.unsaved.iter().filter(|(_, to, ..)| *to == peer);
+        waiting.filter(|it| matches!(it.2, ReplicaMessage::Records { .. })).count() >= MAX_PAGES
+    }
+
     pub(super) fn is_awaited(&self) -> bool {
         !self.unsaved.is_empty()
     }
@@ -131,7 +141,7 @@ impl Disk {
         to: NodeId,
         reply: ReplicaMessage,
     ) {
-        if self.saved.is_none_or(|saved| saved >= store.head()) {
+        if self.has(store.head()) {
             out.push_back((to, reply));
         } else if self.unsaved.len() < MAX_UNSAVED {
             cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
@@ -171,3 +181,4 @@ const PROBE: ReplicaMessage = ReplicaMessage::Polled { number: 0, epoch: 0 };
 pub(crate) const SLOW: u64 = 6;
 pub(crate) const HUNG: u64 = 20;
 const MAX_UNSAVED: usize = 16_384;
+const MAX_PAGES: usize = 8;

@@ -148,7 +148,7 @@ impl Owner {
         for slot in mem::take(&mut self.owed) {
             match store.load(slot) {
                 Ok(record) => {
-                    record.into_iter().for_each(|it| self.replicate(slot, it.into_owned()));
+                    record.into_iter().for_each(|it| self.replicate(slot, it));
                     self.renew();
                 }
                 Err(_) => self.owed.push(slot),

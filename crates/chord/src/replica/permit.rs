@@ -11,7 +11,7 @@ use crate::error::Refusal;
 use crate::limits;
 use crate::results::Results;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot};
+use crate::space::{Lease, Permission, Record, Slot, Version};
 use crate::storage::Store;
 
 #[derive(Debug)]
@@ -39,6 +39,11 @@ impl Permit<'_> {
 
     pub(crate) fn has_replica(&self, id: NodeId) -> bool {
         self.owner.group.contains(id)
+    }
+
+    /// With consistency: whether a write that no node here knows of may replace a record, without following it.
+    pub(crate) fn doubts(&self, slot: Slot, version: Version) -> bool {
+        self.owner.group.doubts.as_ref().is_some_and(|it| it.cover(slot.point(), version.epoch))
     }
 
     /// Whether the replicas need no copy of a record.

@@ -6,15 +6,26 @@
 use rs2p_base::NodeId;
 use rs2p_wire::{Element, MessageWriter};
 
+use super::doubts::Doubts;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};
 
 /// The replicas of a range during one epoch.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Group {
     pub(super) epoch: u64,
     /// The owner first.
     pub(super) replicas: Vec<(Contact, Incarnation)>,
+    /// `None` with availability, and where an earlier release has passed the group on.
+    pub(super) doubts: Option<Doubts>,
+}
+
+impl Eq for Group {}
+
+impl PartialEq for Group {
+    fn eq(&self, other: &Self) -> bool {
+        (self.epoch, &self.replicas) == (other.epoch, &other.replicas)
+    }
 }
 
 /// Identifies a replica in a group by two random numbers of 32 bits each: that of its disk, which
@@ -62,6 +73,7 @@ impl Group {
 
     pub(super) fn is_valid(&self) -> bool {
         (1..=ChordConfig::MAX_REPLICAS).contains(&self.replicas.len())
+            && self.doubts.as_ref().is_none_or(Doubts::is_valid)
     }
 }
 
@@ -236,7 +248,22 @@ impl Wire for Incarnation {
     }
 }
 
-wire_struct!(Group { epoch, replicas });
+impl Wire for Group {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(2 + self.doubts.iter().len(), |writer| {
+            self.epoch.write(writer);
+            self.replicas.write(writer);
+            self.doubts.iter().for_each(|it| it.write(writer));
+        });
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        let (epoch, replicas) = (Wire::read(fields.next()?)?, Wire::read(fields.next()?)?);
+        Some(Self { epoch, replicas, doubts: fields.next().map_or(Some(None), Wire::read)? })
+    }
+}
+
 wire_struct!(Promise { epoch, committed, proposed });
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 
 use rs2p_base::NodeId;
 
+use super::doubts::Doubts;
 use super::leases::{displaces, ticks_left};
 use super::message::Report;
 use super::promises::{Group, Incarnation, Promise};
@@ -123,6 +124,28 @@ impl<'a> Reports<'a> {
             .collect()
     }
 
+    /// What the replicas that have not reported may hide. Any node may have writes up to an `unknown` epoch.
+    pub(super) fn doubts(&self, range: Range, unknown: Option<u64>) -> Doubts {
+        let mut doubts = Doubts::default();
+        let is_heard = |(id, disk)| self.get(id).is_some_and(|it| it.incarnation.disk() == disk);
+        unknown
+            .into_iter()
+            .for_each(|it| doubts.inherit(range, (it, None), [].into_iter(), is_heard));
+        for part in self.parts(range) {
+            for group in part.groups {
+                let replicas = group.replicas.iter().map(|(it, joined)| (it.id, joined.disk()));
+                doubts.inherit(
+                    part.range,
+                    (group.epoch, group.doubts.as_ref()),
+                    replicas,
+                    is_heard,
+                );
+            }
+        }
+        doubts.settle(range);
+        doubts
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()
     }
@@ -203,7 +226,11 @@ mod tests {
 
     fn group(epoch: u64, nodes: [u64; 3]) -> Group {
         let contact = |node| Contact { id: id(node), address: "[::1]:1".parse().unwrap() };
-        Group { epoch, replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into() }
+        Group {
+            epoch,
+            replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into(),
+            doubts: None,
+        }
     }
 
     /// What has happened to a node since it joined the group of the nodes 1, 2 and 3.

@@ -19,7 +19,7 @@ impl Replica {
         self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
     }
 
-    /// Whether a record has reached a new group with a claim, so that a leaving node need not offer it.
+    /// Whether a record has reached a new group with a claim, so that this node need not offer it.
     pub(crate) fn has_passed_on(&self, slot: Slot, held: Held<'_>) -> bool {
         self.departure.has_passed_on(slot.point(), held.change())
     }

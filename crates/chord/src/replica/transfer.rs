@@ -265,7 +265,7 @@ pub(super) fn list_changes(
             break;
         }
         if range.contains(slot.point()) {
-            let record = store.get(slot).filter(|it| has_spares || !it.is_spare(slot));
+            let record = store.get(slot).filter(|it| has_spares || !it.is_spare());
             changes.extend(record.map(|record| (slot, record.rank())));
         }
     }
@@ -284,7 +284,7 @@ pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> Repli
             if bytes > MAX_BYTES && !records.is_empty() {
                 break;
             }
-            records.push((*slot, record.into_owned()));
+            records.push((*slot, record));
         }
         count += 1;
     }

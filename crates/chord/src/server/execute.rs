@@ -5,6 +5,7 @@ use rs2p_wire::RawValue;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::replica::Permit;
 use crate::results::Results;
 use crate::route::{Answer, Change, Op};
 use crate::space::{
@@ -118,19 +119,19 @@ fn first_value(
     results.get(first).or_else(|| record.value.as_ref().filter(|_| is_current())).cloned()
 }
 
-/// Whether a record has to move into the owner's epoch before an answer relies on it.
-///
-/// It may come from a write that an earlier owner did not complete. An owner in between may have left
-/// another such write on a node that did not report, which would win later (D. Ongaro and J. Ousterhout,
-/// "In search of an understandable consensus algorithm", 2014, figure 8).
-pub(super) fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
-    (1..epoch.saturating_sub(1)).contains(&record.version.epoch)
-        && has_full_history(cx, epoch, record)
+/// Whether a record has to move into the owner's epoch before the answer to a repeated write relies on it. An owner in
+/// between may have left a write on a node that did not report, which would win later.
+fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
+    has_epochs_between(record.version, epoch) && has_full_history(cx, epoch, record)
 }
 
-/// Whether a read has to do that.
-pub(super) fn needs_confirmation(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
-    cx.config.partition == Partition::Consistency && needs_epoch(cx, epoch, record)
+/// The same for a read.
+pub(super) fn needs_confirmation(permit: &Permit<'_>, slot: Slot, version: Version) -> bool {
+    has_epochs_between(version, permit.lease().epoch) && permit.doubts(slot, version)
+}
+
+fn has_epochs_between(version: Version, lease: u64) -> bool {
+    (1..lease.saturating_sub(1)).contains(&version.epoch)
 }
 
 /// Whether all claims since a record was written have had a quorum.

@@ -6,8 +6,9 @@ use rs2p_wire::RawValue;
 
 use super::execute::needs_confirmation;
 use crate::context::Cx;
+use crate::replica::Permit;
 use crate::route::{Answer, Item, Op, Order};
-use crate::space::{Expiry, Lease, Range, Signed, ZERO};
+use crate::space::{Expiry, Range, Signed, ZERO};
 use crate::storage::Store;
 
 /// Lists the keys with a prefix, or `counts` them, from a point up to the end of the owner's range or of the ring.
@@ -29,14 +30,14 @@ pub(super) fn list(
             next = Some(slot.point());
             break;
         }
-        if let Some(key) = record.key().filter(|_| slot.is_home() && !record.is_tombstone())
+        if let Some(key) = record.listed()
             && key.starts_with(prefix)
             && record.expiry() != Some(Expiry::LOCK)
         {
             count += 1;
             if !counts {
                 bytes += key.len();
-                keys.push(key.clone());
+                keys.push(Bytes::copy_from_slice(key));
             }
         }
     }
@@ -46,31 +47,31 @@ pub(super) fn list(
 /// Lists the keys of the same part of the ring in their own order, with the values that need no wait.
 pub(super) fn sorted(
     cx: &Cx<'_>,
-    store: &Store,
-    lease: Lease,
+    permit: &Permit<'_>,
     from: NodeId,
     prefix: &[u8],
     order: &Order,
 ) -> Answer {
-    let next = Some(lease.range.to).filter(|end| *end > from);
+    let store = permit.store();
+    let next = Some(permit.lease().range.to).filter(|end| *end > from);
     let range = Range { from, to: next.unwrap_or(ZERO) };
     let (most, now) = (share(range, order.limit), cx.mesh.network_time(cx.now));
-    let (mut items, mut bytes, mut last) = (Vec::new(), 0, None::<&Bytes>);
+    let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
     for (scanned, (slot, held)) in store.sorted(prefix, order.after.as_deref()).enumerate() {
         let expiry = held.expiry();
         let is_listed = range.contains(slot.point()) && expiry != Some(Expiry::LOCK);
         if is_listed && (items.len() >= most || bytes >= 4 * MAX_BYTES) || scanned >= MAX_SCANNED {
-            return Answer::Sorted { items, until: last.cloned(), next };
+            return Answer::Sorted { items, until: last.map(Bytes::copy_from_slice), next };
         }
         last = held.key();
         let Some(key) = last.filter(|_| is_listed) else { continue };
         // A read does more for these.
         let needs_read = Signed::is_key(key)
             || expiry.is_some_and(|it| it.has_passed(now))
-            || needs_confirmation(cx, lease.epoch, held.indexed());
+            || needs_confirmation(permit, slot, held.version());
         let value = store.peek(held).filter(|value| value.len() <= Op::SMALL && !needs_read);
         bytes += key.len() + value.as_ref().map_or(0, RawValue::len);
-        items.push(Item { key: key.clone(), value, expiry });
+        items.push(Item { key: Bytes::copy_from_slice(key), value, expiry });
     }
     Answer::Sorted { items, until: None, next }
 }

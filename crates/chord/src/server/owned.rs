@@ -24,7 +24,7 @@ impl<'a> Owned<'a> {
     /// `None` without a lease for the slot, or while too many writes wait for the replicas.
     pub(crate) fn of(cx: &Cx<'_>, replica: &'a mut Replica, slot: Slot) -> Option<Self> {
         let permit = replica.permit(cx, slot.point()).filter(|_| slot.is_home())?;
-        let key = permit.store().get(slot).and_then(Held::key).cloned();
+        let key = permit.store().get(slot).and_then(Held::key).map(Bytes::copy_from_slice);
         Some(Self { permit, slot, key })
     }
 
@@ -42,7 +42,7 @@ impl<'a> Owned<'a> {
     }
 
     /// The record as it is in memory, which need not include a large value.
-    pub(crate) fn record(&self) -> Option<&Record> {
+    pub(crate) fn record(&self) -> Option<Record> {
         self.permit.store().get(self.slot).map(Held::indexed)
     }
 
@@ -51,7 +51,7 @@ impl<'a> Owned<'a> {
     }
 
     pub(crate) fn expiry(&self) -> Option<Expiry> {
-        self.record()?.expiry()
+        self.permit.store().get(self.slot)?.expiry()
     }
 
     /// Whether the record is above all that earlier owners may have left behind.
@@ -74,7 +74,7 @@ impl<'a> Owned<'a> {
     pub(crate) fn delete(&mut self, cx: &mut Cx<'_>) -> Result<(), Refusal> {
         // A tombstone has the time of its deletion.
         let now = cx.mesh.network_time(cx.now);
-        let record = match self.record().cloned() {
+        let record = match self.record() {
             Some(mut record) if cx.config.partition == Partition::Availability => {
                 record.withdraw(now);
                 record
@@ -86,7 +86,7 @@ impl<'a> Owned<'a> {
 
     /// See [`Record::amend`]. Only for a record with a small value.
     pub(crate) fn amend(&mut self, cx: &mut Cx<'_>, steps: u64) -> Result<(), Refusal> {
-        let mut record = self.record().cloned().ok_or(Refusal::Invalid)?;
+        let mut record = self.record().ok_or(Refusal::Invalid)?;
         record.amend(steps);
         self.accept(cx, record)
     }
@@ -103,7 +103,7 @@ impl<'a> Owned<'a> {
     }
 
     fn next_version(&self, cx: &Cx<'_>) -> Record {
-        let mut record = self.record().cloned().unwrap_or_default();
+        let mut record = self.record().unwrap_or_default();
         let Version { epoch, counter } = record.version;
         record.version =
             Version { epoch: epoch.max(self.permit.lease().epoch), counter: counter + 1 };

@@ -25,6 +25,15 @@ impl Expiry {
         (self != Self::LOCK).then(|| Time::from_millis(self.0.get().min(LATEST)))
     }
 
+    /// 0 stands for none.
+    pub(crate) fn to_number(expiry: Option<Self>) -> u64 {
+        expiry.map_or(0, |it| it.0.get())
+    }
+
+    pub(crate) fn from_number(number: u64) -> Option<Self> {
+        NonZeroU64::new(number).map(Self)
+    }
+
     pub(crate) fn has_passed(self, now: Time) -> bool {
         self.time().is_some_and(|time| time <= now)
     }
@@ -36,7 +45,7 @@ impl Wire for Expiry {
     }
 
     fn read(element: Element<'_>) -> Option<Self> {
-        NonZeroU64::new(element.as_u64()?).map(Self)
+        Self::from_number(element.as_u64()?)
     }
 }
 

@@ -131,6 +131,10 @@ pub(crate) struct Rank {
 }
 
 impl Rank {
+    pub(crate) fn unsigned(version: Version, tie: u64) -> Self {
+        Self { sequence: None, version, tie }
+    }
+
     pub(crate) fn is_signed(self) -> bool {
         self.sequence.is_some()
     }

@@ -131,6 +131,21 @@ impl Writers {
         self.0.iter().any(|last| last.counter == counter && last.is_applied)
     }
 
+    pub(crate) fn to_numbers(&self) -> impl Iterator<Item = [u64; 5]> {
+        self.0.iter().map(|it| {
+            let flags = u64::from(it.is_applied) | u64::from(it.returns_value) << 1;
+            [it.writer, it.number, it.counter, it.epoch, flags]
+        })
+    }
+
+    pub(crate) fn from_numbers(numbers: impl Iterator<Item = [u64; 5]>) -> Self {
+        let execution = |[writer, number, counter, epoch, flags]: [u64; 5]| {
+            let (is_applied, returns_value) = (flags & 1 != 0, flags & 2 != 0);
+            Execution { writer, number, counter, is_applied, epoch, returns_value }
+        };
+        Self(numbers.map(execution).collect())
+    }
+
     fn index_of(&self, writer: u64) -> usize {
         self.0.iter().position(|last| last.writer == writer).unwrap_or(self.0.len())
     }

@@ -16,7 +16,7 @@ impl Store {
         // A limit that follows the disk does not bound the keys and small values in memory.
         let max_own_bytes = config.max_records.saturating_mul(OWN_BYTES).max(config.max_bytes);
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
-        share(self.len() - free, config.max_records)
+        share(self.len() - free, config.max_records.min(MAX_RECORDS))
             .max(share(self.bytes() - free_bytes, self.max_bytes(config, options)))
             .max(share(self.own_bytes() - free_bytes, max_own_bytes))
     }
@@ -64,6 +64,8 @@ impl Store {
     }
 }
 
+/// The index numbers its entries with 32 bits.
+const MAX_RECORDS: usize = 1 << 30;
 /// Bytes of keys and small values for each of `max_records`.
 const OWN_BYTES: usize = 256;
 /// Tombstones that do not count, and the bytes of their keys.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};
 use sha2::{Digest as _, Sha256};
 
-use super::held::Entry;
+use super::held::Held;
 use super::migration::read_format_1;
 use crate::space::{Record, Slot, UNLIMITED, Wire};
 
@@ -90,13 +90,13 @@ pub(super) fn row_name(row: u64) -> Bytes {
     numbered(ROWS, row)
 }
 
-pub(super) fn row_entry(entry: &Entry) -> Option<Vec<u8>> {
+pub(super) fn row_entry(held: Held<'_>) -> Option<Vec<u8>> {
     frame(|writer| {
         writer.array(2, |writer| {
-            entry.slot.write(writer);
+            held.slot().write(writer);
             writer.array(2, |writer| {
-                entry.record.write(writer);
-                entry.large.as_ref().map(|large| large.id).write(writer);
+                held.indexed().write(writer);
+                held.large().map(|large| large.id).write(writer);
             });
         });
     })

@@ -1,189 +1,282 @@
-//! An entry of the index, and what other modules see of it.
+//! A record as the memory has it: packed into one allocation, with numbers in LEB128.
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
-use std::sync::{Arc, OnceLock};
+use std::iter;
 
 use bytes::Bytes;
+use rs2p_base::Time;
 use rs2p_wire::{RawValue, Value};
+use smallvec::SmallVec;
 
-use crate::space::{Rank, Record, Signed, Slot, UNLIMITED, Version};
+use crate::space::{Expiry, Rank, Record, Signed, Slot, UNLIMITED, Version, Writers, ZERO};
 
-/// A stored record without its value, which may be on the disk: see [`Store::load`](super::Store::load).
+/// A stored record without a large value, which may be on the disk: see [`Store::load`](super::Store::load).
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Held<'a>(pub(super) &'a Entry);
+pub(crate) struct Held<'a> {
+    flags: u8,
+    slot: &'a [u8],
+    change: u64,
+    key: Option<&'a [u8]>,
+    rest: Reader<'a>,
+}
+
+/// What follows the key. Searches do not read it.
+struct Rest<'a> {
+    row: u64,
+    version: Version,
+    tie: u64,
+    expiry: Option<Expiry>,
+    replaced: Option<(u64, u64)>,
+    large: Option<Large>,
+    value: Option<&'a [u8]>,
+    writers: Reader<'a>,
+}
+
+/// Refers to one of the [`Values`](super::values::Values).
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Large {
+    pub(super) id: u64,
+    pub(super) length: usize,
+}
+
+/// `record` has a [`placeholder`] for a `large` value.
+pub(super) fn pack(
+    slot: Slot,
+    change: u64,
+    row: u64,
+    record: &Record,
+    large: Option<Large>,
+) -> Box<[u8]> {
+    let Record { version, key, value, tie, writers, expiry, replaced } = record;
+    let flags = [
+        (KEY, key.is_some()),
+        (VALUE, value.is_some()),
+        (LARGE, large.is_some()),
+        (REPLACED, replaced.is_some()),
+        (NATIVE, record.is_native()),
+        (HOME, slot.is_home()),
+    ];
+    let mut out = Writer::default();
+    out.0.push(flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).sum());
+    out.bytes(&slot.to_bytes());
+    out.numbers([change]);
+    key.iter().for_each(|key| out.bytes(key));
+    out.numbers([row, version.epoch, version.counter, *tie, Expiry::to_number(*expiry)]);
+    replaced.iter().for_each(|(first, last)| out.numbers([*first, *last]));
+    large.iter().for_each(|it| out.numbers([it.id, it.length as u64]));
+    value.iter().for_each(|value| out.bytes(value.as_bytes()));
+    out.numbers(writers.to_numbers().flatten());
+    out.0[..].into()
+}
 
 impl<'a> Held<'a> {
+    pub(super) fn of(packed: &'a [u8]) -> Self {
+        let mut rest = Reader(packed);
+        let (flags, slot, change) = (rest.number() as u8, rest.bytes(), rest.number());
+        let key = (flags & KEY != 0).then(|| rest.bytes());
+        Self { flags, slot, change, key, rest }
+    }
+
+    pub(crate) fn slot(self) -> Slot {
+        Slot::from_bytes(self.slot).unwrap_or(Slot::first_at(ZERO))
+    }
+
     pub(crate) fn version(self) -> Version {
-        self.0.record.version
+        self.rest().version
     }
 
     /// The number of the change that stored it.
     pub(crate) fn change(self) -> u64 {
-        self.0.change
+        self.change
     }
 
-    pub(crate) fn key(self) -> Option<&'a Bytes> {
-        self.0.record.key.as_ref()
+    pub(crate) fn key(self) -> Option<&'a [u8]> {
+        self.key
+    }
+
+    /// The key of a home with a value.
+    pub(crate) fn listed(self) -> Option<&'a [u8]> {
+        self.key.filter(|_| self.has(HOME) && self.has(VALUE))
     }
 
     pub(crate) fn rank(self) -> Rank {
-        self.0.record.rank()
+        let Rest { version, tie, .. } = self.rest();
+        if self.is_signed() { self.indexed().rank() } else { Rank::unsigned(version, tie) }
     }
 
-    pub(crate) fn expiry(self) -> Option<crate::space::Expiry> {
-        self.0.record.expiry()
+    /// As [`Record::expiry`].
+    pub(crate) fn expiry(self) -> Option<Expiry> {
+        self.rest().expiry.filter(|_| self.has(VALUE) && !self.is_signed())
     }
 
-    /// The record as the index has it: a large value can be a [`placeholder`].
-    pub(crate) fn indexed(self) -> &'a Record {
-        &self.0.record
+    /// The record, with a [`placeholder`] for a large value.
+    pub(crate) fn indexed(self) -> Record {
+        let Rest { version, tie, expiry, replaced, mut writers, .. } = self.rest();
+        let next = || (!writers.0.is_empty()).then(|| std::array::from_fn(|_| writers.number()));
+        let writers = Writers::from_numbers(iter::from_fn(next));
+        let (key, value) = (self.key.map(Bytes::copy_from_slice), self.value());
+        Record { version, key, value, tie, writers, expiry, replaced }
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
-        self.0.record.is_tombstone()
+        !self.has(VALUE)
     }
 
     /// When a tombstone was written, by the network time.
-    pub(crate) fn deleted(self) -> Option<rs2p_base::Time> {
-        self.0.record.expiry.filter(|_| self.is_tombstone())?.time()
+    pub(crate) fn deleted(self) -> Option<Time> {
+        self.rest().expiry.filter(|_| self.is_tombstone())?.time()
     }
 
     /// See [`Record::replaced`].
     pub(crate) fn replaced(self) -> Option<(u64, u64)> {
-        self.0.record.replaced
+        self.rest().replaced
     }
 
     pub(crate) fn is_native(self) -> bool {
-        self.0.record.is_native()
+        self.has(NATIVE)
     }
 
-    pub(crate) fn is_spare(self, slot: Slot) -> bool {
-        self.0.record.is_spare(slot)
+    /// As [`Record::is_spare`].
+    pub(crate) fn is_spare(self) -> bool {
+        !self.has(HOME) && self.is_native() && self.has(KEY) && !self.is_signed()
     }
 
     /// As [`Record::size`].
     pub(crate) fn size(self) -> usize {
-        self.0.own_bytes() + self.0.large.as_ref().map_or(0, |large| large.length)
+        self.own_bytes() + self.large().map_or(0, |large| large.length)
     }
-}
 
-#[derive(Debug)]
-pub(super) struct Entry {
-    pub(super) slot: Slot,
-    /// On a node with values on disk, it has a [`placeholder`] instead of a large value.
-    pub(super) record: Record,
-    pub(super) large: Option<Box<Large>>,
-    /// The number of the change that stored it.
-    pub(super) change: u64,
-    /// Its number in the storage, which stays the same when the record is replaced.
-    pub(super) row: u64,
-}
-
-/// Refers to one of the [`Values`](super::values::Values).
-#[derive(Debug)]
-pub(super) struct Large {
-    pub(super) id: u64,
-    pub(super) length: usize,
-    /// The whole record, while [`Store::lend`](super::Store::lend) has lent it.
-    pub(super) lent: OnceLock<Box<Record>>,
-}
-
-impl Large {
-    pub(super) fn new(id: u64, length: usize) -> Box<Self> {
-        Box::new(Self { id, length, lent: OnceLock::new() })
-    }
-}
-
-impl Entry {
     /// Its size without a large value.
-    pub(super) fn own_bytes(&self) -> usize {
-        let value = self.record.value.as_ref().filter(|_| self.large.is_some());
-        self.record.size() - value.map_or(0, RawValue::len)
+    pub(super) fn own_bytes(self) -> usize {
+        let value = self.rest().value.filter(|_| !self.has(LARGE));
+        self.key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len)
+    }
+
+    /// Its number in the storage, which stays the same when the record is replaced.
+    pub(super) fn row(self) -> u64 {
+        self.rest().row
+    }
+
+    pub(super) fn large(self) -> Option<Large> {
+        self.rest().large
+    }
+
+    /// A small value, or the [`placeholder`].
+    pub(super) fn value(self) -> Option<RawValue> {
+        RawValue::from_bytes(self.rest().value?, &UNLIMITED).ok()
+    }
+
+    fn is_signed(self) -> bool {
+        self.key.is_some_and(Signed::is_key)
+    }
+
+    fn has(self, flag: u8) -> bool {
+        self.flags & flag != 0
+    }
+
+    fn rest(self) -> Rest<'a> {
+        let mut it = self.rest;
+        Rest {
+            row: it.number(),
+            version: Version { epoch: it.number(), counter: it.number() },
+            tie: it.number(),
+            expiry: Expiry::from_number(it.number()),
+            replaced: self.has(REPLACED).then(|| (it.number(), it.number())),
+            large: self.has(LARGE).then(|| Large { id: it.number(), length: it.number() as usize }),
+            value: self.has(VALUE).then(|| it.bytes()),
+            writers: it,
+        }
     }
 }
 
-/// Stands for a value on the disk. A record has the same rank with it, and is no tombstone.
+/// Stands for a large value. A record has the same rank with it, and is no tombstone.
 pub(super) fn placeholder(key: Option<&Bytes>, value: &RawValue) -> Option<RawValue> {
     let sequence = key.and_then(|key| Signed::sequence(key, value));
     RawValue::new(&Value::Array(sequence.map(Value::from).into_iter().collect()), &UNLIMITED).ok()
 }
 
-/// Orders entries by their slots. The first 64 bits decide almost all comparisons, so a search reads
-/// a fifth of the memory that a tree of whole slots would need.
-#[derive(Debug)]
-pub(super) struct BySlot {
-    prefix: u64,
-    pub(super) entry: Arc<Entry>,
-}
+#[derive(Default)]
+struct Writer(SmallVec<[u8; 512]>);
 
-impl BySlot {
-    pub(super) fn new(entry: Entry) -> Self {
-        Self { prefix: entry.slot.point().to_words()[0], entry: Arc::new(entry) }
+impl Writer {
+    fn numbers(&mut self, numbers: impl IntoIterator<Item = u64>) {
+        for mut number in numbers {
+            while number >= 0x80 {
+                self.0.push(number as u8 | 0x80);
+                number >>= 7;
+            }
+            self.0.push(number as u8);
+        }
     }
 
-    /// Equals the entry in a slot.
-    pub(super) fn probe(slot: Slot) -> Self {
-        Self::new(Entry { slot, record: Record::default(), large: None, change: 0, row: 0 })
-    }
-}
-
-impl Ord for BySlot {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.prefix.cmp(&other.prefix).then_with(|| self.entry.slot.cmp(&other.entry.slot))
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.numbers([bytes.len() as u64]);
+        self.0.extend_from_slice(bytes);
     }
 }
 
-impl PartialOrd for BySlot {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
+#[derive(Clone, Copy, Debug)]
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn number(&mut self) -> u64 {
+        let (mut number, mut shift) = (0, 0);
+        while let Some(&byte) = self.0.split_off_first() {
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                break;
+            }
+            shift += 7;
+        }
+        number
+    }
+
+    fn bytes(&mut self) -> &'a [u8] {
+        let length = self.number() as usize;
+        self.0.split_off(..length).unwrap_or_default()
     }
 }
 
-impl PartialEq for BySlot {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
+const KEY: u8 = 1;
+const VALUE: u8 = 2;
+const LARGE: u8 = 4;
+const REPLACED: u8 = 8;
+const NATIVE: u8 = 16;
+const HOME: u8 = 32;
+
+#[cfg(test)]
+mod tests {
+    use proptest::option::of;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::space::Table;
+
+    proptest! {
+        #[test]
+        fn a_packed_record_is_the_same_record(
+            (key, value) in (of("(rs2p:signed/)?.{0,99}"), of(any::<u64>())),
+            [change, row, epoch, counter, tie, expiry] in any::<[u64; 6]>(),
+            (replaced, writers, table) in any::<(Option<(u64, u64)>, Vec<[u64; 5]>, usize)>(),
+        ) {
+            let slot = Slot::of(Table::ALL[table % 5], b"key");
+            let value = value.map(|it| RawValue::new(&vec![Value::from(it)].into(), &UNLIMITED).unwrap());
+            let record = Record {
+                version: Version { epoch, counter },
+                key: key.map(Bytes::from),
+                value,
+                tie: writers.first().map_or(tie, |it| it[0] >> 32),
+                writers: Writers::from_numbers(writers.into_iter()),
+                expiry: Expiry::from_number(expiry),
+                replaced,
+            };
+            let packed = pack(slot, change, row, &record, None);
+            let held = Held::of(&packed);
+            prop_assert_eq!((held.slot(), held.change(), held.row()), (slot, change, row));
+            prop_assert_eq!(
+                (held.rank(), held.expiry(), held.size(), held.is_spare()),
+                (record.rank(), record.expiry(), record.size(), record.is_spare(slot))
+            );
+            prop_assert_eq!(held.indexed(), record);
+        }
     }
 }
-
-impl Eq for BySlot {}
-
-/// Orders the homes that have a key and a value by that key.
-#[derive(Debug)]
-pub(super) struct ByKey(pub(super) Arc<Entry>);
-
-impl ByKey {
-    pub(super) fn of(entry: &Entry) -> Option<&[u8]> {
-        entry.record.key.as_deref().filter(|_| entry.slot.is_home() && !entry.record.is_tombstone())
-    }
-
-    pub(super) fn key(&self) -> &[u8] {
-        self.0.record.key.as_deref().unwrap_or_default()
-    }
-}
-
-impl Borrow<[u8]> for ByKey {
-    fn borrow(&self) -> &[u8] {
-        self.key()
-    }
-}
-
-impl Ord for ByKey {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.key().cmp(other.key())
-    }
-}
-
-impl PartialOrd for ByKey {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for ByKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for ByKey {}

@@ -45,7 +45,7 @@ impl Store {
     /// Removes the record in a slot if it is this tombstone.
     pub(crate) fn purge(&mut self, slot: Slot, version: Version) {
         let held = self.get(slot).filter(|it| it.is_tombstone() && it.version() == version);
-        let Some(writers) = held.map(|held| held.indexed().writers.clone()) else { return };
+        let Some(writers) = held.map(|held| held.indexed().writers) else { return };
         let writes = &mut self.outdated.writes;
         for (writer, number) in writers.ids() {
             if writes.len() >= MAX_WRITERS && !writes.contains_key(&writer) {

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::panic::RefUnwindSafe;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fmt, mem};
 
 use bytes::Bytes;
+use elsa::sync::FrozenBTreeMap;
 use thiserror::Error;
 
 use super::format::{self, Decoded};
-use super::held::{Entry, Held, Large};
+use super::held::Held;
 use super::store::Store;
 use crate::context::Cx;
 use crate::event::ChordEvent;
@@ -126,7 +127,13 @@ pub(super) struct Disk {
     /// The last change, and the number of requested reads, that the driver has been told of.
     signalled: (u64, usize),
     reader: Option<Reader>,
-    lent: Mutex<Vec<Slot>>,
+}
+
+/// Unpacked copies to which users have references, by the numbers of their changes.
+#[derive(Debug, Default)]
+pub(super) struct Lent {
+    records: FrozenBTreeMap<u64, Box<Record>>,
+    keys: FrozenBTreeMap<u64, Box<Bytes>>,
 }
 
 /// Reads an entry, and blocks meanwhile.
@@ -168,9 +175,9 @@ impl Store {
         if self.disk.is_some() {
             self.values.collect(&mut changes, all);
             let entries = slots.into_iter().filter_map(|slot| self.get(slot));
-            changes.extend(entries.map(|it| (format::row_name(it.0.row), format::row_entry(it.0))));
+            changes.extend(entries.map(|it| (format::row_name(it.row()), format::row_entry(it))));
         } else {
-            let entry = |slot| format::encode(&self.get(slot)?.0.record);
+            let entry = |slot| format::encode(&self.load(slot).ok()??);
             changes.extend(slots.into_iter().map(|slot| (format::slot_name(slot), entry(slot))));
         }
         let state = |name| (Bytes::from_static(name), self.states.get(name).cloned());
@@ -218,8 +225,8 @@ impl Store {
                 Decoded::Value { .. } => unsaved.removed.push(name.clone()),
                 Decoded::Row { row, slot, record, value } if is_paged => {
                     let key = record.key.as_deref().unwrap_or_default();
-                    let large = value.map(|id| Large::new(id, self.values.restore_user(key, id)));
-                    self.insert_row(slot, row, record, large);
+                    let large = value.map(|id| self.values.restore_user(key, id));
+                    self.insert_row(slot, row, &record, large);
                 }
                 Decoded::Row { slot, mut record, value, .. } => {
                     record.value = value.and_then(|id| values.get(&id)?.clone()).or(record.value);
@@ -245,10 +252,10 @@ impl Store {
         }
     }
 
-    pub(super) fn note_removed(&mut self, entry: &Entry) {
+    pub(super) fn note_removed(&mut self, held: Held<'_>) {
         match (&mut self.unsaved, &self.disk) {
-            (Some(unsaved), Some(_)) => unsaved.removed.push(format::row_name(entry.row)),
-            _ => self.note_unsaved(entry.slot),
+            (Some(unsaved), Some(_)) => unsaved.removed.push(format::row_name(held.row())),
+            _ => self.note_unsaved(held.slot()),
         }
     }
 }
@@ -339,6 +346,7 @@ impl Store {
 
     /// Signals work to the driver, and shrinks the cache. Until then, each value that was read is in memory.
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>) {
+        self.lent = Lent::default();
         let (head, is_unsaved) = (self.head(), self.unsaved_bytes() > 0);
         let Some(disk) = &mut self.disk else { return };
         let mut cache = self.values.cache();
@@ -346,15 +354,6 @@ impl Store {
         let before = mem::replace(&mut disk.signalled, (head, cache.wanted()));
         cx.events.extend((is_unsaved && head > before.0).then_some(ChordEvent::Unsaved));
         cx.events.extend((before.1 == 0 && cache.wanted() > 0).then_some(ChordEvent::Unread));
-        drop(cache);
-        for slot in mem::take(disk.lent.get_mut().unwrap_or_else(PoisonError::into_inner)) {
-            let Some(Held(&Entry { ref record, ref large, change, row, .. })) = self.get(slot)
-            else {
-                continue;
-            };
-            let large = large.as_ref().map(|large| Large::new(large.id, large.length));
-            self.index(Entry { slot, record: record.clone(), large, change, row });
-        }
     }
 
     pub(crate) fn set_reader(&mut self, read: ReadEntry) {
@@ -363,28 +362,29 @@ impl Store {
         }
     }
 
-    /// The whole record, for the user of the node. It waits for the disk if necessary, and the value then stays in
-    /// memory until the next [`flush`](Self::flush). `None` if it cannot be read.
-    pub(crate) fn lend<'a>(&'a self, Held(entry): Held<'a>) -> Option<&'a Record> {
-        let (Some(large), Some(disk)) = (self.on_disk(entry), &self.disk) else {
-            return Some(&entry.record);
-        };
-        if let Some(record) = large.lent.get() {
+    /// The whole record, for the user of the node. It waits for the disk if necessary, and then stays in memory until
+    /// the next [`flush`](Self::flush). `None` if it cannot be read.
+    pub(crate) fn lend(&self, held: Held<'_>) -> Option<&Record> {
+        if let Some(record) = self.lent.records.get(&held.change()) {
             return Some(record);
         }
         let read = || {
-            let stored = disk.reader.as_ref()?.0(&format::value_name(large.id))?;
-            self.values.verify(large.id, &stored)
+            let id = held.large()?.id;
+            self.values
+                .verify(id, &self.disk.as_ref()?.reader.as_ref()?.0(&format::value_name(id))?)
         };
-        let Some(value) = self.values.peek(large.id).or_else(read) else {
+        let value = self.peek(held).or_else(read);
+        if value.is_none() && !held.is_tombstone() {
             tracing::error!(
                 "a record is left out, because its value cannot be read from the store"
             );
             return None;
-        };
-        disk.lent.lock().unwrap_or_else(PoisonError::into_inner).push(entry.slot);
-        let record = Record { value: Some(value), ..entry.record.clone() };
-        Some(large.lent.get_or_init(|| Box::new(record)))
+        }
+        Some(self.lent.records.insert(held.change(), Box::new(Record { value, ..held.indexed() })))
+    }
+
+    pub(crate) fn lend_key(&self, held: Held<'_>) -> Option<&Bytes> {
+        Some(self.lent.keys.insert(held.change(), Box::new(Bytes::copy_from_slice(held.key()?))))
     }
 }
 

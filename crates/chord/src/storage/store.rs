@@ -1,28 +1,25 @@
 //! The records of a node, by slot, by key, and in the order of their changes.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::Arc;
 
 use rs2p_base::Time;
 use rs2p_wire::RawValue;
 
 use super::cache::Unloaded;
-use super::held::{ByKey, BySlot, Entry, Held, Large, placeholder};
+use super::entries::Entries;
+use super::held::{Held, Large, pack, placeholder};
 use super::outdated::Outdated;
-use super::persist::{Disk, Unsaved};
+use super::persist::{Disk, Lent, Unsaved};
 use super::values::Values;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
-use crate::space::{Expiry, Lookup, Range, Record, Signed, Slot, WriteId};
+use crate::space::{Expiry, Lookup, Range, Record, Signed, Slot, WriteId, ZERO};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
-    records: BTreeSet<BySlot>,
-    keys: BTreeSet<ByKey>,
-    changes: BTreeMap<u64, Arc<Entry>>,
+    records: Entries,
     /// The changes that have stored an expiring value in a home.
     expiring: BTreeSet<(Expiry, u64)>,
     /// The same in other slots.
@@ -44,6 +41,7 @@ pub(crate) struct Store {
     pub(super) unsaved: Option<Unsaved>,
     /// `None` if all values stay in memory.
     pub(super) disk: Option<Disk>,
+    pub(super) lent: Lent,
 }
 
 pub(super) struct Dead {
@@ -53,22 +51,20 @@ pub(super) struct Dead {
 
 impl Store {
     pub(crate) fn get(&self, slot: Slot) -> Option<Held<'_>> {
-        self.records.get(&BySlot::probe(slot)).map(|it| Held(&it.entry))
+        self.records.get(slot)
     }
 
     /// The whole record in a slot. Requests its value from the disk if that is not in memory.
-    pub(crate) fn load(&self, slot: Slot) -> Result<Option<Cow<'_, Record>>, Unloaded> {
-        let Some(Held(entry)) = self.get(slot) else { return Ok(None) };
-        let Some(large) = self.on_disk(entry) else {
-            return Ok(Some(Cow::Borrowed(&entry.record)));
-        };
-        let value = Some(self.values.get(slot, large.id, large.length)?);
-        Ok(Some(Cow::Owned(Record { value, ..entry.record.clone() })))
+    pub(crate) fn load(&self, slot: Slot) -> Result<Option<Record>, Unloaded> {
+        let Some(held) = self.get(slot) else { return Ok(None) };
+        let large = held.large().map(|it| self.values.get(slot, it.id, it.length)).transpose()?;
+        let record = held.indexed();
+        Ok(Some(Record { value: large.or(record.value), ..record }))
     }
 
     /// The value of a record, if it is in memory.
-    pub(crate) fn peek(&self, Held(entry): Held<'_>) -> Option<RawValue> {
-        self.on_disk(entry).map_or_else(|| entry.record.value.clone(), |it| self.values.peek(it.id))
+    pub(crate) fn peek(&self, held: Held<'_>) -> Option<RawValue> {
+        held.large().map_or_else(|| held.value(), |it| self.values.peek(it.id))
     }
 
     /// As [`load`](Self::load), for a write that replaces any value. It gets a placeholder for one that cannot be
@@ -77,26 +73,27 @@ impl Store {
         &self,
         slot: Slot,
         id: WriteId,
-    ) -> Result<Option<Cow<'_, Record>>, Unloaded> {
-        let is_replaced = |record: &&Record| {
+    ) -> Result<Option<Record>, Unloaded> {
+        let is_replaced = |record: &Record| {
             !matches!(record.writers.lookup(id), Lookup::Executed(_))
                 && !record.key.as_deref().is_some_and(Signed::is_key)
         };
-        match (self.load(slot), self.get(slot).map(Held::indexed).filter(is_replaced)) {
-            (Err(Unloaded::Failed), Some(record)) => Ok(Some(Cow::Borrowed(record))),
-            (loaded, _) => loaded,
-        }
+        self.load(slot).or_else(|error| {
+            let record = self.get(slot).filter(|_| error == Unloaded::Failed).map(Held::indexed);
+            record.filter(is_replaced).map(Some).ok_or(error)
+        })
     }
 
     /// The slots whose values were needed and cannot be read, each once per heartbeat, and those that the storage has reported.
     pub(crate) fn take_unreadable(&mut self) -> Vec<Slot> {
         let ids = self.values.cache().take_unrequested();
         if !ids.is_empty() {
-            let is_damaged =
-                |it: &&Arc<Entry>| it.large.as_ref().is_some_and(|it| ids.contains(&it.id));
-            for slot in Vec::from_iter(self.changes.values().filter(is_damaged).map(|it| it.slot)) {
+            let is_damaged = |it: &Held<'_>| it.large().is_some_and(|it| ids.contains(&it.id));
+            for slot in
+                Vec::from_iter(self.records.since_change(0).filter(is_damaged).map(Held::slot))
+            {
                 // The cache may still have the value. Otherwise the slot is missed.
-                if let Ok(Some(copy)) = self.load(slot).map(|it| it.map(Cow::into_owned)) {
+                if let Ok(Some(copy)) = self.load(slot) {
                     self.repair(slot, &copy);
                 }
             }
@@ -106,7 +103,7 @@ impl Store {
 
     /// Takes the value from another node's record, if it is the very one that cannot be read here.
     pub(crate) fn repair(&mut self, slot: Slot, copy: &Record) {
-        let id = self.get(slot).and_then(|Held(entry)| Some(self.on_disk(entry)?.id));
+        let id = self.get(slot).and_then(|held| Some(held.large()?.id));
         if let (Some(id), Some(value)) = (id, &copy.value)
             && self.values.repair(id, value, self.head + 1)
         {
@@ -117,7 +114,9 @@ impl Store {
 
     /// Whether [`load`](Self::load) has to wait for the disk. Requests the value if so.
     pub(crate) fn is_loading(&self, slot: Slot) -> bool {
-        self.has_values_on_disk() && matches!(self.load(slot), Err(Unloaded::Pending))
+        let is_pending =
+            |it: Large| self.values.get(slot, it.id, it.length) == Err(Unloaded::Pending);
+        self.has_values_on_disk() && self.get(slot).and_then(Held::large).is_some_and(is_pending)
     }
 
     /// Withheld records do not count.
@@ -168,13 +167,11 @@ impl Store {
     ) -> impl Iterator<Item = (Slot, Held<'_>)> {
         let (first, end) = (Slot::first_at(range.from), Slot::first_at(range.to));
         let wraps = after.unwrap_or(first) >= end;
-        let start = after.map_or(Bound::Included(first), Bound::Excluded);
-        let stop = if wraps { Bound::Unbounded } else { Bound::Excluded(end) };
-        let before_zero = self.records.range((start.map(BySlot::probe), stop.map(BySlot::probe)));
-        let after_zero =
-            wraps.then(|| self.records.range(..BySlot::probe(end))).into_iter().flatten();
-        let all = before_zero.chain(after_zero).map(|it| (it.entry.slot, Held(&it.entry)));
-        all.filter(|(slot, _)| !slot.is_withheld())
+        let from = |slot| self.records.since_slot(slot).map(|held| (held.slot(), held));
+        let rest = from(after.unwrap_or(first)).skip_while(move |it| Some(it.0) == after);
+        let before_zero = rest.take_while(move |it| wraps || it.0 < end);
+        let after_zero = wraps.then(|| from(Slot::first_at(ZERO)).take_while(move |it| it.0 < end));
+        before_zero.chain(after_zero.into_iter().flatten()).filter(|it| !it.0.is_withheld())
     }
 
     /// The homes with a value whose keys have a prefix, in the order of these keys: all, or those after one.
@@ -183,10 +180,11 @@ impl Store {
         prefix: &'a [u8],
         after: Option<&[u8]>,
     ) -> impl Iterator<Item = (Slot, Held<'a>)> + use<'a> {
-        let start =
-            after.filter(|it| *it >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let keys = self.keys.range::<[u8], _>((start, Bound::Unbounded));
-        keys.take_while(move |it| it.key().starts_with(prefix)).map(|it| (it.0.slot, Held(&it.0)))
+        // The next possible key.
+        let start = after.filter(|it| *it >= prefix).map(|it| [it, &[0]].concat());
+        let keys = self.records.since_key(start.as_deref().unwrap_or(prefix));
+        let listed = keys.take_while(move |it| it.key().is_some_and(|key| key.starts_with(prefix)));
+        listed.map(|held| (held.slot(), held))
     }
 
     /// As [`iter`](Self::iter), but it may leave out all records that are not [`sorted`](Self::sorted) under a prefix.
@@ -209,21 +207,19 @@ impl Store {
         &self,
         from: (Expiry, u64),
     ) -> impl Iterator<Item = ((Expiry, u64), Slot)> {
-        self.expiring.range(from..).filter_map(|it| Some((*it, self.changes.get(&it.1)?.slot)))
+        self.expiring.range(from..).filter_map(|it| Some((*it, self.changed_by(it.1)?.slot())))
     }
 
     /// The slots other than homes whose values had expired at this time.
     pub(crate) fn expired_copies(&self, at: Time) -> impl Iterator<Item = Slot> {
         let expired = self.expiring_copies.iter().take_while(move |(it, _)| it.has_passed(at));
-        expired.filter_map(|(_, change)| Some(self.changes.get(change)?.slot))
+        expired.filter_map(|(_, change)| Some(self.changed_by(*change)?.slot()))
     }
 
     /// The slots whose last change came after this one, each with the number of that change.
     pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
-        self.changes
-            .range((Bound::Excluded(change), Bound::Unbounded))
-            .map(|(number, entry)| (*number, entry.slot))
-            .filter(|(_, slot)| !slot.is_withheld())
+        let later = self.records.since_change(change.saturating_add(1));
+        later.map(|held| (held.change(), held.slot())).filter(|(_, slot)| !slot.is_withheld())
     }
 
     /// The same, with only the tombstones.
@@ -232,7 +228,7 @@ impl Store {
         change: u64,
     ) -> impl Iterator<Item = (u64, Slot, Held<'_>)> {
         let numbers = self.tombstones.range((Bound::Excluded(change), Bound::Unbounded));
-        numbers.filter_map(|it| self.changes.get(it)).map(|it| (it.change, it.slot, Held(it)))
+        numbers.filter_map(|it| self.changed_by(*it)).map(|it| (it.change(), it.slot(), it))
     }
 
     /// Stores a record unless the slot has the same or a higher one. Returns whether it did.
@@ -242,7 +238,7 @@ impl Store {
         slot: Slot,
         record: Record,
     ) -> Result<bool, Refusal> {
-        let held = self.get(slot).map(|held| (held.rank(), held.0.row));
+        let held = self.get(slot).map(|held| (held.rank(), held.row()));
         if held.is_some_and(|(rank, _)| rank >= record.rank()) {
             return Ok(false);
         }
@@ -257,12 +253,11 @@ impl Store {
     }
 
     pub(crate) fn remove(&mut self, slot: Slot) {
-        let Some(BySlot { entry, .. }) = self.records.take(&BySlot::probe(slot)) else { return };
+        let Some(packed) = self.records.remove(slot) else { return };
         self.touch();
-        self.unlist(&entry);
-        self.note_removed(&entry);
+        self.note_removed(Held::of(&packed));
         self.outdated.withheld.remove(&slot);
-        self.subtract(&entry);
+        self.subtract(Held::of(&packed));
     }
 
     /// Counts a change of something that is saved with the records.
@@ -274,32 +269,27 @@ impl Store {
         self.own_bytes
     }
 
-    /// The reference to an entry's value, if its record has a placeholder.
-    pub(super) fn on_disk<'a>(&self, entry: &'a Entry) -> Option<&'a Large> {
-        entry.large.as_deref().filter(|_| self.disk.is_some())
-    }
-
     /// Stores a whole record, in a new row by default.
     pub(super) fn insert(&mut self, slot: Slot, row: Option<u64>, mut record: Record) {
         let large = record.value.take_if(|value| value.len() >= LARGE).map(|value| {
             let key = record.key.as_ref();
             let (id, value) = self.values.add(key.map_or(&[], |key| key), value, self.head + 1);
-            let large = Large::new(id, value.len());
-            record.value =
-                self.disk.as_ref().and_then(|_| placeholder(key, &value)).or(Some(value));
+            let large = Large { id, length: value.len() };
+            record.value = placeholder(key, &value).or(Some(value));
             large
         });
-        self.insert_row(slot, row.unwrap_or(self.last_row + 1), record, large);
+        self.insert_row(slot, row.unwrap_or(self.last_row + 1), &record, large);
     }
 
     /// Moves a record to a slot that is empty, without reading its value.
     pub(super) fn rename(&mut self, from: Slot, to: Slot) {
-        let Some(Held(Entry { record, large, .. })) = self.get(from) else { return };
-        let (record, id) = (record.clone(), large.as_ref().map(|large| large.id));
+        let Some((record, large)) = self.get(from).map(|it| (it.indexed(), it.large())) else {
+            return;
+        };
         let key = record.key.as_deref().unwrap_or_default();
-        let large = id.map(|id| Large::new(id, self.values.restore_user(key, id)));
+        let large = large.map(|it| self.values.restore_user(key, it.id));
         self.remove(from);
-        self.insert_row(to, self.last_row + 1, record, large);
+        self.insert_row(to, self.last_row + 1, &record, large);
         self.note_unsaved(to);
     }
 
@@ -307,8 +297,8 @@ impl Store {
         &mut self,
         slot: Slot,
         row: u64,
-        record: Record,
-        large: Option<Box<Large>>,
+        record: &Record,
+        large: Option<Large>,
     ) {
         self.touch();
         self.last_row = self.last_row.max(row);
@@ -320,45 +310,27 @@ impl Store {
         }
         let expiring = if slot.is_home() { &mut self.expiring } else { &mut self.expiring_copies };
         expiring.extend(record.expiry().map(|it| (it, self.head)));
-        let entry = Entry { slot, record, large, change: self.head, row };
-        self.own_bytes += entry.own_bytes();
-        if let Some(replaced) = self.index(entry) {
-            self.subtract(&replaced);
+        let packed = pack(slot, self.head, row, record, large);
+        self.own_bytes += Held::of(&packed).own_bytes();
+        if let Some(replaced) = self.records.insert(packed) {
+            self.subtract(Held::of(&replaced));
         }
     }
 
-    /// Returns the entry that the slot had.
-    pub(super) fn index(&mut self, entry: Entry) -> Option<Arc<Entry>> {
-        let new = BySlot::new(entry);
-        self.changes.insert(new.entry.change, new.entry.clone());
-        let is_listed = ByKey::of(&new.entry).is_some();
-        if is_listed {
-            self.keys.replace(ByKey(new.entry.clone()));
-        }
-        let replaced = self.records.replace(new)?.entry;
-        if !is_listed {
-            self.unlist(&replaced);
-        }
-        Some(replaced)
+    fn changed_by(&self, change: u64) -> Option<Held<'_>> {
+        self.records.since_change(change).next()
     }
 
-    fn unlist(&mut self, entry: &Entry) {
-        if let Some(key) = ByKey::of(entry) {
-            self.keys.remove(key);
+    fn subtract(&mut self, held: Held<'_>) {
+        if let Some(expiry) = held.expiry() {
+            self.expiring.remove(&(expiry, held.change()));
+            self.expiring_copies.remove(&(expiry, held.change()));
         }
-    }
-
-    fn subtract(&mut self, entry: &Entry) {
-        self.changes.remove(&entry.change);
-        if let Some(expiry) = entry.record.expiry() {
-            self.expiring.remove(&(expiry, entry.change));
-            self.expiring_copies.remove(&(expiry, entry.change));
+        self.own_bytes -= held.own_bytes();
+        if self.tombstones.remove(&held.change()) {
+            self.dead_bytes -= held.own_bytes();
         }
-        self.own_bytes -= entry.own_bytes();
-        if self.tombstones.remove(&entry.change) {
-            self.dead_bytes -= entry.own_bytes();
-        }
-        entry.large.iter().for_each(|large| self.values.release(large.id));
+        held.large().iter().for_each(|large| self.values.release(large.id));
     }
 }
 

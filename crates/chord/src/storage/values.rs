@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::cache::{Cache, Unloaded};
 use super::format::{self, Digest};
+use super::held::Large;
 use super::persist::StorageChanges;
 use crate::space::{Slot, Table};
 
@@ -123,15 +124,15 @@ impl Values {
         self.all.insert(id, Shared { digest, tag: 0, length, users: 0 });
     }
 
-    /// Adds a user of a restored value. Returns its length.
-    pub(super) fn restore_user(&mut self, key: &[u8], id: u64) -> usize {
-        let Some(shared) = self.all.get_mut(&id) else { return 0 };
+    /// Adds a user of a restored value.
+    pub(super) fn restore_user(&mut self, key: &[u8], id: u64) -> Large {
+        let Some(shared) = self.all.get_mut(&id) else { return Large { id, length: 0 } };
         if shared.users == 0 {
             shared.tag = tag(key, &shared.digest);
             self.by_tag.insert(shared.tag, id);
         }
         shared.users += 1;
-        shared.length
+        Large { id, length: shared.length }
     }
 
     pub(super) fn get(&self, slot: Slot, id: u64, length: usize) -> Result<RawValue, Unloaded> {

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
@@ -104,12 +105,9 @@ fn list(store: &Store, range: Range, prefix: &[u8]) -> Page {
             return Page { keys, next: Some(slot.point()) };
         }
         last = slot.point();
-        if slot.is_home()
-            && !record.is_tombstone()
-            && let Some(key) = record.key().filter(|key| key.starts_with(prefix) && is_public(key))
-        {
+        if let Some(key) = record.listed().filter(|key| key.starts_with(prefix) && is_public(key)) {
             bytes += key.len();
-            keys.push((key.clone(), record.rank()));
+            keys.push((Bytes::copy_from_slice(key), record.rank()));
         }
     }
     Page { keys, next: None }

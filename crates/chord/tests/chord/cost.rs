@@ -1,9 +1,10 @@
 //! The cost of writes, listings, changes of members, and an idle ring. `--nocapture` shows the measurements.
 
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, Slot, Table, WriteError};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Slot, Table, WriteError};
 use rs2p_simnet::{Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::majorities::consistency;
 use crate::chord::network::{Net, SECOND, both_modes};
 
 /// The messages and bytes that arrive during an action.
@@ -137,8 +138,37 @@ fn a_member_that_leaves_sends_no_record_that_the_others_have() {
 }
 
 #[test]
+fn a_replica_that_a_newcomer_replaces_offers_no_record() {
+    let mut net = Net::settled(3, 1, &consistency());
+    net.write_all(net.ring()[0], 10_000, 0);
+    let served = |net: &Net| -> u64 {
+        net.ring().iter().map(|node| net.chord(*node).status().counts.served).sum()
+    };
+    let before = served(&net);
+    net.join(&consistency());
+    net.run_for(30 * SECOND);
+    let records: usize = net.ring().iter().map(|node| net.chord(*node).status().records).sum();
+    assert_eq!((net.ring().len(), records), (4, 30_000));
+    assert!(served(&net) - before < 100);
+}
+
+#[test]
+fn deletions_of_one_key_share_a_round() {
+    let mut net = Net::settled(3, 1, &consistency());
+    let node = net.ring_from("key")[1];
+    let begin = net.sim.elapsed();
+    net.set(node, "key", 0).unwrap();
+    let (round, begin) = (net.sim.elapsed() - begin, net.sim.elapsed());
+    let mut remove = || net.call(node, |chord, cx| chord.del(cx, "key")).unwrap().unwrap();
+    for (index, request) in Vec::from_iter((0..50).map(|_| remove())).into_iter().enumerate() {
+        assert_eq!(net.written(node, request).err(), (index > 0).then_some(WriteError::Absent));
+    }
+    assert!(net.sim.elapsed() - begin < 10 * round);
+}
+
+#[test]
 fn a_leave_lasts_while_records_move_and_a_join_stops_no_range_meanwhile() {
-    let config = ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() };
+    let config = consistency();
     let mut net = Net::settled(3, 1, &config);
     let first = net.ring()[0];
     net.write_all(first, 16_000, 0);

@@ -162,17 +162,16 @@ fn a_client_repeats_a_write_unchanged_and_reports_an_unknown_outcome() {
 
 #[test]
 fn an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported() {
-    let [availability, consistency] = both_modes();
     let (repeat, read) = (write("key", 7, 1, list![0, encoded(1)]), list![1, home("key"), "key"]);
-    for (config, op) in [(&availability, &repeat), (&consistency, &repeat), (&consistency, &read)] {
-        let (mut bench, client) = Bench::with_client(config.clone());
+    for config in both_modes() {
+        let (mut bench, client) = Bench::with_client(config);
         bench.ask(client, repeat.clone());
         // Another owner has epoch 2, and this node takes the range back without hearing from it.
         let owner = bench.client(101);
         bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 2]);
         bench.seconds(3);
         assert_eq!(bench.chord().lease().unwrap().epoch, 3);
-        bench.ask(client, op.clone());
+        bench.ask(client, repeat.clone());
         bench.ask(owner, offer("key", record("key", 2, 1, encoded(2))));
         assert_eq!(bench.ask(client, read.clone()), list![1, encoded(1)]);
     }

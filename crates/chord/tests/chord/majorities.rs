@@ -68,6 +68,45 @@ fn copies(net: &Net, node: NodeIndex) -> usize {
 }
 
 #[test]
+fn reads_write_nothing_after_a_rolling_restart() {
+    let (mut net, ring) = three(1);
+    for node in ring {
+        net.sim.crash(node, Crash::Process);
+        net.run_for(5 * SECOND);
+        start(&mut net, node);
+        net.run_for(20 * SECOND);
+    }
+    let changes = |net: &Net| ring.map(|node| net.chord(node).change_count());
+    let before = changes(&net);
+    net.read_all(&ring, KEYS, 0);
+    assert_eq!(changes(&net), before);
+}
+
+#[test]
+fn a_value_that_was_read_stays_although_a_missing_replica_has_a_later_incomplete_write() {
+    for seed in 0..4 {
+        let (mut net, [first, second, third]) = three(seed);
+        let write_alone = |net: &mut Net, node, others: &[NodeIndex], value: u64| {
+            let cut = net.sim.partition_between(&[node], others);
+            net.call(node, |chord, cx| chord.set(cx, "key 0", &value.into())).unwrap().unwrap();
+            net.run_for(SECOND / 5);
+            let record = net.chord(node).record(Table::HOME, "key 0").unwrap().clone();
+            assert_eq!(record.value.unwrap().to_value(), value.into());
+            net.sim.crash(node, Crash::Host);
+            net.run_for(30 * SECOND);
+            net.sim.heal(cut);
+        };
+        write_alone(&mut net, first, &[second, third], 1);
+        write_alone(&mut net, second, &[first, third], 2);
+        for node in [first, second] {
+            start(&mut net, node);
+            net.run_for(30 * SECOND);
+            assert_eq!(net.get(third, "key 0"), Ok(Some(1.into())));
+        }
+    }
+}
+
+#[test]
 fn any_majority_serves_after_a_power_cut() {
     for (seed, (nodes, missing)) in (0..).zip([(3, 0), (3, 1), (3, 2), (5, 0), (5, 1), (8, 2)]) {
         let (mut net, mut ring) = ring(nodes, seed, Network::default(), &consistency());

@@ -1,0 +1,130 @@
+//! Which records a read has to write again before it may show them.
+//!
+//! A write that was never completed can lie on a replica that a claim did not hear. The next owner does not know it, and
+//! can leave a competing write of its own in the same way. If a read shows the first, the second can still win (D. Ongaro
+//! and J. Ousterhout, "In search of an understandable consensus algorithm", 2014, figure 8).
+//!
+//! So each group names the replicas that were not heard, and their epochs. A record is in doubt if one of them may have
+//! hidden it, and one that is still missing may hide a later one. A node passes on only records that it has saved, so
+//! no other node has one that these lack.
+
+use rs2p_base::NodeId;
+
+use crate::space::{Range, wire_struct};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Doubts {
+    hideouts: Vec<Hideout>,
+}
+
+/// A node and its disk.
+pub(super) type Holder = (NodeId, u64);
+
+#[derive(Clone, Debug)]
+struct Hideout {
+    range: Range,
+    /// `None` if it can be any node.
+    holder: Option<Holder>,
+    /// The epochs of the writes that it may have had alone.
+    first: u64,
+    last: u64,
+    is_heard: bool,
+}
+
+impl Doubts {
+    pub(super) fn cover(&self, point: NodeId, epoch: u64) -> bool {
+        let mut here = self.hideouts.iter().filter(|it| it.range.contains(point));
+        here.clone().any(|it| (it.first..=it.last).contains(&epoch))
+            && here.any(|it| !it.is_heard && it.last > epoch)
+    }
+
+    /// Adds a group that may have served a range. Releases without doubts leave its own unknown.
+    pub(super) fn inherit(
+        &mut self,
+        range: Range,
+        (epoch, earlier): (u64, Option<&Self>),
+        replicas: impl Iterator<Item = Holder>,
+        is_heard: impl Fn(Holder) -> bool,
+    ) {
+        let new = |holder, first| Hideout { range, holder, first, last: epoch, is_heard: false };
+        let unknown = earlier.is_none().then(|| new(None, 1));
+        let earlier = earlier.into_iter().flat_map(|it| &it.hideouts);
+        let missing = replicas.filter(|it| !is_heard(*it)).map(|it| new(Some(it), epoch));
+        let all = earlier.filter(|it| it.range.overlaps(range)).cloned().chain(unknown);
+        for mut next in all.chain(missing) {
+            next.is_heard |= next.holder.is_some_and(&is_heard);
+            let is_same = |it: &&mut Hideout| {
+                (it.range, it.holder, it.is_heard) == (next.range, next.holder, next.is_heard)
+            };
+            match self.hideouts.iter_mut().find(is_same) {
+                Some(it) => {
+                    (it.first, it.last) = (it.first.min(next.first), it.last.max(next.last))
+                }
+                None => self.hideouts.push(next),
+            }
+        }
+    }
+
+    /// Follows the last [`inherit`](Self::inherit) of a claim.
+    pub(super) fn settle(&mut self, claimed: Range) {
+        let all = self.hideouts.clone();
+        self.hideouts.retain(|it| {
+            let mut missing = all.iter().filter(|other| !other.is_heard);
+            !it.is_heard
+                || missing.any(|other| other.last > it.first && other.range.overlaps(it.range))
+        });
+        if !self.is_valid() {
+            self.hideouts.sort_by_key(|it| std::cmp::Reverse(it.last));
+            let oldest = self.hideouts.split_off(MAX_HIDEOUTS / 2);
+            let (first, last) =
+                (oldest.iter().map(|it| it.first).min().unwrap_or(1), oldest[0].last);
+            self.hideouts.push(Hideout {
+                range: claimed,
+                holder: None,
+                first,
+                last,
+                is_heard: false,
+            });
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.hideouts.len() <= MAX_HIDEOUTS
+    }
+}
+
+wire_struct!(Doubts { hideouts });
+wire_struct!(Hideout { range, holder, first, last, is_heard });
+
+const MAX_HIDEOUTS: usize = 8;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::space::ZERO;
+
+    proptest! {
+        /// A record is the list of the epochs of its writes. Each epoch misses a node, and may leave a write on one.
+        #[test]
+        fn a_record_without_doubt_precedes_all_that_can_replace_it(
+            epochs in prop::collection::vec((0..4usize, 0..5usize), 0..12),
+        ) {
+            let (mut doubts, mut records) = (Doubts::default(), [vec![1], vec![1], vec![1]]);
+            for (epoch, (missing, writer)) in (2..).zip(epochs) {
+                let (earlier, replicas) = (std::mem::take(&mut doubts), (0..3).map(|it| (ZERO, it)));
+                doubts.inherit(Range::WHOLE, (epoch - 1, Some(&earlier)), replicas, |it| it.1 != missing as u64);
+                doubts.settle(Range::WHOLE);
+                prop_assert!(missing < 3 || doubts.hideouts.is_empty());
+
+                let heard = || (0..3).filter(|it| *it != missing);
+                let shown = heard().map(|it| records[it].clone()).max_by_key(|it| it[it.len() - 1]).unwrap();
+                heard().for_each(|it| records[it].clone_from(&shown));
+                let is_final = records.iter().all(|it| it.last() < shown.last() || it.starts_with(&shown));
+                prop_assert!(is_final || doubts.cover(ZERO, shown[shown.len() - 1]));
+                heard().filter(|it| *it == writer).for_each(|it| records[it].push(epoch));
+            }
+        }
+    }
+}

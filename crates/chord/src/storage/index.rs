@@ -1,0 +1,91 @@
+//! The numbers of entries, in an order that only the caller can compute.
+//!
+//! A `BTreeSet` would need a shared pointer to each entry for that, and takes five times the memory.
+
+/// Sorted chunks, none of which is empty.
+#[derive(Debug, Default)]
+pub(super) struct Index(Vec<Vec<Item>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Item {
+    /// Rises with the order. It decides most comparisons without a look at the entry.
+    hint: u32,
+    id: u32,
+}
+
+/// A chunk, and a position in it. It is valid until the index changes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Place(usize, usize);
+
+impl Index {
+    /// The place after all lower hints, and after the entries with this hint for which `is_before` holds.
+    pub(super) fn seek(&self, hint: u32, is_before: impl Fn(u32) -> bool) -> Place {
+        let is_before = |it: &Item| it.hint < hint || it.hint == hint && is_before(it.id);
+        let chunk = self.0.partition_point(|chunk| chunk.last().is_some_and(is_before));
+        Place(chunk, self.0.get(chunk).map_or(0, |chunk| chunk.partition_point(is_before)))
+    }
+
+    pub(super) fn from(&self, Place(chunk, at): Place) -> impl Iterator<Item = u32> + use<'_> {
+        self.0[chunk..].iter().flatten().skip(at).map(|it| it.id)
+    }
+
+    pub(super) fn insert(&mut self, Place(mut index, mut at): Place, hint: u32, id: u32) {
+        if index == self.0.len() {
+            match self.0.last().filter(|last| last.len() < CHUNK) {
+                Some(last) => (index, at) = (index - 1, last.len()),
+                None => self.0.push(Vec::new()),
+            }
+        }
+        let chunk = &mut self.0[index];
+        if chunk.len() == chunk.capacity() {
+            chunk.reserve_exact(chunk.len() / 8 + 4);
+        }
+        chunk.insert(at, Item { hint, id });
+        if chunk.len() > CHUNK {
+            let upper = chunk.split_off(CHUNK / 2);
+            chunk.shrink_to_fit();
+            self.0.insert(index + 1, upper);
+        }
+    }
+
+    pub(super) fn remove(&mut self, Place(index, at): Place) {
+        let chunk = &mut self.0[index];
+        chunk.remove(at);
+        if chunk.is_empty() {
+            self.0.remove(index);
+        } else if chunk.len() < chunk.capacity() / 2 {
+            chunk.shrink_to_fit();
+        }
+    }
+}
+
+const CHUNK: usize = 256;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_behaves_like_a_set(runs in prop::collection::vec((0..2_000u32, 1..600u32, 1..4usize), 0..12)) {
+            let (mut index, mut set) = (Index::default(), BTreeSet::new());
+            for (first, count, step) in runs {
+                for id in (first..first + count).step_by(step) {
+                    let place = index.seek(id / 300, |other| other < id);
+                    if set.remove(&id) {
+                        index.remove(place);
+                    } else {
+                        set.insert(id);
+                        index.insert(place, id / 300, id);
+                    }
+                }
+                let place = index.seek(first / 300, |other| other < first);
+                prop_assert!(index.from(place).eq(set.range(first..).copied()));
+            }
+        }
+    }
+}
