@@ -54,6 +54,8 @@ async fn bursts_both_ways(ours: &Dht, peer: &mut Peer, name: &str) {
 async fn a_pair_bursts(kind: Kind) {
     let (mut ours, mut peer) = Joining::Before.pair(kind, Dialling::Us).await;
     bursts_both_ways(&ours, &mut peer, "pair").await;
+    // If it has dropped the link, its exception shows why.
+    assert_eq!(peer.status().await, "Nominal");
     ours.finish(&[peer.node_id()]).await;
     peer.finish().await;
 }

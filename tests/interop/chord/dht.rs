@@ -169,7 +169,7 @@ impl Dht {
     pub(crate) async fn finish(&mut self, kept: &[NodeId]) {
         for peer in kept {
             let (lost, report) = (self.times_lost(*peer), self.report());
-            assert_eq!(lost, 0, "a link to {peer} was lost\n{report}");
+            assert_eq!(lost, 0, "a link to {peer} was lost: {:?}\n{report}", self.told());
         }
         let is_stray = |event: &&MeshEvent| matches!(event, MeshEvent::Custom(_));
         let strays: Vec<_> = self.told().iter().filter(is_stray).collect();

@@ -442,8 +442,8 @@ impl Link {
             return None;
         }
         if self.peer.is_some() {
-            if message.sub_flag() == Some(SubFlag::Peers)
-                && self.cold.window.as_mut().is_some_and(|window| window.is_answer())
+            if self.has_window
+                && self.cold.window.as_mut().is_some_and(|it| it.is_answer(message.sub_flag()))
             {
                 self.on_read(now);
             }

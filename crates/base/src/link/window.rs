@@ -1,10 +1,12 @@
 //! The send window for py2p peers, which drop the link on bursts: see `docs/protocol/handshake.md`.
 
 use std::collections::VecDeque;
+use std::mem;
 use std::time::Duration;
 
 use crate::link::out_frame::OutFrame;
 use rs2p_machine::Time;
+use rs2p_wire::SubFlag;
 
 /// Holds back what would make a burst.
 ///
@@ -20,12 +22,18 @@ pub(crate) struct Window {
     /// Whether the list has come that py2p sends by itself in answer to the handshake. It says
     /// nothing of what came behind that.
     is_greeted: bool,
+    /// Whether its last message was a greeting of the DHT, after which it may send a list by itself.
+    was_greeting: bool,
+    /// Whether such a list has passed for an answer. Each later answer may then belong to the question before.
+    is_ahead: bool,
     pending: VecDeque<OutFrame>,
 }
 
 impl Window {
     /// What py2p reads at a time, less the question that goes behind. A larger frame goes alone.
     const BYTES: usize = 1_024 - 128;
+    /// The same if two windows may be on their way.
+    const HALF: usize = 512 - 128;
     /// What was sent so long ago has been read: py2p is deaf for a second at the most.
     const READ_BY: Duration = Duration::from_secs(2);
     /// An answer that does not come in that time is not waited for.
@@ -35,7 +43,7 @@ impl Window {
     pub(crate) fn admit(&mut self, now: Time, frame: OutFrame) -> Option<OutFrame> {
         if self.pending.is_empty() && self.asked.is_none() {
             if now.since(self.last_sent) >= Self::READ_BY {
-                self.unread = 0;
+                (self.unread, self.is_ahead) = (0, false);
             }
             if self.fits(&frame) {
                 self.count(now, &frame);
@@ -60,9 +68,14 @@ impl Window {
         self.asked = Some(now);
     }
 
-    /// A list has come: whether it answers the question.
-    pub(crate) fn is_answer(&mut self) -> bool {
-        std::mem::replace(&mut self.is_greeted, true)
+    /// A message has come: whether it answers the question.
+    pub(crate) fn is_answer(&mut self, flag: Option<SubFlag>) -> bool {
+        let is_doubtful = mem::replace(&mut self.was_greeting, flag == Some(SubFlag::Handshake));
+        let is_list = flag == Some(SubFlag::Peers) && mem::replace(&mut self.is_greeted, true);
+        if is_list {
+            self.is_ahead = self.is_asked() && (self.is_ahead || is_doubtful);
+        }
+        is_list
     }
 
     /// The peer has read everything, or is not waited for any longer: what may go now.
@@ -89,11 +102,12 @@ impl Window {
     /// All that is kept, at the end of the link.
     pub(crate) fn empty(&mut self) -> VecDeque<OutFrame> {
         self.asked = None;
-        std::mem::take(&mut self.pending)
+        mem::take(&mut self.pending)
     }
 
     fn fits(&self, frame: &OutFrame) -> bool {
-        self.unread == 0 || self.unread + frame.weight() <= Self::BYTES
+        let bytes = if self.is_ahead { Self::HALF } else { Self::BYTES };
+        self.unread == 0 || self.unread + frame.weight() <= bytes
     }
 
     fn count(&mut self, now: Time, frame: &OutFrame) {

@@ -79,6 +79,23 @@ fn the_list_that_answers_the_handshake_is_no_answer_to_the_question() {
     assert_eq!(left(&mut end), ["0002", "0003", "?"]);
 }
 
+/// py2p's DHT sends one by itself when it learns that its peer stores, too.
+#[test]
+fn after_a_list_that_follows_a_greeting_two_windows_fit_into_a_piece() {
+    let (payload, limits) = ([SubFlag::Handshake.into(), "0".into()], Limits::default());
+    let role = Message::encode(MainFlag::Whisper, IdEncoding::Bin, "1", 0, &payload, &limits);
+    let mut end = with_peer(&greeting(IdEncoding::Bin));
+    (0..4).for_each(|number| _ = say(&mut end, 10_000, number, 250));
+    end.receive(at(10_050), &bytes(&role.unwrap()));
+    end.receive(at(10_050), &bytes(&peers_list()));
+    assert_eq!(left(&mut end), ["?", "0002", "?"]);
+    end.receive(at(10_060), &bytes(&peers_list()));
+    assert_eq!(left(&mut end), ["0003"]);
+    // The list that is left over ends the doubt.
+    end.receive(at(10_070), &bytes(&peers_list()));
+    assert!(say(&mut end, 10_080, 4, 250));
+}
+
 /// Its answers do not say to which question they belong.
 #[test]
 fn py2p_is_never_asked_twice_at_a_time() {
