@@ -48,6 +48,8 @@ pub(crate) struct Current {
 struct Writing {
     log: Log,
     progress: Progress,
+    /// Removals in the log that may free the pages of a large value. A checkpoint reads all of those.
+    freeing: usize,
 }
 
 impl Current {
@@ -102,7 +104,7 @@ impl Current {
         })?;
         let (deferred, recent) = (Arc::new(deferred), Arc::new(recent));
         let view = View { tables, state, deferred, recent, damage: Arc::default() };
-        let writing = Writing { log, progress: Progress::default() };
+        let writing = Writing { log, progress: Progress::default(), freeing: 0 };
         Ok(Self { view: RwLock::new(view), writing: Mutex::new(writing) })
     }
 
@@ -162,7 +164,11 @@ impl Current {
         // The next opening would find the damage that a deferred change has left behind.
         let is_repair = view.damage().keys.iter().any(|key| batch.contains_key(key));
         let mut frame = Vec::new();
-        if changes.bytes() <= LOG_BYTES / 2 && !is_repair {
+        for (key, _) in batch.iter().filter(|it| it.1.is_none() && view.state.counts.heavy > 0) {
+            writing.freeing +=
+                usize::from(Place::of(&view.tables.index, key).is_ok_and(|it| it.is_heavy));
+        }
+        if changes.bytes() <= LOG_BYTES / 2 && writing.freeing <= MAX_FREEING && !is_repair {
             // The memory of a node comes with each write, and seldom changes.
             batch.retain(|key, value| view.recent.get(key) != Some(value));
             borrowed(&batch).for_each(|(key, value)| Op::Change(key, value).encode(&mut frame));
@@ -300,11 +306,12 @@ impl Current {
     fn publish(
         &self,
         database: &redb::Database,
-        Writing { log, progress }: &mut Writing,
+        Writing { log, progress, freeing }: &mut Writing,
         state: State,
         chunks: Option<&Chunks>,
     ) -> Result<(), redb::Error> {
         log.restart(state.checkpoint);
+        *freeing = 0;
         let tables = Tables::new(&database.begin_read()?)?;
         let mut view = self.view_mut();
         match chunks {
@@ -373,6 +380,7 @@ const ENTRY: u8 = 1;
 /// Up to this size, rewriting all buckets costs little more than deferring.
 const SMALL: u64 = if cfg!(test) { 128 << 10 } else { 1 << 20 };
 const DEFERRED_MEMORY: usize = 6 << 20;
+const MAX_FREEING: usize = 128;
 const COPIED_AT_ONCE: usize = 1 << 20;
 
 #[cfg(test)]

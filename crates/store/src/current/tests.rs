@@ -270,3 +270,18 @@ fn the_file_shrinks_after_deletions_and_at_the_next_opening() {
     assert_eq!(store.len().unwrap(), 1);
     assert!(store.file_size().unwrap() < 200_000 + super::LOG_BYTES as u64);
 }
+
+#[test]
+fn no_checkpoint_has_to_free_many_large_values() {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, disk) = (open(&directory), Disk::of_this_thread());
+    let mut changes = Changes::new();
+    (0..300u16).for_each(|key| _ = changes.put(key.to_be_bytes().to_vec(), vec![1; 20_000]));
+    store.write(&changes).unwrap();
+    let is_checkpoint = |key: &u16| {
+        let before = disk.bytes();
+        store.write(Changes::new().remove(key.to_be_bytes().to_vec())).unwrap();
+        disk.bytes() - before > 10_000
+    };
+    assert_eq!(Vec::from_iter((0..300).filter(is_checkpoint)), [128, 257]);
+}
