@@ -67,6 +67,8 @@ pub(crate) enum Timer {
     Standing,
     /// An owner purges further tombstones.
     Purge,
+    /// A node drops further records that it has passed on.
+    Handoff,
 }
 
 impl Cx<'_> {

@@ -28,6 +28,8 @@ pub(crate) struct Handoff {
     is_congested: bool,
     /// Heartbeats since this node has withdrawn from the ring.
     withdrawn: Option<u32>,
+    /// Records that were dropped since the last pause. Without one, other work would wait for all of them.
+    dropped: usize,
 }
 
 impl Handoff {
@@ -37,6 +39,10 @@ impl Handoff {
         if self.withdrawn.is_none_or(|heartbeats| heartbeats.is_multiple_of(WITHDRAWN_EVERY)) {
             self.begin();
         }
+    }
+
+    pub(crate) fn on_timer(&mut self) {
+        self.dropped = 0;
     }
 
     /// Begins a pass over all records, unless one is in progress.
@@ -55,7 +61,9 @@ impl Handoff {
     }
 
     fn can_offer(&self) -> bool {
-        self.pass.is_some() && self.window.has_room(self.offers.len(), self.bytes)
+        self.pass.is_some()
+            && self.dropped < DROPPED_AT_ONCE
+            && self.window.has_room(self.offers.len(), self.bytes)
     }
 
     /// Offers records that are outside the ranges of this node.
@@ -73,9 +81,8 @@ impl Handoff {
         if !self.can_offer() || peers.members().next().is_none() {
             return;
         }
-        let (kept, mut dropped) = (replica.kept(), 0);
+        let kept = replica.kept();
         while self.can_offer()
-            && dropped < DROPPED_AT_ONCE
             && let Some((rest, after)) = self.pass.take()
         {
             let store = replica.store();
@@ -86,12 +93,11 @@ impl Handoff {
                 continue;
             }
             if replica.has_passed_on(slot, held) {
+                self.dropped += 1 + held.size() / BYTES_PER_DROP;
                 replica.discard(slot);
-                (self.pass, dropped) = (Some((rest, Some(slot))), dropped + 1);
+                self.pass = Some((rest, Some(slot)));
                 cx.counts.moved += 1;
-                if dropped == DROPPED_AT_ONCE {
-                    cx.wake(Timer::Rounds, PAUSE);
-                }
+                cx.wake(Timer::Handoff, PAUSE);
                 continue;
             }
             let record = match store.load(slot) {
@@ -148,7 +154,9 @@ impl Handoff {
 }
 
 const WITHDRAWN_EVERY: u32 = 12;
-const DROPPED_AT_ONCE: usize = 8_192;
-const PAUSE: Duration = Duration::from_millis(50);
+const DROPPED_AT_ONCE: usize = 256;
+/// A store reads the values that it removes, so a large one counts as several.
+const BYTES_PER_DROP: usize = 2 << 10;
+const PAUSE: Duration = Duration::from_millis(20);
 const LATE: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -385,6 +385,7 @@ impl Node {
             Timer::Mirrors => self.mirrors.on_tick(cx, peers, replica),
             // The flush that follows sends them.
             Timer::Rounds => {}
+            Timer::Handoff => self.handoff.on_timer(),
             Timer::Leave => self.handoff.begin_with_full_window(),
             Timer::Legacy => legacy.on_timer(cx),
             Timer::Expiry => {
