@@ -60,7 +60,7 @@ use crate::event::ChordEvent;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
 use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
-use crate::storage::{RestoreError, StorageChanges, Store};
+use crate::storage::{Held, RestoreError, StorageChanges, Store};
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -543,11 +543,9 @@ impl Replica {
         let lease = Lease { range, epoch: group.epoch, until: Time::default() };
         tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
         let Self { store, intake, .. } = &*self;
-        let is_owed = |slot: &Slot| {
-            range.contains(slot.point())
-                && store.get(*slot).is_some_and(|it| intake.has_legacy_peers || !it.is_spare())
-        };
-        let owed = store.changes_after(head).map(|(_, slot)| slot).filter(is_owed).collect();
+        let later =
+            store.changes_after(head).filter(|it| intake.has_legacy_peers || !it.is_spare());
+        let owed = later.map(Held::slot).filter(|slot| range.contains(slot.point())).collect();
         self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
         (self.claimant.is_due, self.inherits_from) = (true, None);
         cx.counts.leases += 1;

@@ -199,9 +199,9 @@ impl Reconciler {
 
     /// Also returns whether the slot has just been written.
     fn next_slot(&mut self, view: View<'_>) -> Option<(Slot, bool)> {
-        if let Some((change, slot)) = view.records.changes_after(self.cursor?).next() {
-            self.cursor = Some(change);
-            return Some((slot, true));
+        if let Some(held) = view.records.changes_after(self.cursor?).next() {
+            self.cursor = Some(held.change());
+            return Some((held.slot(), true));
         }
         let (range, after) = self.scan.take()?;
         let (slot, _) = view.records.iter(range, after).next()?;

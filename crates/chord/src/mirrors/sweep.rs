@@ -49,8 +49,8 @@ impl Sweep {
         offers: &mut Offers,
     ) {
         let (store, kept) = (replica.store(), replica.kept());
-        let due = store.changes_after(self.cursor).take_while(|(change, _)| *change <= self.until);
-        let due: Vec<_> = due.take(MAX_CHECKED).collect();
+        let due = store.changes_after(self.cursor).take_while(|it| it.change() <= self.until);
+        let due: Vec<_> = due.take(MAX_CHECKED).map(|it| (it.change(), it.slot())).collect();
         self.cursor = due.get(MAX_CHECKED - 1).map_or(self.until, |(change, _)| *change);
         for (_, slot) in due.into_iter().filter(|(_, slot)| !slot.is_home()) {
             let is_affected = match mode {

@@ -171,7 +171,8 @@ impl Standing {
             };
             // A node without a lease serves nothing, and the claims of others would wait for it.
             let is_useless = *cause == Cause::Failing && replica.lease().is_none();
-            let helps = !is_blocked || groups.blocked.iter().any(suffices);
+            let stalls = *cause == Cause::Failing && replica.is_stalled();
+            let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
             has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };
         let Some(cause) = self.cause(peers, replica).filter(suffice) else { return false };

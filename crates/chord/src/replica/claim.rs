@@ -13,6 +13,7 @@ use rand::{Rng as _, RngExt as _};
 use rs2p_base::{NodeId, VecMap};
 
 use super::acceptor::Acceptor;
+use super::disk::SLOW;
 use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage, Report};
 use super::promises::{Group, Incarnation};
@@ -56,6 +57,7 @@ pub(super) struct Claim {
     pub(super) late: Vec<NodeId>,
     /// Whether records have moved. The reader resets it.
     pub(super) has_progressed: bool,
+    has_hesitated: bool,
 }
 
 /// What the planner has decided after the probe.
@@ -132,6 +134,7 @@ impl Claim {
             sufficed: None,
             late: Vec::new(),
             has_progressed: false,
+            has_hesitated: false,
         };
         claim.add_voters(nodes);
         claim
@@ -308,6 +311,15 @@ impl Claim {
                 && self.terms.members.iter().any(|id| *id != cx.id && peers.is_gone(*id))
             {
                 return Progress::Failed(Vec::new());
+            }
+            // If this node is about to withdraw, a new group would only delay its heir.
+            if self.step == Step::Send
+                && cx.config.partition == Partition::Availability
+                && acceptor.disk.lag() >= SLOW
+                && !self.terms.is_urgent
+                && !std::mem::replace(&mut self.has_hesitated, true)
+            {
+                self.postpone(true);
             }
             if let Some(progress) = self.end_step(cx, store) {
                 return progress;

@@ -125,7 +125,7 @@ impl Claimant {
                 let commit =
                     ReplicaMessage::Commit { end: claim.range.to, epoch: claim.group.epoch };
                 out.extend(claim.reports().0.iter().map(|(id, _)| (*id, commit.clone())));
-                self.planner.on_obtained(claim.group.replicas.len(), claim.is_forced());
+                self.planner.on_obtained(cx, claim.group.replicas.len(), claim.is_forced());
                 // The next claim would wait for them as well.
                 self.planner.avoid(cx, &claim.late, LATE_FOR);
                 if claim.terms.ends_recovery {

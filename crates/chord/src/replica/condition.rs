@@ -42,7 +42,7 @@ impl Replica {
     /// `via` a peer can arrive before the peer has proven that it hears this node.
     pub(crate) fn is_merging(&self, peers: &Peers, via: Option<NodeId>) -> bool {
         // Its first new neighbour takes a part of the whole ring away at once.
-        let was_cut_off = self.claimant.planner.forsaken().next().is_some();
+        let was_cut_off = self.claimant.planner.was_cut_off();
         let is_alone = |it: &Owner| {
             it.lease.range.from == it.lease.range.to || was_cut_off && it.group.replicas.len() == 1
         };
@@ -70,6 +70,10 @@ impl Replica {
             let serves = !peers.has_strangers() && !owner.is_stalled();
             self.claimant.claim.iter_mut().for_each(|it| it.postpone(serves));
         }
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.owner.as_ref().is_some_and(Owner::is_stalled)
     }
 
     /// Whether a round or a claim is in progress.

@@ -30,6 +30,8 @@ pub(super) struct Planner {
     missing: Vec<NodeId>,
     /// The replicas of its own range without which it has forced claims. They may have served that range since.
     forsaken: Vec<Contact>,
+    /// Whether it is alone since a forced claim. It may not know whom it has forsaken.
+    is_isolated: bool,
     /// The ticks for which it still waits for them, or for the word of a witness, once it has met a ring again.
     merging: Option<u32>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
@@ -62,6 +64,10 @@ impl Planner {
         self.forsaken.iter().map(|it| it.id)
     }
 
+    pub(super) fn was_cut_off(&self) -> bool {
+        self.is_isolated || !self.forsaken.is_empty()
+    }
+
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
         self.detour.filter(|(range, _)| range.contains(point)).map(|(_, peer)| peer)
     }
@@ -84,7 +90,9 @@ impl Planner {
     }
 
     /// An attempt has obtained a lease with so many replicas.
-    pub(super) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
+    pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, replicas: usize, is_forced: bool) {
+        self.is_isolated =
+            replicas == 1 && cx.config.replicas() > 1 && (is_forced || self.is_isolated);
         self.forsaken.retain(|_| replicas == 1 || is_forced);
     }
 
@@ -126,7 +134,7 @@ impl Planner {
             && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
         {
             let (avoided, forsaken) = (mem::take(&mut self.avoided), mem::take(&mut self.forsaken));
-            *self = Self { avoided, forsaken, ..Self::default() };
+            *self = Self { avoided, forsaken, is_isolated: self.is_isolated, ..Self::default() };
             return None;
         }
         let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
@@ -167,8 +175,16 @@ impl Planner {
         owner: Option<&Owner>,
         is_recovering: bool,
     ) -> bool {
-        let all = claim.reports();
-        let mut wanted = claim.range;
+        let (mut all, mut wanted) = (claim.reports(), claim.range);
+        // An occupant that only former members reach serves nobody.
+        let mut others = Reports(all.0.clone());
+        others.0.retain(|(id, it)| it.occupant.is_none() || !peers.is_gone(*id));
+        if let (Some((occupant, _)), None) = (all.occupant(wanted), others.occupant(wanted))
+            && let Some(range) = others.obtainable(wanted, Trust::Runs)
+            && range.contains(occupant.id)
+        {
+            (all, wanted) = (others, range);
+        }
         self.detour = None;
         if let Some((occupant, peer)) = all.occupant(wanted) {
             peers.want(cx, occupant);

@@ -259,14 +259,13 @@ pub(super) fn list_changes(
     is_revised: bool,
 ) -> ReplicaMessage {
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
-    for (scanned, (change, slot)) in store.changes_after(since).enumerate() {
+    for (scanned, held) in store.changes_after(since).enumerate() {
         if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
-            (until, is_last) = (change - 1, false);
+            (until, is_last) = (held.change() - 1, false);
             break;
         }
-        if range.contains(slot.point()) {
-            let record = store.get(slot).filter(|it| has_spares || !it.is_spare());
-            changes.extend(record.map(|record| (slot, record.rank())));
+        if range.contains(held.slot().point()) && (has_spares || !held.is_spare()) {
+            changes.push((held.slot(), held.rank()));
         }
     }
     let horizons = is_revised.then(|| store.horizons().list(range));

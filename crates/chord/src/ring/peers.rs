@@ -336,6 +336,9 @@ impl Peers {
         // side can have dialled.
         if peer.is_member.is_none() || peer.is_dialled && now.since(peer.since) < SHORT_LINK {
             self.note_unreachable(now, id);
+        } else if peer.is_suspect() {
+            // It may be dialled at once, but no claim should wait for that.
+            self.note_unreachable(Time::default(), id);
         }
     }
 

@@ -81,7 +81,7 @@ impl Entries {
 
     fn find(&self, slot: Slot) -> (Place, Option<u32>) {
         let place = self.by_slot.seek(slot_hint(slot), |id| self.held(id).slot() < slot);
-        (place, self.by_slot.from(place).next().filter(|id| self.held(*id).slot() == slot))
+        (place, self.by_slot.at(place, slot_hint(slot)).filter(|id| self.held(*id).slot() == slot))
     }
 
     /// A storage can have one key in two slots, so the id is part of the order.

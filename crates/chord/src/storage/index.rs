@@ -2,9 +2,9 @@
 //!
 //! A `BTreeSet` would need a shared pointer to each entry for that, and takes five times the memory.
 
-/// Sorted chunks, none of which is empty.
+/// Sorted chunks, none of which is empty. Each has a copy of its last item, so that a search reads only one of them.
 #[derive(Debug, Default)]
-pub(super) struct Index(Vec<Vec<Item>>);
+pub(super) struct Index(Vec<(Item, Vec<Item>)>);
 
 #[derive(Clone, Copy, Debug)]
 struct Item {
@@ -21,40 +21,50 @@ impl Index {
     /// The place after all lower hints, and after the entries with this hint for which `is_before` holds.
     pub(super) fn seek(&self, hint: u32, is_before: impl Fn(u32) -> bool) -> Place {
         let is_before = |it: &Item| it.hint < hint || it.hint == hint && is_before(it.id);
-        let chunk = self.0.partition_point(|chunk| chunk.last().is_some_and(is_before));
-        Place(chunk, self.0.get(chunk).map_or(0, |chunk| chunk.partition_point(is_before)))
+        let chunk = self.0.partition_point(|(last, _)| is_before(last));
+        Place(chunk, self.0.get(chunk).map_or(0, |(_, items)| items.partition_point(is_before)))
+    }
+
+    /// The entry at a place, if it has this hint.
+    pub(super) fn at(&self, Place(chunk, at): Place, hint: u32) -> Option<u32> {
+        self.0.get(chunk).map(|(_, items)| items[at]).filter(|it| it.hint == hint).map(|it| it.id)
     }
 
     pub(super) fn from(&self, Place(chunk, at): Place) -> impl Iterator<Item = u32> + use<'_> {
-        self.0[chunk..].iter().flatten().skip(at).map(|it| it.id)
+        self.0[chunk..].iter().flat_map(|(_, items)| items).skip(at).map(|it| it.id)
     }
 
     pub(super) fn insert(&mut self, Place(mut index, mut at): Place, hint: u32, id: u32) {
+        let item = Item { hint, id };
         if index == self.0.len() {
-            match self.0.last().filter(|last| last.len() < CHUNK) {
-                Some(last) => (index, at) = (index - 1, last.len()),
-                None => self.0.push(Vec::new()),
+            match self.0.last().filter(|(_, items)| items.len() < CHUNK) {
+                Some((_, items)) => (index, at) = (index - 1, items.len()),
+                None => self.0.push((item, Vec::new())),
             }
+            self.0[index].0 = item;
         }
-        let chunk = &mut self.0[index];
-        if chunk.len() == chunk.capacity() {
-            chunk.reserve_exact(chunk.len() / 8 + 4);
+        let (last, items) = &mut self.0[index];
+        if items.len() == items.capacity() {
+            items.reserve_exact(items.len() / 8 + 4);
         }
-        chunk.insert(at, Item { hint, id });
-        if chunk.len() > CHUNK {
-            let upper = chunk.split_off(CHUNK / 2);
-            chunk.shrink_to_fit();
+        items.insert(at, item);
+        if items.len() > CHUNK {
+            let upper = (*last, items.split_off(CHUNK / 2));
+            *last = items[items.len() - 1];
+            items.shrink_to_fit();
             self.0.insert(index + 1, upper);
         }
     }
 
     pub(super) fn remove(&mut self, Place(index, at): Place) {
-        let chunk = &mut self.0[index];
-        chunk.remove(at);
-        if chunk.is_empty() {
-            self.0.remove(index);
-        } else if chunk.len() < chunk.capacity() / 2 {
-            chunk.shrink_to_fit();
+        let (last, items) = &mut self.0[index];
+        items.remove(at);
+        if items.len() < items.capacity() / 2 {
+            items.shrink_to_fit();
+        }
+        match items.last() {
+            Some(item) => *last = *item,
+            None => drop(self.0.remove(index)),
         }
     }
 }

@@ -216,10 +216,9 @@ impl Store {
         expired.filter_map(|(_, change)| Some(self.changed_by(*change)?.slot()))
     }
 
-    /// The slots whose last change came after this one, each with the number of that change.
-    pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = (u64, Slot)> {
-        let later = self.records.since_change(change.saturating_add(1));
-        later.map(|held| (held.change(), held.slot())).filter(|(_, slot)| !slot.is_withheld())
+    /// The records whose last change came after this one, in that order.
+    pub(crate) fn changes_after(&self, change: u64) -> impl Iterator<Item = Held<'_>> {
+        self.records.since_change(change.saturating_add(1)).filter(|it| !it.slot().is_withheld())
     }
 
     /// The same, with only the tombstones.
