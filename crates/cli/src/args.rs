@@ -28,7 +28,7 @@ pub(crate) fn command() -> clap::Command {
     after_help = "\
 A dictionary that all nodes share:
   rs2p sync --listen 127.0.0.1:4445       # in one terminal; type `set colour green`
-  rs2p sync --connect 127.0.0.1:4445      # in another one, or on another machine
+  rs2p sync --connect 127.0.0.1:4445      # in another terminal
   rs2p -n sync get colour                 # from a script: reads it from the node that runs
 
 To send a file, run `rs2p share PATH`, and on the other machine `rs2p fetch LINK`.
