@@ -23,13 +23,14 @@ use crate::workspace::Workspace;
     cargo xtask bench --http\n  \
     cargo xtask bench --peers\n  \
     cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
+    cargo xtask bench --peers scale              # a million keys, and nine members\n  \
     cargo xtask bench --peers data -- 1 10       # three members with 1 GB, then with 10 GB\n  \
     cargo xtask bench --peers files              # needs Linux, and croc in PATH or as CROC_BIN\n  \
     cargo xtask bench --peers files -- huge      # only this case; also large, small, many, latency\n  \
     cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, data or files.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, scale, data or files.
     name: Option<String>,
     /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat, etcd and croc, in place of the others.
     ///
@@ -83,10 +84,10 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     let (libraries, processes) = match words.first().copied() {
         None => (true, true),
         Some("broadcasts" | "convergence") => (true, false),
-        Some("etcd" | "data") => (false, true),
+        Some("etcd" | "scale" | "data") => (false, true),
         Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all = "broadcasts, convergence, etcd, data, files";
+            let all = "broadcasts, convergence, etcd, scale, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };

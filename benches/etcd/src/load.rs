@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use tokio::time::{sleep, timeout};
 
 use crate::Result;
-use crate::servers::{MEMBERS, Servers};
+use crate::servers::Servers;
 
 /// A running cluster.
 pub(crate) trait Store {
@@ -82,7 +82,7 @@ pub(crate) struct Cost {
 impl Load {
     /// Fails if an operation fails, or a read returns a wrong result.
     pub(crate) async fn run(&self, store: &impl Store) -> Result<Cost> {
-        let clients = (0..self.clients).map(|client| store.connect(client % MEMBERS));
+        let clients = (0..self.clients).map(|client| store.connect(client % store.servers().len()));
         let clients = try_join_all(clients).await?;
         let (prefix, mut watches) = (self.prefix(self.keys.start), Vec::new());
         if self.verb == Verb::Watched {

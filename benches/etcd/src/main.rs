@@ -1,11 +1,12 @@
 //! Compares three `rs2p chord` processes with three etcd processes: `cargo xtask bench --peers -- etcd`.
-//! With `data GB...`, measures the former as their stores grow.
+//! With `data GB...`, measures the former as their stores grow, and with `scale`, as their keys and members do.
 //!
 //! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
 
 mod etcd;
 mod load;
 mod rs2p;
+mod scale;
 mod servers;
 
 use std::error::Error;
@@ -14,6 +15,7 @@ use std::process::ExitCode;
 use crate::etcd::Etcd;
 use crate::load::{Cost, Load, Store, Verb};
 use crate::rs2p::Rs2p;
+use crate::servers::MEMBERS;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -38,13 +40,14 @@ async fn run(words: &[String]) -> Result<()> {
     match words {
         [] => compare().await,
         [name] if name == "etcd" => compare().await,
+        [name] if name == "scale" => scale::run().await,
         [name, sizes @ ..] if name == "data" && !sizes.is_empty() => grow(&bytes(sizes)?).await,
-        _ => Err("use `etcd`, or `data` with sizes in GB, such as `data 1 10`".into()),
+        _ => Err("use `etcd`, `scale`, or `data` with sizes in GB, such as `data 1 10`".into()),
     }
 }
 
 async fn compare() -> Result<()> {
-    let (etcd, rs2p) = (Etcd::start().await?, Rs2p::start().await?);
+    let (etcd, rs2p) = (Etcd::start().await?, Rs2p::start(MEMBERS).await?);
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         eprintln!("round {} of {ROUNDS}", round + 1);
@@ -76,7 +79,7 @@ async fn compare() -> Result<()> {
 
 /// Fills a ring to each size in turn, and measures it there.
 async fn grow(sizes: &[u64]) -> Result<()> {
-    let rs2p = Rs2p::start().await?;
+    let mut rs2p = Rs2p::start(MEMBERS).await?;
     println!("\nThree members of rs2p, filled with values of {LARGE} B:\n");
     println!("| data | what | CPU time | per second | peak memory | disk |");
     println!("| ---: | --- | ---: | ---: | ---: | ---: |");
@@ -107,7 +110,9 @@ async fn grow(sizes: &[u64]) -> Result<()> {
         stored = keys;
     }
     println!("\nCPU time is the sum of all members. Memory and disk are those of the fullest one.");
-    Ok(())
+    let (name, verb, count) = ("deletions", Verb::Delete, stored / 5);
+    let deletion = Load { name, verb, clients: 48, keys: 0..count, count, bytes: LARGE };
+    scale::interrupt(&mut rs2p, deletion).await
 }
 
 async fn run_all(store: &impl Store, loads: &[Load]) -> Result<Vec<Cost>> {

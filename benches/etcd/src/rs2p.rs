@@ -1,5 +1,7 @@
-//! Three members of `rs2p chord` with a key, stores and consistency, and clients of their control sockets.
+//! Members of `rs2p chord` with a key, stores and consistency, and clients of their control sockets.
 
+use std::net::SocketAddr;
+use std::process::Command;
 use std::{env, path};
 
 use serde_json::Value;
@@ -10,44 +12,62 @@ use crate::Result;
 use crate::load::{Client, Store};
 use crate::servers::{MEMBERS, Servers, free_addresses};
 
-pub(crate) struct Rs2p(Servers);
+/// The addresses are those of the members, and of one more.
+pub(crate) struct Rs2p(Servers, Vec<SocketAddr>);
 
 pub(crate) struct Control(BufReader<UnixStream>);
 
 impl Rs2p {
     /// Returns when every range has three replicas.
-    pub(crate) async fn start() -> Result<Self> {
-        // The members run in another directory.
-        let program = env::var_os("RS2P_BIN").map_or_else(|| Ok("rs2p".into()), path::absolute)?;
-        let mut servers = Servers::new()?;
-        let directory = servers.directory().to_owned();
-        let rs2p = || rs2p_testkit::rs2p(&program, &directory, &[]);
-        let key = directory.join("network.key");
-        let created = rs2p().args(["network", "new"]).arg(&key).output().map_err(|error| {
-            format!("{} cannot be started: {error}. RS2P_BIN names the program", program.display())
+    pub(crate) async fn start(members: usize) -> Result<Self> {
+        let mut ring = Self(Servers::new()?, free_addresses(members + 1)?);
+        let created = ring.command()?.args(["network", "new", KEY]).output().map_err(|error| {
+            format!("rs2p cannot be started: {error}. RS2P_BIN names the program")
         })?;
         if !created.status.success() {
             return Err(String::from_utf8_lossy(&created.stderr).into());
         }
-        let addresses = free_addresses(MEMBERS)?;
-        for (member, address) in addresses.iter().enumerate() {
-            let mut command = rs2p();
-            command.env("XDG_DATA_HOME", servers.home(member));
-            command.args(["chord", "--quiet", "--partition", "consistency", "--key"]).arg(&key);
-            command.args([format!("--name=m{member}"), format!("--listen={address}")]);
-            command.args(addresses[..member].iter().map(|seed| format!("--connect={seed}")));
-            servers.spawn(&mut command)?;
+        for _ in 0..members {
+            ring.join().await?;
         }
-        let ring = Self(servers);
-        ring.0.wait_for(async || ring.probe().await).await?;
         Ok(ring)
     }
 
+    pub(crate) async fn join(&mut self) -> Result<()> {
+        let (member, mut command) = (self.0.len(), self.command()?);
+        command.env("XDG_DATA_HOME", self.0.home(member));
+        command.args(["chord", "--quiet", "--partition", "consistency", "--key", KEY]);
+        command.args([format!("--name=m{member}"), format!("--listen={}", self.1[member])]);
+        command.args(self.1[..member].iter().map(|seed| format!("--connect={seed}")));
+        self.0.spawn(&mut command)?;
+        self.0.wait_for(async || self.probe().await).await
+    }
+
+    pub(crate) async fn restart_last(&mut self) -> Result<()> {
+        self.0.stop_last().await;
+        self.join().await
+    }
+
+    pub(crate) async fn unjoin_last(&mut self) -> Result<()> {
+        self.connect(self.0.len() - 1).await?.ask(&["unjoin"]).await?;
+        self.0.stop_last().await;
+        self.0.wait_for(async || self.probe().await).await
+    }
+
+    fn command(&self) -> Result<Command> {
+        // The members run in another directory.
+        let program = env::var_os("RS2P_BIN").map_or_else(|| Ok("rs2p".into()), path::absolute)?;
+        Ok(rs2p_testkit::rs2p(&program, self.0.directory(), &[]))
+    }
+
     async fn probe(&self) -> Result<()> {
-        for member in 0..MEMBERS {
+        for member in 0..self.0.len() {
             let mut client = self.connect(member).await?;
             let status = client.ask(&["status"]).await?["chord"].take();
-            if status["replicas"].as_array().is_none_or(|replicas| replicas.len() < MEMBERS) {
+            if status["replicas"]
+                .as_array()
+                .is_none_or(|replicas| replicas.len() < MEMBERS.min(self.0.len()))
+            {
                 return Err(format!("a range has too few replicas: {status}").into());
             }
         }
@@ -122,3 +142,5 @@ impl Client for Control {
         })
     }
 }
+
+const KEY: &str = "network.key";

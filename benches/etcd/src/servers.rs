@@ -43,7 +43,20 @@ impl Servers {
         Ok(())
     }
 
-    /// Repeats an attempt until it succeeds, for at most a minute.
+    pub(crate) fn len(&self) -> usize {
+        self.children.len()
+    }
+
+    pub(crate) async fn stop_last(&mut self) {
+        let Some(child) = self.children.pop() else { return };
+        child.signal("SIGTERM");
+        let start = Instant::now();
+        while !child.is_zombie() && start.elapsed() < STARTING {
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// Repeats an attempt until it succeeds, for at most five minutes.
     pub(crate) async fn wait_for<T>(&self, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
         let start = Instant::now();
         loop {
@@ -57,7 +70,7 @@ impl Servers {
                     let log = fs::read_to_string(self.log(member)).unwrap_or_default();
                     format!("\n  member {member}: {}", log.lines().last().unwrap_or("no log"))
                 };
-                let logs: String = (0..MEMBERS).map(last_line).collect();
+                let logs: String = (0..self.len()).map(last_line).collect();
                 return Err(format!("the cluster has not started: {error}{logs}").into());
             }
             sleep(Duration::from_millis(100)).await;
@@ -121,4 +134,4 @@ fn size(path: &Path) -> io::Result<u64> {
     fs::read_dir(path)?.map(|entry| size(&entry?.path())).sum()
 }
 
-const STARTING: Duration = Duration::from_secs(60);
+const STARTING: Duration = Duration::from_secs(300);
