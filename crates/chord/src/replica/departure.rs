@@ -60,8 +60,11 @@ impl Departure {
             .retain(|it| it.is_committed || (it.claimed.from, it.epoch) != (claimant, epoch));
     }
 
-    pub(super) fn has_passed_on(&self, point: NodeId, change: u64) -> bool {
-        self.handovers.iter().filter(|it| it.is_committed && change <= it.head).any(|it| {
+    /// `granted`: the last epoch of the point, if a later claim may have made this node a replica again.
+    pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<u64>) -> bool {
+        let holds =
+            |it: &&Handover| it.is_committed && granted.is_none_or(|epoch| epoch == it.epoch);
+        self.handovers.iter().filter(holds).filter(|it| change <= it.head).any(|it| {
             it.claimed.contains(point) && it.copies.iter().any(|copy| copy.contains(point))
         })
     }
@@ -72,3 +75,18 @@ impl Departure {
 }
 
 const MAX_HANDOVERS: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::space::ZERO;
+
+    #[test]
+    fn a_later_claim_ends_what_a_member_has_passed_on() {
+        let (claimed, copies) = (Range::WHOLE, vec![Range::WHOLE]);
+        let handovers = vec![Handover { claimed, epoch: 2, copies, head: 9, is_committed: true }];
+        let departure = Departure { handovers, has_progressed: false };
+        let passed = [Some(2), Some(3), None].map(|it| departure.has_passed_on(ZERO, 9, it));
+        assert_eq!(passed, [true, false, true]);
+    }
+}

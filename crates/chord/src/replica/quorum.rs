@@ -197,10 +197,14 @@ impl<'a> Reports<'a> {
     fn groups_at(&self, point: NodeId) -> Vec<&'a Group> {
         let promises = self.promises_at(point).map(|(_, promise)| promise);
         let latest = promises.clone().filter_map(|it| Some(it.committed.as_ref()?.epoch)).max();
-        let mut groups = Vec::new();
-        for group in promises.flat_map(|promise| promise.groups()) {
-            if latest.is_some_and(|latest| group.epoch >= latest) && !groups.contains(&group) {
-                groups.push(group);
+        let mut groups: Vec<&Group> = Vec::new();
+        let all = promises.flat_map(|promise| promise.groups());
+        for group in all.filter(|group| latest.is_some_and(|latest| group.epoch >= latest)) {
+            match groups.iter_mut().find(|it| **it == group) {
+                // A replica of an earlier release may have passed on records that it had not saved.
+                Some(known) if group.doubts.is_none() => *known = group,
+                Some(_) => {}
+                None => groups.push(group),
             }
         }
         groups
@@ -276,6 +280,29 @@ mod tests {
             assert!(obtainable.is_none_or(|it| it == range), "no report knows the rest");
             obtainable.is_some()
         })
+    }
+
+    #[test]
+    fn a_replica_that_reports_its_group_without_doubts_puts_older_records_in_doubt() {
+        let range = Range { from: id(10), to: id(20) };
+        let report = |doubts| {
+            let committed = Some(Group { doubts, ..group(5, [1, 2, 3]) });
+            Report {
+                incarnation: Incarnation::new(0, 0),
+                head: 0,
+                occupant: None,
+                promises: vec![(range, Promise { epoch: 6, committed, proposed: Vec::new() })],
+                forgotten: 0,
+                is_partial: false,
+                has_left: false,
+                quiet: 0,
+            }
+        };
+        let (new, old) = (report(Some(Doubts::default())), report(None));
+        for (second, is_in_doubt) in [(&new, false), (&old, true)] {
+            let reports = Reports(vec![(id(1), &new), (id(2), second), (id(3), &new)]);
+            assert_eq!(reports.doubts(range, None).cover(id(10), 4), is_in_doubt);
+        }
     }
 
     #[test]

@@ -21,7 +21,8 @@ impl Replica {
 
     /// Whether a record has reached a new group with a claim, so that this node need not offer it.
     pub(crate) fn has_passed_on(&self, slot: Slot, held: Held<'_>) -> bool {
-        self.departure.has_passed_on(slot.point(), held.change())
+        let granted = (!self.acceptor.has_left).then(|| self.granted_epoch(slot.point()));
+        self.departure.has_passed_on(slot.point(), held.change(), granted)
     }
 
     /// Whether records have moved for another node's claim since the last call.
