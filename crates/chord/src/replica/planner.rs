@@ -8,6 +8,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use super::claim::{Claim, Terms};
 use super::owner::Owner;
+use super::promises::Promises;
 use super::quorum::{Part, Reports, Trust};
 use crate::config::Partition;
 use crate::context::Cx;
@@ -38,6 +39,8 @@ pub(super) struct Planner {
     detour: Option<(Range, NodeId)>,
     /// The owners that the last probe has found.
     owners: Vec<(Range, NodeId)>,
+    /// The committed epochs that earlier probes have found. Old disks can make a quorum of a group before them.
+    committed: Vec<(NodeId, u64)>,
 }
 
 impl Planner {
@@ -93,6 +96,7 @@ impl Planner {
     pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, replicas: usize, is_forced: bool) {
         self.is_isolated =
             replicas == 1 && cx.config.replicas() > 1 && (is_forced || self.is_isolated);
+        self.committed.clear();
         self.forsaken.retain(|_| replicas == 1 || is_forced);
     }
 
@@ -271,9 +275,17 @@ impl Planner {
     ) -> Option<(Range, Option<Trust>)> {
         // An old disk can be from the time when this node was alone.
         let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
-        let obtainable = |trust| {
-            all.obtainable(wanted, trust).filter(|_| !may_be_outdated).map(|it| (it, Some(trust)))
-        };
+        self.committed.retain(|(point, epoch)| {
+            wanted.contains(*point) && all.committed(*point) < Some(*epoch)
+        });
+        let outdated = Vec::from_iter(self.committed.iter().map(|(point, _)| *point));
+        let starts = all.parts(wanted).into_iter().map(|part| part.range.from);
+        self.committed.extend(starts.filter_map(|it| Some((it, all.committed(it)?))));
+        self.committed.truncate(Promises::MAX_SEGMENTS);
+        let is_current =
+            |range: &Range| !may_be_outdated && !outdated.iter().any(|it| range.contains(*it));
+        let obtainable =
+            |trust| all.obtainable(wanted, trust).filter(is_current).map(|it| (it, Some(trust)));
         let is_whole = |it: &(Range, _)| it.0 == wanted;
         let certain = obtainable(Trust::Runs);
         self.blocked = certain.filter(is_whole).is_none().then_some(self.blocked.unwrap_or(0));

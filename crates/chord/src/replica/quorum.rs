@@ -146,6 +146,11 @@ impl<'a> Reports<'a> {
         doubts
     }
 
+    /// The epoch of the latest committed group of a point.
+    pub(super) fn committed(&self, point: NodeId) -> Option<u64> {
+        self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
+    }
+
     pub(super) fn contains(&self, id: NodeId) -> bool {
         self.get(id).is_some()
     }
@@ -196,7 +201,7 @@ impl<'a> Reports<'a> {
 
     fn groups_at(&self, point: NodeId) -> Vec<&'a Group> {
         let promises = self.promises_at(point).map(|(_, promise)| promise);
-        let latest = promises.clone().filter_map(|it| Some(it.committed.as_ref()?.epoch)).max();
+        let latest = self.committed(point);
         let mut groups: Vec<&Group> = Vec::new();
         let all = promises.flat_map(|promise| promise.groups());
         for group in all.filter(|group| latest.is_some_and(|latest| group.epoch >= latest)) {
