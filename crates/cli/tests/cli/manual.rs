@@ -51,6 +51,11 @@ fn service() {
 }
 
 #[test]
+fn upgrade() {
+    run("docs/operations/upgrade.md");
+}
+
+#[test]
 fn security() {
     run("docs/security.md");
 }
@@ -62,7 +67,15 @@ fn every_operations_page_has_a_test() {
     names.sort();
     assert_eq!(
         names,
-        ["cli.md", "dashboard.md", "http.md", "json.md", "monitoring.md", "service.md"]
+        [
+            "cli.md",
+            "dashboard.md",
+            "http.md",
+            "json.md",
+            "monitoring.md",
+            "service.md",
+            "upgrade.md"
+        ]
     );
 }
 
