@@ -280,7 +280,8 @@ fn no_checkpoint_has_to_free_many_large_values() {
     store.write(&changes).unwrap();
     let is_checkpoint = |key: &u16| {
         let before = disk.bytes();
-        store.write(Changes::new().remove(key.to_be_bytes().to_vec())).unwrap();
+        // The upkeep of `write` would add a checkpoint every second.
+        store.commit(Changes::new().remove(key.to_be_bytes().to_vec())).unwrap();
         disk.bytes() - before > 10_000
     };
     assert_eq!(Vec::from_iter((0..300).filter(is_checkpoint)), [128, 257]);
