@@ -3,6 +3,9 @@
 //! No message makes a node delete a value. It decides itself that a record is misplaced, and deletes
 //! it when the owner has confirmed that its replicas have this record or a later one: by its answer to an offer, or by
 //! the commit of a claim in which it has voted. It withholds one that the owner rejects as outdated.
+//!
+//! A node at twice its limits can stay in a group whose rounds it misses. It asks for the owner's record instead, so
+//! that deletions make room.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,15 +16,15 @@ use crate::error::{Refusal, Unavailable};
 use crate::replica::Replica;
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
-use crate::space::{Range, Slot, ZERO};
+use crate::space::{Range, Rank, Slot, ZERO};
 use crate::storage::Unloaded;
 
 #[derive(Debug, Default)]
 pub(crate) struct Handoff {
     /// The rest of the ring in this pass, and the last slot that was offered.
     pass: Option<(Range, Option<Slot>)>,
-    /// Offers in progress, each with the epoch that this node had granted for its slot.
-    offers: BTreeMap<u64, u64>,
+    /// By the numbers of their calls.
+    offers: BTreeMap<u64, Offer>,
     bytes: usize,
     window: Window,
     /// Whether the last offer was late for another reason than a range that is not ready.
@@ -30,6 +33,15 @@ pub(crate) struct Handoff {
     withdrawn: Option<u32>,
     /// Records that were dropped since the last pause. Without one, other work would wait for all of them.
     dropped: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Offer {
+    slot: Slot,
+    rank: Rank,
+    /// The epoch that this node had granted for the slot.
+    epoch: u64,
+    bytes: usize,
 }
 
 impl Handoff {
@@ -108,28 +120,28 @@ impl Handoff {
                     continue;
                 }
             };
-            self.bytes += record.size();
-            let op = Op::Offer { slot, record };
-            self.offers.insert(
-                calls.start(cx, Caller::Replica, op, TIMEOUT),
-                replica.granted_epoch(slot.point()),
-            );
+            let epoch = replica.granted_epoch(slot.point());
+            let offer = Offer { slot, rank: record.rank(), epoch, bytes: record.size() };
+            self.start(cx, calls, offer, Op::Offer { slot, record });
             self.pass = Some((rest, Some(slot)));
         }
+    }
+
+    fn start(&mut self, cx: &Cx<'_>, calls: &mut Calls, offer: Offer, op: Op) {
+        self.bytes += offer.bytes;
+        self.offers.insert(calls.start(cx, Caller::Replica, op, TIMEOUT), offer);
     }
 
     pub(crate) fn on_completed(
         &mut self,
         cx: &mut Cx<'_>,
+        calls: &mut Calls,
         replica: &mut Replica,
         call: &Completed,
     ) {
-        let (Some(epoch), Op::Offer { slot, record }) =
-            (self.offers.remove(&call.number), &call.op)
-        else {
-            return;
-        };
-        self.bytes -= record.size();
+        let Some(offer) = self.offers.remove(&call.number) else { return };
+        let Offer { slot, rank, epoch, bytes } = offer;
+        self.bytes -= bytes;
         let took = TIMEOUT.saturating_sub(call.deadline.since(cx.now));
         self.window.on_completed(took);
         self.is_congested =
@@ -137,19 +149,33 @@ impl Handoff {
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
             && !replica.kept().iter().any(|it| it.contains(slot.point()));
-        if !is_misplaced || replica.store().get(*slot).is_none_or(|it| it.rank() != record.rank()) {
+        if !is_misplaced || replica.store().get(slot).is_none_or(|it| it.rank() != rank) {
             return;
         }
-        match call.result.as_ref().map(|reply| &reply.answer) {
+        let answer = call.result.as_ref().map(|reply| &reply.answer);
+        if matches!(call.op, Op::Fetch { .. }) {
+            return match answer {
+                Ok(Answer::Record { record: Some(it) }) => _ = replica.absorb(cx, slot, it.clone()),
+                // The owner has accepted it as outdated: its tombstone is purged.
+                Ok(Answer::Record { record: None }) => replica.store_mut().retire(cx, slot),
+                _ => {}
+            };
+        }
+        match answer {
+            Ok(Answer::Accepted { is_replica: true })
+                if slot.is_home() && replica.store().is_overfull(cx) =>
+            {
+                return self.start(cx, calls, offer, Op::Fetch { slot });
+            }
             Ok(Answer::Accepted { is_replica: false }) => cx.counts.moved += 1,
             Ok(Answer::Refused { reason: Refusal::Invalid })
                 if slot.is_home() && cx.config.partition == Partition::Availability =>
             {
-                replica.store_mut().retire(cx, *slot)
+                replica.store_mut().retire(cx, slot)
             }
             _ => return,
         }
-        replica.discard(*slot);
+        replica.discard(slot);
     }
 }
 

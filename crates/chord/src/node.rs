@@ -300,7 +300,9 @@ impl Node {
             Caller::Replica if matches!(call.op, Op::Write { .. }) => {
                 self.withheld.on_completed(cx, &mut self.replica, call)
             }
-            Caller::Replica => self.handoff.on_completed(cx, &mut self.replica, &call),
+            Caller::Replica => {
+                self.handoff.on_completed(cx, &mut self.calls, &mut self.replica, &call)
+            }
             Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
             Caller::Watch => self.watches.on_completed(cx, call, self.legacy.is_present()),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),

@@ -49,7 +49,6 @@ pub(crate) use self::message::{REPLICA, ReplicaMessage};
 use self::orphans::Orphans;
 use self::owner::{Answers, Owner};
 pub(crate) use self::permit::Permit;
-use self::planner::Planner;
 use self::promises::Group;
 pub use self::recovery::Recovered;
 pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
@@ -517,7 +516,8 @@ impl Replica {
 
     /// A node that is no member claims nothing.
     fn withdraw(&mut self, cx: &Cx<'_>, peers: &Peers) {
-        (self.claimant.claim, self.claimant.planner) = (None, Planner::default());
+        self.claimant.claim = None;
+        self.claimant.planner.on_withdrawn();
         // The transfers of abandoned claims would delay the handover.
         self.acceptor.transfers.on_commit(cx.id);
         self.acceptor.transfers.forget_finished();

@@ -41,7 +41,8 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
         return replica.reply(route, answer);
     }
     let (point, sender) = (op.point(), route.hops.first().copied());
-    if !replica.is_merging(peers, route.hops.last().copied())
+    // The last hop is this node.
+    if !replica.is_merging(peers, route.hops.iter().nth_back(1).copied())
         && let Some(mut permit) = replica.permit(cx, point)
         && let Some(outcome) = run(cx, &mut permit, sender, op)
     {

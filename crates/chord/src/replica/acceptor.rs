@@ -225,10 +225,16 @@ impl Acceptor {
         if cx.config.partition == Partition::Availability && range.from != cx.id {
             self.leases.on_round(range.from);
         }
+        // A node without room still needs the deletions that follow a refused record.
+        let mut is_stored = true;
         for (slot, record) in
             batch.records.into_iter().filter(|(slot, _)| range.contains(slot.point()))
         {
-            store.merge(cx, slot, record).inspect_err(|_| self.copies.on_mixed(range)).ok()?;
+            is_stored &= store.merge(cx, slot, record).is_ok();
+        }
+        if !is_stored {
+            self.copies.on_mixed(range);
+            return None;
         }
         // A replica that began the epoch without all records may still have some that they had deleted.
         let is_complete = range.from == cx.id || self.copies.has_begun(range, epoch);

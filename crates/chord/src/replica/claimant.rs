@@ -112,7 +112,7 @@ impl Claimant {
                 if self.planner.decide(cx, peers, &mut claim, owner, self.recovery.is_active()) {
                     (self.claim, self.is_due) = (Some(claim), true);
                 } else {
-                    peers.clear_strangers();
+                    self.end_merge(peers);
                     self.planner.on_failed();
                 }
             }
@@ -121,11 +121,11 @@ impl Claimant {
                 self.planner.on_failed();
             }
             Progress::Obtained => {
-                peers.clear_strangers();
                 let commit =
                     ReplicaMessage::Commit { end: claim.range.to, epoch: claim.group.epoch };
                 out.extend(claim.reports().0.iter().map(|(id, _)| (*id, commit.clone())));
                 self.planner.on_obtained(cx, claim.group.replicas.len(), claim.is_forced());
+                self.end_merge(peers);
                 // The next claim would wait for them as well.
                 self.planner.avoid(cx, &claim.late, LATE_FOR);
                 if claim.terms.ends_recovery {
@@ -135,6 +135,13 @@ impl Claimant {
             }
         }
         None
+    }
+
+    /// A node that is still alone has none of the other members' writes: their reports were too late for its probe.
+    fn end_merge(&self, peers: &mut Peers) {
+        if !self.planner.is_isolated() {
+            peers.clear_strangers();
+        }
     }
 }
 

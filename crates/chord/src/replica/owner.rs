@@ -344,6 +344,7 @@ impl Owner {
             self.lease.until = round.sent + Lease::DURATION;
             self.dirty.retain(|_, number| *number >= self.backlog.incomplete());
             let saved = round.saved.count_ones();
+            let failed = round.stored.count_ones() - saved;
             let has_shrunk = round.lease_end != Some(self.lease.range.to);
             for Waiting { point, route, mut answer } in round.waiting {
                 self.pending.remove(&request_of(&route));
@@ -358,8 +359,12 @@ impl Owner {
                     {
                         answer = Answer::NotReady
                     }
-                    Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
+                    Answer::Written { .. } | Answer::Accepted { .. } if failed >= majority => {
                         answer = Answer::Refused { reason: Refusal::Unsaved };
+                    }
+                    // The next attempt can count on a late replica, or on a group without the failing one.
+                    Answer::Written { .. } | Answer::Accepted { .. } if saved < majority => {
+                        answer = Answer::NotReady;
                     }
                     Answer::Written { replicas, .. } => *replicas = saved.into(),
                     _ => {}

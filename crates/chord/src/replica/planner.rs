@@ -67,6 +67,10 @@ impl Planner {
         self.forsaken.iter().map(|it| it.id)
     }
 
+    pub(super) fn is_isolated(&self) -> bool {
+        self.is_isolated
+    }
+
     pub(super) fn was_cut_off(&self) -> bool {
         self.is_isolated || !self.forsaken.is_empty()
     }
@@ -98,6 +102,11 @@ impl Planner {
             replicas == 1 && cx.config.replicas() > 1 && (is_forced || self.is_isolated);
         self.committed.clear();
         self.forsaken.retain(|_| replicas == 1 || is_forced);
+    }
+
+    /// A node that returns can still make a quorum of the group in which it was alone.
+    pub(super) fn on_withdrawn(&mut self) {
+        *self = Self { is_isolated: self.is_isolated, ..Self::default() };
     }
 
     /// An attempt has ended without a lease.

@@ -1,7 +1,7 @@
 //! A member that is half broken does no more harm than a dead one.
 
 use rs2p_chord::{ChordConfig, LockState, NotServing};
-use rs2p_simnet::Crash;
+use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 
 use crate::chord::disks::ring;
 use crate::chord::network::{Net, SECOND, both_modes};
@@ -70,6 +70,73 @@ fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is
         }
         net.run_for(40 * SECOND);
         assert!(net.is_one_ring() && net.sim.all(|chord| chord.serves().is_ok()));
+    }
+}
+
+#[test]
+fn a_member_that_returns_on_a_slow_line_serves_nothing_outdated() {
+    let lines = [500, 2_000, 8_000].map(Effect::Bandwidth).into_iter();
+    let lines = lines.chain([2, 5, 10].map(|it| Effect::Delay(it * SECOND / 4)));
+    for (seed, effect) in [1, 2, 3, 4, 5, 18].into_iter().zip(lines) {
+        let mut net = Net::settled(3, seed, &ChordConfig::default());
+        let ring = net.ring();
+        let (away, rest) = ring.split_at(1);
+        net.write_all(rest[0], 12, 0);
+        let cut = net.sim.partition_between(away, rest);
+        net.run_for(12 * SECOND);
+        net.write_all(rest[0], 12, 100);
+        net.sim.add_rule(Rule { from: NodeSet::from_iter([away[0]]), to: NodeSet::all(), effect });
+        net.sim.heal(cut);
+        let mut answered = 0;
+        for turn in 0..240 {
+            let (reader, key) = (rest[turn as usize / 12 % 2], turn % 12);
+            if let Ok(read) = net.get(reader, &format!("key {key}")) {
+                assert_eq!(read, Some((100 + key).into()), "seed {seed}");
+                answered += 1;
+            }
+            net.run_for(SECOND / 8);
+        }
+        assert!(answered > 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn one_failing_disk_fails_no_write_while_another_replica_is_late() {
+    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    net.disks.get_mut(&ring[1]).unwrap().is_full = true;
+    let (from, to) = (NodeSet::from_iter([ring[2]]), NodeSet::all());
+    net.sim.add_rule(Rule { from, to, effect: Effect::Delay(SECOND * 3 / 5) });
+    assert_eq!(net.set(ring[0], "key", 1), Ok(()));
+}
+
+#[test]
+fn a_member_at_twice_its_limit_returns_when_the_keys_are_deleted() {
+    // In the last case, the others have purged the tombstones. Mirrors that have missed them would stay.
+    let cases = [(false, 3_600), (true, 3_600), (true, 5)];
+    for (config, cases) in both_modes().into_iter().zip([&cases[..2], &cases]) {
+        for &(restarts, age) in cases {
+            let roomy = ChordConfig { tombstone_age: age * SECOND, ..config.clone() };
+            let (mut net, members) = ring(3, 3, &roomy);
+            let (writer, small) = (members[0], members[1]);
+            net.write_all(writer, if restarts { 60 } else { 0 }, 0);
+            net.run_for(SECOND);
+            net.sim.crash(small, Crash::Host);
+            let disk = net.disks[&small].saved.clone();
+            net.restart(small, &ChordConfig { max_records: 10, ..roomy }, &disk);
+            net.run_for(10 * SECOND);
+            net.write_all(writer, 80, 100);
+            net.run_for(10 * SECOND);
+            assert_eq!(net.chord(small).serves(), Err(NotServing::Overfull));
+            for key in (2..80).map(|it| format!("key {it}")) {
+                let deletion = net.call(writer, |chord, cx| chord.del(cx, key));
+                net.acknowledged(writer, deletion.unwrap().unwrap()).unwrap();
+            }
+            net.run_for(120 * SECOND);
+            assert_eq!(net.chord(small).serves(), Ok(()), "{restarts}, {age}");
+            net.read_all(&members, 2, 100);
+            assert_eq!(net.keys(small).len(), 2);
+        }
     }
 }
 
