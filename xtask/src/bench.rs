@@ -23,6 +23,7 @@ use crate::workspace::Workspace;
     cargo xtask bench --http\n  \
     cargo xtask bench --peers\n  \
     cargo xtask bench --peers etcd               # needs etcd, in PATH or as ETCD_BIN\n  \
+    cargo xtask bench --peers hiqlite            # overwrites through both libraries\n  \
     cargo xtask bench --peers scale              # a million keys, and nine members\n  \
     cargo xtask bench --peers data -- 1 10       # three members with 1 GB, then with 10 GB\n  \
     cargo xtask bench --peers files              # needs Linux, and croc in PATH or as CROC_BIN\n  \
@@ -30,9 +31,9 @@ use crate::workspace::Workspace;
     cargo xtask bench --peers files -- large=50  # with a file of 50 MB\n  \
     cargo xtask bench wire -- decode --quick     # words for criterion: a filter, a flag")]
 pub(crate) struct Args {
-    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, scale, data or files.
+    /// Only this benchmark of benches/. With --peers: broadcasts, convergence, etcd, hiqlite, scale, data or files.
     name: Option<String>,
-    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat, etcd and croc, in place of the others.
+    /// Compare encrypted nodes with rust-libp2p's gossipsub, chitchat, etcd, hiqlite and croc, in place of the others.
     ///
     /// RS2P_BIN names the program to compare with etcd and croc, in place of a release build.
     #[arg(long)]
@@ -81,13 +82,14 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
 /// Not pinned: gossipsub wakes a timer thread for each message, and etcd has many threads.
 fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
     let words: Vec<&str> = args.name.iter().chain(&args.words).map(String::as_str).collect();
-    let (libraries, processes) = match words.first().copied() {
-        None => (true, true),
-        Some("broadcasts" | "convergence") => (true, false),
-        Some("etcd" | "scale" | "data") => (false, true),
+    let (libraries, processes): (&[&str], _) = match words.first().copied() {
+        None => (&["peers", "hiqlite"], true),
+        Some("broadcasts" | "convergence") => (&["peers"], false),
+        Some("hiqlite") => (&["hiqlite"], false),
+        Some("etcd" | "scale" | "data") => (&[], true),
         Some("files") => return files::Cases::parse(&words[1..])?.run(&program(root)?, root),
         Some(other) => {
-            let all = "broadcasts, convergence, etcd, scale, data, files";
+            let all = "broadcasts, convergence, etcd, hiqlite, scale, data, files";
             return Err(format!("no comparison `{other}`; there are: {all}").into());
         }
     };
@@ -97,9 +99,7 @@ fn peers(args: &Args, root: &Path) -> Result<(), Box<dyn Error>> {
         let step = Step::new(format!("bench {name}"), &format!("cargo run --release {package} --"));
         words.iter().copied().fold(step, Step::arg)
     };
-    if libraries {
-        step("peers").run(root)?;
-    }
+    libraries.iter().try_for_each(|name| step(name).run(root))?;
     if processes {
         step("etcd").env("RS2P_BIN", program(root)?.to_string_lossy()).run(root)?;
     }

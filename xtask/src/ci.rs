@@ -158,6 +158,7 @@ impl Check {
                 step("cargo fmt --manifest-path fuzz/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/engines/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/etcd/Cargo.toml --check"),
+                step("cargo fmt --manifest-path benches/hiqlite/Cargo.toml --check"),
                 step("cargo fmt --manifest-path benches/peers/Cargo.toml --check"),
             ],
             Self::Lints => {
