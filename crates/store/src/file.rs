@@ -152,7 +152,11 @@ impl StoreFile {
         #[cfg(unix)]
         {
             use std::os::unix::fs::{MetadataExt as _, fchown};
-            let _ = fchown(&self.file.0, Some(old.uid()), Some(old.gid()));
+            // A sandbox can kill the process for this call, even if it changes nothing.
+            let new = self.file.0.metadata()?;
+            if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
+                let _ = fchown(&self.file.0, Some(old.uid()), Some(old.gid()));
+            }
         }
         self.file.0.set_permissions(old.permissions())
     }
