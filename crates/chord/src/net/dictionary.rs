@@ -91,6 +91,39 @@ impl ChordSocket {
         }
     }
 
+    /// Sets a key, or deletes it with nil, if a condition holds for its value; `None` if it does not hold. When
+    /// another write comes in between, the condition is called again with the new value. If the future is dropped, the
+    /// key may be written all the same.
+    ///
+    /// # Errors
+    /// [`WriteError::Conflict`] if other writes came in between 16 times; or as [`set_with`](Self::set_with) and
+    /// [`del`](Self::del).
+    pub async fn set_if(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        options: WriteOptions,
+        mut condition: impl FnMut(Option<&Value>) -> bool,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
+        const ATTEMPTS: usize = 16;
+        let (key, value) = (key.as_ref(), value.into());
+        for _ in 0..ATTEMPTS {
+            let held = self.get(key).await?;
+            if !condition(held.as_ref()) {
+                return Ok(None);
+            }
+            let written = match (held, &value) {
+                (None, Value::Nil) => return Err(WriteError::Absent.into()),
+                (held, Value::Nil) => self.compare_and_set(key, held, None).await?,
+                (held, _) => self.compare_and_set_with(key, held, value.clone(), options).await?,
+            };
+            if written.is_some() {
+                return Ok(written);
+            }
+        }
+        Err(WriteError::Conflict.into())
+    }
+
     /// The value of a key. If it has none, sets it to `default` and returns that. Concurrent calls all return the
     /// value of the first. If the future is dropped, the key may be set all the same.
     ///
