@@ -1,18 +1,24 @@
-//! The commands of `rs2p`. The options of a node are declared in [`settings`](crate::settings).
+//! The commands of `rs2p`. The options of a node are declared in [`crate::config::options`].
 
 mod groups;
+pub(crate) mod pages;
+pub(crate) mod settings;
 
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
-use rs2p_base::NodeId;
 use rs2p_chord::Bootstrap;
 
-use crate::control::{Prompted, Verb, hide_unusable, name_or_url};
-use crate::session::CommandSpec;
-use crate::settings::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
-use crate::{chord, demo, doctor, kad, mesh, sync};
+use crate::client::prompt::Prompted;
+use crate::client::verbs::Verb;
+use crate::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
+use crate::config::url::{hide_unusable, name_or_url};
+use crate::model::spec::CommandSpec;
+use crate::node::{chord, kad, mesh, sync};
+use crate::tools::inspect::Inspect;
+use crate::tools::network::NetworkCommand;
+use crate::tools::{demo, doctor};
 
 /// The command line, with its commands in groups.
 pub(crate) fn command() -> clap::Command {
@@ -166,89 +172,10 @@ pub(crate) struct NetworkArgs {
     pub(crate) command: NetworkCommand,
 }
 
-#[derive(Debug, Subcommand)]
-pub(crate) enum NetworkCommand {
-    /// Create a key in a new file that only this user can read.
-    ///
-    /// A second file, with `.admin` at the end of its name, is needed to revoke nodes and to rotate the key.
-    New {
-        /// Where to write the key.
-        file: PathBuf,
-        /// Members sign their writes, so that none can write in the name of another.
-        ///
-        /// This takes more processor time. Without it, the network trusts its members.
-        #[arg(long)]
-        signed: bool,
-    },
-    /// Replace the secret of a running network, in three steps.
-    ///
-    /// Run the steps on one machine. After each, copy the file to all machines and restart all nodes, one
-    /// after the other. A step that is repeated or out of order changes nothing.
-    #[command(after_help = "\
-Example:
-  rs2p network rotate friends.key add       # then copy the file, and restart all nodes
-  rs2p network rotate friends.key switch    # again
-  rs2p network rotate friends.key drop      # again")]
-    Rotate(crate::network::RotateArgs),
-    /// Exclude nodes, such as those on a lost machine.
-    ///
-    /// Writes the list into the key file. Restart one node with this file: it tells all others.
-    Revoke {
-        /// The key of the network. The file with `.admin` at the end of its name has to lie beside it.
-        file: PathBuf,
-        /// Ids of the nodes, as `rs2p peers` prints them.
-        #[arg(required = true, value_name = "ID")]
-        nodes: Vec<NodeId>,
-    },
-}
-
 #[derive(Args, Debug)]
 pub(crate) struct InspectArgs {
     #[command(subcommand)]
     pub(crate) what: Inspect,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum Inspect {
-    /// Decode a whole frame, length header included.
-    ///
-    /// What cannot be decoded ends with exit status 1, and the reason and the byte on standard
-    /// error.
-    Frame {
-        /// The frame in hexadecimal; white space is passed over. `-` reads it from standard input.
-        #[arg(required = true)]
-        hex: Vec<String>,
-    },
-    /// The id of a network, which nodes compare when they meet.
-    Protocol {
-        /// Name of the network, for instance `mesh`.
-        subnet: String,
-        /// `Plaintext`, `SSL`, `ws`, `wss`; `tcp` or `tls` for the first two; `noise` with a network key.
-        #[arg(value_name = "ENCRYPTION", value_parser = encryption)]
-        encryption: &'static str,
-    },
-    /// The five positions of a key on the Chord ring.
-    Key {
-        /// The key: text, or bytes as `hex:00ff`.
-        key: String,
-    },
-}
-
-/// The protocol's own name of a transport.
-fn encryption(text: &str) -> Result<&'static str, String> {
-    Ok(match text {
-        "Plaintext" | "tcp" => "Plaintext",
-        "SSL" | "tls" => "SSL",
-        "ws" => "ws",
-        "wss" => "wss",
-        "noise" => "noise",
-        _ => {
-            return Err(format!(
-                "`{text}` is no encryption of the protocol: there are Plaintext (or tcp), SSL (or \
-                 tls), ws, wss, noise"
-            ));
-        }
-    })
 }
 
 /// The commands of a node as its `help` lists them, and what else its users need.

@@ -1,51 +1,35 @@
 //! `rs2p`: peer-to-peer nodes on the command line.
 //!
-//! [`args`] declares the commands, [`settings`] the options of nodes and where those come from. A
-//! [`session`] is a running node that takes commands; what they do is up to its layer: [`mesh`],
-//! [`sync`], [`chord`] or [`kad`]. [`files`] shares files privately. [`home`] is where a node keeps its identity and data, [`control`]
-//! how other processes command it. [`http`] serves the same commands over HTTP, and [`monitor`] has
-//! health, members and metrics. [`demo`] runs several nodes, and [`inspect`] none.
+//! Each module uses only those after it. [`args`] parses the command line. [`run`] runs a node, and
+//! [`tools`] has the commands that need none. [`client`] commands a node of another process. [`http`]
+//! and [`serve`] turn requests and lines into commands, which [`node`] executes. [`config`] has options
+//! and their files, [`term`] the terminal, and [`model`] commands, replies and errors.
 
 #![expect(clippy::print_stderr, reason = "a command talks to its user")]
 #![cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the HTTP interface uses it"))]
 
 mod args;
-mod chord;
-mod classify;
-mod control;
-mod demo;
-mod dictionary;
-mod doctor;
-mod entries;
-mod failure;
-mod files;
-mod home;
+mod client;
+mod config;
 #[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
 mod http;
-mod inspect;
-mod json;
-mod kad;
-mod key;
-mod limits;
-mod mesh;
-mod monitor;
-mod network;
-mod pages;
-mod session;
-mod settings;
-mod stdout;
-mod sync;
-mod text;
-mod transfer;
-mod words;
+mod model;
+mod node;
+mod run;
+mod serve;
+mod term;
+mod tools;
 
 use std::env;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use crate::args::{Cli, Command};
-use crate::failure::Failure;
-use crate::session::CommandSpec;
+use crate::args::{Cli, Command, pages, settings};
+use crate::client::verbs;
+use crate::model::error::Error;
+use crate::model::output::printable;
+use crate::term::stdout;
+use crate::tools::{demo, doctor, inspect, network};
 
 fn main() -> ExitCode {
     let result = match settings::parse(env::args_os(), |name| env::var_os(name)) {
@@ -59,7 +43,7 @@ fn main() -> ExitCode {
         Err(failure) => {
             if let Some(text) = failure.text() {
                 // The text can come from another machine.
-                let lines: Vec<_> = text.lines().map(session::printable).collect();
+                let lines: Vec<_> = text.lines().map(printable).collect();
                 // If this fails as well, the status remains.
                 let _ = writeln!(io::stderr(), "error: {}", lines.join("\n"));
             }
@@ -68,36 +52,23 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Failure> {
+fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Error> {
     if let Some(directory) = of_demo {
         demo::follow_demo(directory);
     }
     match command {
-        Command::Mesh(options) => mesh::run(&options),
-        Command::Sync(options) => sync::run(&options),
-        Command::Chord(options) => chord::run(&options),
-        Command::Kad(options) => kad::run(&options),
-        Command::Seed(options) => chord::run(&options.into()),
+        Command::Mesh(options) => run::layers::mesh(&options),
+        Command::Sync(options) => run::layers::sync(&options),
+        Command::Chord(options) => run::layers::chord(&options),
+        Command::Kad(options) => run::layers::kad(&options),
+        Command::Seed(options) => run::layers::chord(&options.into()),
         Command::Demo(options) => demo::run(&options),
-        Command::Node(verb) => control::run(verb, node),
-        Command::Prompted(command) => control::run(control::Verb::Prompted(command), node),
+        Command::Node(verb) => verbs::run(verb, node),
+        Command::Prompted(command) => verbs::run(verbs::Verb::Prompted(command), node),
         Command::Network(args) => network::run(&args.command),
         Command::Doctor(args) => doctor::run(&args),
         Command::Inspect(args) => inspect::run(&args.what),
         Command::Completions { shell } => pages::completions(shell),
         Command::Man { directory } => pages::manual(&directory),
-    }
-}
-
-/// The names of the layers. A seed is a `chord` node.
-const LAYERS: [&str; 4] = ["sync", "chord", "kad", "mesh"];
-
-/// The commands of a running node, by the name of its layer.
-fn commands_of(layer: &str) -> Vec<&'static CommandSpec> {
-    match layer {
-        "sync" => sync::commands(),
-        "chord" => chord::commands(),
-        "kad" => kad::commands(),
-        _ => mesh::commands(),
     }
 }

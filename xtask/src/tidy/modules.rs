@@ -1,4 +1,4 @@
-//! The modules of a protocol crate depend on each other in one direction.
+//! The modules of a crate depend on each other in one direction.
 
 use super::Finding;
 
@@ -17,6 +17,7 @@ const TREES: &[Tree] = &[
     ("crates/bytestag/src/net/fetch/", "crate::net::fetch::", BYTESTAG_FETCH),
     ("crates/bytestag/src/transfer/", "crate::transfer::", BYTESTAG_TRANSFER),
     ("crates/chord/src/", "crate::", CHORD),
+    ("crates/cli/src/", "crate::", CLI),
     ("crates/files/src/", "crate::", FILES),
     ("crates/mesh/src/", "crate::", MESH),
     ("crates/mesh/src/net/", "crate::net::", MESH_NET),
@@ -77,6 +78,19 @@ const BYTESTAG_TRANSFER: Layers = &[
     &["congestion", "load", "places", "receiver"],
 ];
 
+const CLI: Layers = &[
+    &["main"],
+    &["args"],
+    &["run", "tools"],
+    &["client"],
+    &["http"],
+    &["serve"],
+    &["node"],
+    &["config"],
+    &["term"],
+    &["model"],
+];
+
 const FILES: Layers = &[
     &["net"],
     &["machine"],
@@ -93,7 +107,7 @@ const FILES: Layers = &[
 const MESH: Layers = &[
     &["deprecated", "retry"],
     &["net"],
-    &["node", "protocols", "revocations", "topics"],
+    &["node", "protocols", "revocations", "survey", "topics"],
     &["protocol"],
     &["init"],
     &["machine"],
@@ -112,7 +126,7 @@ const MESH: Layers = &[
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["hooks", "lan", "locking", "port_mapping", "saving"],
+    &["hooks", "lan", "locking", "members", "port_mapping", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],

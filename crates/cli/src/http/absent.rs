@@ -3,14 +3,15 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::control::Access;
-use crate::failure::Failure;
-use crate::home::Home;
-use crate::session::{Host, HttpAccess};
-use crate::settings::HttpOptions;
+use crate::config::home::Home;
+use crate::config::http::HttpOptions;
+use crate::config::url::Access;
+use crate::model::error::Error;
+use crate::node::execute::HttpAccess;
+use crate::node::host::Host;
 
-pub(crate) async fn connect(_: &str, _: &Access) -> Result<tokio::io::Empty, Failure> {
-    Err(Failure::Usage(format!("a URL {NEEDS}")))
+pub(crate) async fn connect(_: &str, _: &Access) -> Result<tokio::io::Empty, Error> {
+    Err(Error::usage(format!("a URL {NEEDS}")))
 }
 
 pub(crate) fn new_token() -> io::Result<String> {
@@ -22,8 +23,8 @@ pub(crate) enum Listener {}
 pub(crate) enum Server {}
 
 impl Listener {
-    pub(crate) async fn bind(options: &HttpOptions, _: &Home) -> Result<Option<Self>, Failure> {
-        options.http.as_ref().map_or(Ok(None), |_| Err(Failure::Usage(format!("--http {NEEDS}"))))
+    pub(crate) async fn bind(options: &HttpOptions, _: &Home) -> Result<Option<Self>, Error> {
+        options.http.as_ref().map_or(Ok(None), |_| Err(Error::usage(format!("--http {NEEDS}"))))
     }
 
     pub(crate) fn access(&self) -> HttpAccess {

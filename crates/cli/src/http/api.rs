@@ -10,8 +10,12 @@ use tokio::sync::{RwLock, RwLockReadGuard, watch};
 
 use super::body::Bodies;
 use super::reply::Problem;
-use crate::dictionary::SET_IF;
-use crate::session::{CommandError, ErrorKind, Host, Output};
+use crate::model::command::Command;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::Output;
+use crate::node::dictionary::Reply;
+use crate::node::host::Host;
+use crate::term::progress::Progress;
 
 /// The state of the router. Clones are handles to the same node.
 #[derive(Clone)]
@@ -25,7 +29,7 @@ struct Shared {
     phase: watch::Sender<Phase>,
     /// Each running request of `/v1` shares it.
     requests: RwLock<()>,
-    has_dictionary: bool,
+
     /// Whether the node has caught up with its network since it started.
     has_caught_up: AtomicBool,
 }
@@ -44,7 +48,7 @@ impl Api {
             bodies: Bodies::new(timeout),
             phase: watch::Sender::new(Phase::Serving),
             requests: RwLock::default(),
-            has_dictionary: host.layer.commands().iter().any(|spec| spec.name == SET_IF),
+
             has_caught_up: AtomicBool::new(false),
         };
         Self { host, shared: Arc::new(shared) }
@@ -52,7 +56,11 @@ impl Api {
 
     /// Runs a command of the control socket. The reply can still [fail](Output::kind).
     pub(super) async fn run(&self, name: &str, words: &[String]) -> Result<Output, Problem> {
-        Ok(self.host.run(name, words).await?)
+        Ok(self.execute(self.host.parse(name, words)?).await?.finish().await?)
+    }
+
+    pub(super) async fn execute(&self, command: Command) -> Result<Reply, Error> {
+        self.host.execute(command, &Progress::unreported()).await
     }
 
     /// Runs a handler that needs the node's dictionary. After the start it first waits for the
@@ -61,10 +69,8 @@ impl Api {
         &self,
         handler: impl Future<Output = Result<Response, Problem>>,
     ) -> Response {
-        if !self.shared.has_dictionary {
-            let layer = self.host.layer.name();
-            let text = format!("a {layer} node has no dictionary: use `rs2p sync` or `rs2p chord`");
-            return Problem::from(CommandError::new(ErrorKind::Unsupported, text)).into_response();
+        if let Err(error) = self.host.dictionary() {
+            return Problem::from(error).into_response();
         }
         let mut warning = None;
         if !self.shared.has_caught_up.load(Ordering::Relaxed) {
@@ -87,7 +93,7 @@ impl Api {
     pub(super) fn begin_request(&self) -> Result<RwLockReadGuard<'_, ()>, Problem> {
         let running = self.shared.requests.try_read().ok();
         running.filter(|_| *self.shared.phase.borrow() == Phase::Serving).ok_or_else(|| {
-            CommandError::new(ErrorKind::Unreachable, "the node stops: use another one").into()
+            Error::new(ErrorKind::Unreachable, "the node stops: use another one").into()
         })
     }
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::limit::Limit;
 use super::reply::Problem;
-use crate::json::MAX_VALUE;
+use crate::model::json::MAX_VALUE;
 
 pub(super) struct Bodies {
     /// One permit for each byte.

@@ -1,6 +1,6 @@
 //! Opens a [tunnel](super::tunnel) to the node at a URL, for `rs2p get` and the other commands.
 
-use std::error::Error;
+use std::error::Error as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -23,12 +23,12 @@ use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 use super::token;
 use super::tunnel::{PATH, PROTOCOL};
-use crate::control::Access;
-use crate::failure::Failure;
-use crate::session::{ErrorKind, printable};
+use crate::config::url::Access;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::printable;
 
 /// Connects to the node at a URL, and proves the token. The caller limits the time.
-pub(crate) async fn connect(url: &str, access: &Access) -> Result<TokioIo<Upgraded>, Failure> {
+pub(crate) async fn connect(url: &str, access: &Access) -> Result<TokioIo<Upgraded>, Error> {
     Url::parse(url)?.open(access).await
 }
 
@@ -45,14 +45,14 @@ struct Url {
 
 impl Url {
     /// Errors do not repeat the text, which may contain a token.
-    fn parse(text: &str) -> Result<Self, Failure> {
+    fn parse(text: &str) -> Result<Self, Error> {
         if text.contains(['#', '?', '@']) {
             let text = "the URL of a node has no part with `#`, `?` or `@`. Other users can see \
                         arguments, so give the token by --token-file FILE or RS2P_TOKEN";
-            return Err(Failure::Usage(text.to_owned()));
+            return Err(Error::usage(text));
         }
         let form = "the URL of a node has the form http://HOST:PORT or https://HOST:PORT";
-        Self::of(text).ok_or_else(|| Failure::Usage(form.to_owned()))
+        Self::of(text).ok_or_else(|| Error::usage(form))
     }
 
     fn of(text: &str) -> Option<Self> {
@@ -74,7 +74,7 @@ impl Url {
         })
     }
 
-    async fn open(&self, access: &Access) -> Result<TokioIo<Upgraded>, Failure> {
+    async fn open(&self, access: &Access) -> Result<TokioIo<Upgraded>, Error> {
         self.check_encryption(access.allow_http)?;
         let request = self.request(&read_token(access)?)?;
         let tls = self.is_https.then(|| connector(access.ca.as_deref())).transpose()?;
@@ -82,13 +82,13 @@ impl Url {
             self.unreachable(&error).map_text(|text| format!("{text}. Does it run with --http?"))
         })?;
         let Some(tls) = tls else { return self.upgrade(stream, request).await };
-        let name = ServerName::try_from(self.endpoint.host()).map_err(Failure::failed)?;
+        let name = ServerName::try_from(self.endpoint.host()).map_err(Error::failed)?;
         let stream = tls.connect(name, stream).await.map_err(|error| self.tls_failure(&error))?;
         self.upgrade(stream, request).await
     }
 
     /// No name counts as this machine but `localhost`, which is never looked up.
-    fn check_encryption(&self, allows_http: bool) -> Result<(), Failure> {
+    fn check_encryption(&self, allows_http: bool) -> Result<(), Error> {
         let is_loopback = match &self.endpoint {
             Endpoint::Socket(address) => address.ip().is_loopback(),
             Endpoint::Name(name, _) => name.eq_ignore_ascii_case("localhost"),
@@ -96,17 +96,16 @@ impl Url {
         if self.is_https || is_loopback || allows_http {
             return Ok(());
         }
-        Err(Failure::Usage(format!(
+        Err(Error::usage(format!(
             "{} would receive the token without encryption: use https://, or --allow-http if you trust \
              the network",
             self.text
         )))
     }
 
-    fn request(&self, token: &str) -> Result<Request<Empty<Bytes>>, Failure> {
-        let mut bearer = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| {
-            Failure::Usage("the token is not one line of visible characters".to_owned())
-        })?;
+    fn request(&self, token: &str) -> Result<Request<Empty<Bytes>>, Error> {
+        let mut bearer = HeaderValue::try_from(format!("Bearer {token}"))
+            .map_err(|_| Error::usage("the token is not one line of visible characters"))?;
         bearer.set_sensitive(true);
         Request::get(format!("{}{PATH}", self.prefix))
             .header(HOST, &self.authority)
@@ -114,7 +113,7 @@ impl Url {
             .header(CONNECTION, "upgrade")
             .header(UPGRADE, PROTOCOL)
             .body(Empty::new())
-            .map_err(Failure::failed)
+            .map_err(Error::failed)
     }
 
     async fn dial(&self) -> std::io::Result<TcpStream> {
@@ -127,7 +126,7 @@ impl Url {
         &self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         request: Request<Empty<Bytes>>,
-    ) -> Result<TokioIo<Upgraded>, Failure> {
+    ) -> Result<TokioIo<Upgraded>, Error> {
         let failed = |error: hyper::Error| {
             let failure = self.unreachable(error.source().unwrap_or(&error));
             let hint = if self.is_https { "" } else { ". If it has --http-cert, use https://" };
@@ -144,7 +143,7 @@ impl Url {
     }
 
     /// Redirections are refusals, too: the token is only for the URL that the user gave.
-    async fn refusal(&self, response: Response<Incoming>) -> Failure {
+    async fn refusal(&self, response: Response<Incoming>) -> Error {
         let (url, status) = (&self.text, response.status());
         let body = Limited::new(response.into_body(), MAX_REFUSAL).collect().await;
         let body = body.ok().and_then(|it| serde_json::from_slice::<Json>(&it.to_bytes()).ok());
@@ -162,10 +161,10 @@ impl Url {
             502..=504 => ErrorKind::Unreachable,
             _ => ErrorKind::Failed,
         };
-        Failure::command(kind, Some(&text))
+        Error::new(kind, text)
     }
 
-    fn tls_failure(&self, error: &std::io::Error) -> Failure {
+    fn tls_failure(&self, error: &std::io::Error) -> Error {
         let remedy = match error.get_ref().and_then(|it| it.downcast_ref()) {
             Some(rustls::Error::InvalidCertificate(_)) => {
                 "Use a name of its certificate, and give its authority with --ca FILE"
@@ -173,21 +172,21 @@ impl Url {
             Some(_) => "If it has no --http-cert, use http://",
             None => return self.unreachable(error),
         };
-        Failure::Failed(format!("no secure connection to {}: {error}. {remedy}", self.text))
+        Error::failed(format!("no secure connection to {}: {error}. {remedy}", self.text))
     }
 
-    fn unreachable(&self, error: &dyn Error) -> Failure {
-        Failure::Unreachable(format!("cannot reach the node at {}: {error}", self.text))
+    fn unreachable(&self, error: &dyn std::error::Error) -> Error {
+        Error::unreachable(format!("cannot reach the node at {}: {error}", self.text))
     }
 }
 
-fn read_token(access: &Access) -> Result<String, Failure> {
+fn read_token(access: &Access) -> Result<String, Error> {
     if let Some(path) = &access.token_file {
         return token::read(path);
     }
     let token = std::env::var(TOKEN).unwrap_or_default().trim().to_owned();
     if token.is_empty() {
-        return Err(Failure::Usage(format!(
+        return Err(Error::usage(format!(
             "a node at a URL needs its token: give --token-file FILE, or set {TOKEN}. `rs2p status` on \
              its machine shows the file"
         )));
@@ -195,11 +194,11 @@ fn read_token(access: &Access) -> Result<String, Failure> {
     Ok(token)
 }
 
-fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Failure> {
+fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Error> {
     let mut roots = RootCertStore::empty();
     if let Some(path) = authorities {
         let wrong = |reason: &dyn std::fmt::Display| {
-            Failure::Usage(format!("cannot use --ca {}: {reason}", path.display()))
+            Error::usage(format!("cannot use --ca {}: {reason}", path.display()))
         };
         for certificate in CertificateDer::pem_file_iter(path).map_err(|it| wrong(&it))? {
             roots.add(certificate.map_err(|it| wrong(&it))?).map_err(|it| wrong(&it))?;
@@ -212,7 +211,7 @@ fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Failure> {
     }
     let config = ClientConfig::builder_with_provider(super::tls::provider())
         .with_safe_default_protocol_versions()
-        .map_err(Failure::failed)?
+        .map_err(Error::failed)?
         .with_root_certificates(roots)
         .with_no_client_auth();
     Ok(Arc::new(config).into())

@@ -8,7 +8,7 @@ use axum::routing::get;
 use super::query::Query;
 use super::reply::{self, Problem};
 use super::{Api, Routes};
-use crate::session::ErrorKind;
+use crate::model::error::ErrorKind;
 
 pub(super) fn routes() -> Routes {
     vec![

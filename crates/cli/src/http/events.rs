@@ -16,8 +16,10 @@ use futures_util::{StreamExt as _, stream};
 use super::query::Query;
 use super::reply::Problem;
 use super::{Api, Routes};
-use crate::key;
-use crate::session::{CURRENT, Output, Subscription};
+use crate::model::key;
+use crate::model::names::CURRENT;
+use crate::model::output::Output;
+use crate::node::watch::Subscription;
 
 pub(super) fn routes() -> Routes {
     vec![("/v1/watch", get(changes)), ("/v1/events", get(events))]

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 
 use super::reply::Problem;
-use crate::session::ErrorKind;
+use crate::model::error::ErrorKind;
 
 /// A limit or check. `docs/operations/http.md` lists them.
 #[derive(Clone, Copy, Debug)]

@@ -17,10 +17,11 @@ use super::limit::Limit;
 use super::places::Places;
 use super::token::Token;
 use super::{Api, metrics, tls};
-use crate::failure::Failure;
-use crate::home::Home;
-use crate::session::{Host, HttpAccess};
-use crate::settings::HttpOptions;
+use crate::config::home::Home;
+use crate::config::http::HttpOptions;
+use crate::model::error::Error;
+use crate::node::execute::HttpAccess;
+use crate::node::host::Host;
 
 /// A bound socket. It exists before the node, so that wrong options end the program before it joins
 /// a network.
@@ -41,12 +42,12 @@ pub(crate) struct Server {
 
 impl Listener {
     /// `None` without `--http`.
-    pub(crate) async fn bind(options: &HttpOptions, home: &Home) -> Result<Option<Self>, Failure> {
+    pub(crate) async fn bind(options: &HttpOptions, home: &Home) -> Result<Option<Self>, Error> {
         let Some(endpoint) = &options.http else { return Ok(None) };
         let tls = tls::acceptor(options)?;
         let token = Token::open(options.http_token.as_deref(), home)?;
         let (socket, address) = bind(endpoint).await.map_err(|error| {
-            Failure::Failed(format!("cannot serve HTTP on {endpoint}: {error}. Change --http"))
+            Error::failed(format!("cannot serve HTTP on {endpoint}: {error}. Change --http"))
         })?;
         let is_loopback = address.ip().is_loopback();
         let serves_data = is_loopback || tls.is_some() || options.http_insecure;

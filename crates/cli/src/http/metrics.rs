@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use self::recorder::Registry;
 use super::reply::Problem;
 use super::{Api, Routes};
-use crate::session::{ErrorKind, Host};
+use crate::model::error::ErrorKind;
+use crate::node::host::Host;
 
 static REGISTRY: Registry = Registry::new();
 /// When it was installed.

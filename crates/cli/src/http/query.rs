@@ -36,6 +36,15 @@ impl Query {
         text.map_err(|_| Problem::usage(format!("the parameter `{name}` is not UTF-8")))
     }
 
+    pub(super) fn value<T>(
+        &self,
+        name: &str,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, Problem> {
+        let value = self.text(name)?.map(parse).transpose();
+        value.map_err(|reason| Problem::usage(format!("{name}: {reason}")))
+    }
+
     /// A parameter without a value is on.
     pub(super) fn switch(&self, name: &str) -> Result<bool, Problem> {
         match self.bytes(name) {

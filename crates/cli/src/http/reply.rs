@@ -5,7 +5,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value as Json, json};
 
-use crate::session::{CommandError, ErrorKind, Output};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::Output;
 
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -37,7 +38,7 @@ impl Problem {
 
     /// The request is malformed.
     pub(super) fn usage(text: impl Into<String>) -> Self {
-        CommandError::new(ErrorKind::Usage, text).into()
+        Error::usage(text.into()).into()
     }
 
     pub(super) fn field(mut self, name: &str, value: impl Into<Json>) -> Self {
@@ -58,8 +59,8 @@ impl Problem {
     }
 }
 
-impl From<CommandError> for Problem {
-    fn from(CommandError { text, kind }: CommandError) -> Self {
+impl From<Error> for Problem {
+    fn from(Error { text, kind, .. }: Error) -> Self {
         let status = match kind {
             ErrorKind::Usage => StatusCode::BAD_REQUEST,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,

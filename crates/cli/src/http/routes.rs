@@ -9,7 +9,7 @@ use axum::routing::{MethodRouter, get};
 
 use super::reply::{self, Problem};
 use super::{Api, dashboard, events, kv, metrics, probes, tunnel};
-use crate::session::ErrorKind;
+use crate::model::error::ErrorKind;
 
 /// Paths with their handlers. Those below `/v1` need the token.
 pub(super) type Routes = Vec<(&'static str, MethodRouter<Api>)>;

@@ -10,17 +10,17 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::failure::Failure;
-use crate::network::{Exposure, exposure};
-use crate::settings::HttpOptions;
+use crate::config::http::HttpOptions;
+use crate::config::key_file::{Exposure, exposure};
+use crate::model::error::Error;
 
 /// `None` if the options ask for plain HTTP.
-pub(super) fn acceptor(options: &HttpOptions) -> Result<Option<TlsAcceptor>, Failure> {
+pub(super) fn acceptor(options: &HttpOptions) -> Result<Option<TlsAcceptor>, Error> {
     // clap cannot check this, because one of them may come from a variable or a file.
     let (cert, key) = match (&options.http_cert, &options.http_key) {
         (None, None) => return Ok(None),
         (Some(cert), Some(key)) => (cert, key),
-        _ => return Err(Failure::Usage("TLS needs both --http-cert and --http-key".to_owned())),
+        _ => return Err(Error::usage("TLS needs both --http-cert and --http-key")),
     };
     let chain = CertificateDer::pem_file_iter(cert)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
@@ -43,6 +43,6 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-fn unusable(option: &str, path: &Path, error: impl Display, expected: &str) -> Failure {
-    Failure::Usage(format!("cannot use {option} {}: {error}. Expected {expected}", path.display()))
+fn unusable(option: &str, path: &Path, error: impl Display, expected: &str) -> Error {
+    Error::usage(format!("cannot use {option} {}: {error}. Expected {expected}", path.display()))
 }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use subtle::ConstantTimeEq as _;
 
-use crate::failure::Failure;
-use crate::home::Home;
-use crate::network::{Exposure, exposure};
-use crate::text;
+use crate::config::home::Home;
+use crate::config::key_file::{Exposure, exposure};
+use crate::model::error::Error;
+use crate::term::text;
 
 /// The token of a running node.
 pub(super) struct Token {
@@ -21,7 +21,7 @@ pub(super) struct Token {
 impl Token {
     /// The token in the given file, else that of the node's folder. A node without a folder gets a
     /// new one at each start.
-    pub(super) fn open(given: Option<&Path>, home: &Home) -> Result<Self, Failure> {
+    pub(super) fn open(given: Option<&Path>, home: &Home) -> Result<Self, Error> {
         let (file, is_temporary) = match (given, home.folder(), &home.presence) {
             (Some(file), ..) => (Some(file.to_owned()), false),
             (_, Some(folder), _) => (Some(folder.join(FILE)), false),
@@ -29,12 +29,12 @@ impl Token {
         };
         let file = file.ok_or_else(|| {
             let text = "this node has no directory for an HTTP token: give --http-token FILE";
-            Failure::Usage(text.to_owned())
+            Error::usage(text)
         })?;
         if given.is_none() && (is_temporary || !file.exists()) {
             create(&file).map_err(|error| {
                 let file = file.display();
-                Failure::Failed(format!("cannot create {file}: {error}. Give --http-token FILE"))
+                Error::failed(format!("cannot create {file}: {error}. Give --http-token FILE"))
             })?;
         }
         let secret = read(&file)?;
@@ -60,9 +60,9 @@ impl Drop for Token {
 }
 
 /// Reads the token in a file.
-pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read(path: &Path) -> Result<String, Error> {
     let failed = |reason: String| {
-        Failure::Usage(format!("cannot use the token file {}: {reason}", path.display()))
+        Error::usage(format!("cannot use the token file {}: {reason}", path.display()))
     };
     let text = text::read_file(path, 1 << 20).map_err(|error| failed(error.to_string()))?.text;
     let token = text.trim();

@@ -20,9 +20,13 @@ use tokio::time::timeout;
 use super::limit::Limit;
 use super::reply::Problem;
 use super::{Api, Routes};
-use crate::control::{self, BY_URL, local_only};
-use crate::session::{self, ErrorKind, Input, Inputs, RECORDS, Typed, WATCH};
-use crate::words;
+use crate::config::url::{BY_URL, local_only};
+use crate::model::error::ErrorKind;
+use crate::model::names::{RECORDS, WATCH};
+use crate::model::words;
+use crate::serve::serve_process;
+use crate::serve::server::read_lines;
+use crate::term::input::{Input, Inputs, Typed};
 use metered::Metered;
 
 pub(super) const PATH: &str = "/v1/control";
@@ -52,7 +56,7 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
         let (reader, writer) =
             tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), place));
         let (queue, admitted) = mpsc::channel(1);
-        let mut lines = control::read_lines(reader);
+        let mut lines = read_lines(reader);
         let pass_on = async {
             let line = admit(&mut lines, &queue).await;
             // A node that stops waits for a command, as for a request.
@@ -65,7 +69,7 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
             std::future::pending().await
         };
         tokio::select! {
-            () = session::serve_process(api.host.clone(), Inputs::new(admitted), writer) => {}
+            () = serve_process(api.host.clone(), Inputs::new(admitted), writer) => {}
             () = pass_on => {}
         }
     });

@@ -46,3 +46,5 @@ mod upgrade;
 mod url;
 mod versions;
 mod watch;
+#[cfg(all(unix, feature = "http"))]
+mod ways;

@@ -13,14 +13,14 @@ use tempfile::TempDir;
 
 use super::node::{Node, rs2p};
 
-struct Terminal {
+pub(crate) struct Terminal {
     process: Process,
     keys: File,
     screen: mpsc::Receiver<Vec<u8>>,
     /// What was shown and not waited for yet.
     shown: String,
     slave: OwnedFd,
-    directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl Terminal {
@@ -28,7 +28,7 @@ impl Terminal {
         Self::run(&[&["mesh"], args].concat(), env)
     }
 
-    fn run(args: &[&str], env: &[(&str, &str)]) -> Self {
+    pub(crate) fn run(args: &[&str], env: &[(&str, &str)]) -> Self {
         let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
         let pty = openpty(Some(&size), None).unwrap();
         let directory = TempDir::new().unwrap();
@@ -50,12 +50,12 @@ impl Terminal {
         Self { process, keys, screen, shown: String::new(), slave: pty.slave, directory }
     }
 
-    fn press(&mut self, keys: &str) {
+    pub(crate) fn press(&mut self, keys: &str) {
         self.keys.write_all(keys.as_bytes()).unwrap();
     }
 
     /// Waits until this is shown, and gives what was shown before.
-    fn wait(&mut self, what: &str) -> String {
+    pub(crate) fn wait(&mut self, what: &str) -> String {
         loop {
             if let Some(at) = self.shown.find(what) {
                 let before = self.shown[..at].to_owned();
@@ -69,7 +69,7 @@ impl Terminal {
         }
     }
 
-    fn is_raw(&self) -> bool {
+    pub(crate) fn is_raw(&self) -> bool {
         !tcgetattr(&self.slave).unwrap().local_flags.contains(LocalFlags::ICANON)
     }
 }

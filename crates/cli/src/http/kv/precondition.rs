@@ -5,9 +5,9 @@ use axum::http::{HeaderMap, StatusCode};
 use serde_json::Value as Json;
 
 use crate::http::reply::Problem;
-use crate::session::ErrorKind;
+use crate::model::error::ErrorKind;
 
-/// The word of a [`Condition`](crate::dictionary::Condition), if the request has one.
+/// The word of a [`Condition`](crate::model::condition::Condition), if the request has one.
 pub(super) fn parse(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let (name, negation) = match [IF_MATCH, IF_NONE_MATCH].map(|it| headers.contains_key(it)) {
         [false, false] => return Ok(None),

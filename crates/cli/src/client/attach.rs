@@ -1,0 +1,126 @@
+//! The prompt of a node that runs in another process.
+
+use std::io::{self, IsTerminal as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use tokio::sync::Mutex;
+
+use super::connection::Connection;
+use super::verbs::Target;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::names::{CANDIDATES, WATCH};
+use crate::model::output::Output;
+use crate::model::words;
+use crate::term::editor::{Editor, Terminal};
+use crate::term::input::{Input, Inputs, is_interactive, read_input};
+use crate::term::printer::{Format, Printer, shows_colours};
+
+/// Reads commands and prints answers and events until the input or the node ends.
+pub(super) async fn run(target: &Target) -> Result<(), Error> {
+    let mut node = target.connect().await?;
+    let commands = crate::node::commands_of(&node.layer);
+    let (editor, above) =
+        if !target.json && is_interactive() { Editor::open() } else { None }.unzip();
+    let coloured = shows_colours(&io::stdout());
+    let format = if target.json { Format::Json } else { Format::Terminal { coloured } };
+    let printer = Printer::start(format, above);
+    let _terminal = editor.as_ref().map(|_| Terminal::remember());
+    let is_terminal = editor.is_some();
+    let mut inputs = match editor {
+        Some(editor) => {
+            // Completion asks the node by a connection of its own.
+            let helper = Connection::open(Some(&node.node), target.deadline.timeout).await?;
+            let helper = Arc::new(Mutex::new(helper));
+            let runtime = tokio::runtime::Handle::current();
+            editor.read(commands.clone(), move |of, begun| {
+                let words = [CANDIDATES.to_owned(), of.name().to_owned(), begun.to_owned()];
+                let helper = helper.clone();
+                let (sender, receiver) = std::sync::mpsc::channel();
+                runtime.spawn(async move {
+                    let answer = helper.lock().await.ask(&words, |_| {}).await;
+                    // The editor may have stopped waiting.
+                    let _ = sender.send(answer);
+                });
+                let answer = receiver.recv_timeout(COMPLETING);
+                let list = answer.ok().and_then(Result::ok).and_then(|it| it.get("words").cloned());
+                let list = list.and_then(|list| list.as_array().cloned()).unwrap_or_default();
+                list.iter().filter_map(Json::as_str).map(ToOwned::to_owned).collect()
+            })
+        }
+        None => read_input(),
+    };
+    node.ask(&[WATCH], |_| {}).await?;
+    let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
+    printer.print(Output::note(&text)).await;
+    let result = converse(&mut node, &mut inputs, &printer, is_terminal).await;
+    // The node is not held up by a slow reader, so all output is waited for.
+    let written = printer.finish(None).await;
+    let is_script = !target.json && !io::stdin().is_terminal();
+    result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
+}
+
+async fn converse(
+    node: &mut Connection,
+    inputs: &mut Inputs,
+    printer: &Printer,
+    is_terminal: bool,
+) -> Result<(), Error> {
+    let commands = crate::node::commands_of(&node.layer);
+    // The editor shows its prompt again once this is dropped.
+    let mut waiting = None;
+    let (mut unanswered, mut has_input, mut stops) = (0, true, false);
+    while has_input || unanswered > 0 {
+        let typed = tokio::select! {
+            output = node.next() => {
+                let Some(output) = output? else {
+                    return if stops && unanswered == 0 { Ok(()) } else { Err(node.ended()) };
+                };
+                if !output.is_event() {
+                    waiting = None;
+                    unanswered -= 1;
+                }
+                if !printer.print(output).await {
+                    return Ok(());
+                }
+                continue;
+            }
+            typed = inputs.recv(), if waiting.is_none() && has_input => typed,
+        };
+        let line = match typed.input {
+            Input::Line(line) => line,
+            Input::Wrong(reason) => return Err(Error::failed(reason)),
+            Input::Interrupt => return Ok(()),
+            Input::End => {
+                has_input = false;
+                continue;
+            }
+        };
+        let words = match words::of_line(&line, is_terminal, &commands) {
+            Ok(words) => words,
+            Err(error) => {
+                printer.print(Output::error(&error.to_string(), ErrorKind::Usage, &line)).await;
+                continue;
+            }
+        };
+        let Some(name) = words.first() else { continue };
+        if matches!(name.as_str(), "quit" | "exit") {
+            // A script gets the answers to its earlier commands first.
+            if is_terminal {
+                return Ok(());
+            }
+            has_input = false;
+            continue;
+        }
+        let goes_on = commands.iter().any(|spec| spec.name == name && spec.in_background);
+        stops |= name == "stop";
+        node.send(&words).await?;
+        unanswered += 1;
+        waiting = typed.done.filter(|_| !goes_on);
+    }
+    Ok(())
+}
+
+/// How long completion may wait for the node.
+const COMPLETING: Duration = Duration::from_millis(300);

@@ -1,0 +1,95 @@
+//! Reads a file to import: checks its lines, groups its records, and notices if its end is missing.
+
+use std::io::Read;
+
+use crate::model::export::Line;
+use crate::term::input::MAX_LINE;
+use crate::term::text::Lines;
+
+/// The batches of a file. An error is the last item, and follows all records before it.
+pub(super) struct Batches<R> {
+    lines: Lines<R>,
+    /// Exports that have begun and not ended. Files may be concatenated or sorted.
+    open: i64,
+    announced: Option<u64>,
+    is_empty: bool,
+    is_done: bool,
+    error: Option<String>,
+}
+
+/// Records for one command.
+#[derive(Default)]
+pub(super) struct Batch {
+    /// Numbers and texts of their lines.
+    pub(super) records: Vec<(u64, String)>,
+    /// Bytes of the file up to here.
+    pub(super) position: u64,
+    /// The number of records according to the last lines of the exports so far.
+    pub(super) announced: Option<u64>,
+    /// Whether the file is complete with this batch.
+    pub(super) is_last: bool,
+}
+
+impl<R: Read> Batches<R> {
+    pub(super) fn new(input: R) -> Self {
+        let lines = Lines::new(input, LONGEST_LINE);
+        Self { lines, open: 0, announced: None, is_empty: true, is_done: false, error: None }
+    }
+
+    fn fill(&mut self, batch: &mut Batch) -> Result<(), String> {
+        let mut bytes = 0;
+        while let Some(text) = self.lines.next().map_err(|error| error.to_string())? {
+            if !text.trim().is_empty() {
+                self.is_empty = false;
+                match Line::parse(&text)? {
+                    Line::Begin => self.open += 1,
+                    Line::End(records) => {
+                        self.open -= 1;
+                        self.announced = Some(records.saturating_add(self.announced.unwrap_or(0)));
+                    }
+                    Line::Record(_) => {
+                        bytes += text.len();
+                        batch.records.push((self.lines.number(), text));
+                    }
+                }
+            }
+            if batch.records.len() == RECORDS || bytes >= BYTES || self.lines.is_drained() {
+                return Ok(());
+            }
+        }
+        if self.open > 0 {
+            return Err(TRUNCATED.to_owned());
+        }
+        // What an export leaves that fails at its start.
+        if self.is_empty {
+            return Err("the input is empty".to_owned());
+        }
+        batch.is_last = true;
+        Ok(())
+    }
+}
+
+impl<R: Read> Iterator for Batches<R> {
+    type Item = Result<Batch, String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.is_done {
+            return self.error.take().map(Err);
+        }
+        let mut batch = Batch::default();
+        if let Err(reason) = self.fill(&mut batch) {
+            self.error = Some(format!("line {}: {reason}", self.lines.number().max(1)));
+        }
+        self.is_done = batch.is_last || self.error.is_some();
+        Some(Ok(Batch { position: self.lines.position(), announced: self.announced, ..batch }))
+    }
+}
+
+const RECORDS: usize = 1_024;
+const BYTES: usize = 256 << 10;
+
+/// Leaves room for the rest of the batch.
+const LONGEST_LINE: usize = MAX_LINE - 4 * BYTES;
+
+const TRUNCATED: &str = "the export is truncated, because its last line {\"export\":\"end\",..} is \
+                         missing: export again, or delete its first line to import this part";

@@ -1,0 +1,124 @@
+//! `rs2p export`: all records of a running node, to standard output or a file.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::path::Path;
+
+use super::ask::report;
+use super::connection::Connection;
+use super::progress::meter;
+use super::verbs::Target;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::export::Line;
+use crate::model::names::{EXPORT_PAGE, FORCE};
+use crate::model::output::{Output, printable};
+use crate::model::replies::ExportPage;
+use crate::node::dictionary::{count_of_keys, remark};
+use crate::term::signals::Signals;
+
+pub(super) async fn run(target: &Target, path: Option<&Path>, force: bool) -> Result<(), Error> {
+    let mut node = target.connect().await?;
+    node.require(EXPORT_PAGE).await?;
+    let export = Export { node, force, shows_progress: !target.quiet, is_for_terminal: false };
+    let Some(path) = path.filter(|path| *path != Path::new("-")) else {
+        let is_for_terminal = io::stdout().is_terminal();
+        let shows_progress = export.shows_progress && !is_for_terminal;
+        let export = Export { shows_progress, is_for_terminal, ..export };
+        return export.write(io::stdout(), "standard output").await.map(drop);
+    };
+    let count = export.save(path).await?;
+    let text = format!("exported {} to {}", count_of_keys(count as usize), path.display());
+    report(target, &Output::reply("export").field("records", count).line([remark(text)]), false)
+}
+
+struct Export {
+    node: Connection,
+    force: bool,
+    shows_progress: bool,
+    is_for_terminal: bool,
+}
+
+impl Export {
+    /// Replaces a file once the export is complete and on the disk.
+    async fn save(self, path: &Path) -> Result<u64, Error> {
+        let name = path.display().to_string();
+        let failed = |error| unwritable(&name, &error);
+        if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
+            // A pipe or a device cannot be replaced.
+            return self.write(File::create(path).map_err(failed)?, &name).await;
+        }
+        if File::open(path).is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock))) {
+            let text = "is in use, perhaps as the store of a node: choose another file";
+            return Err(Error::failed(format!("{name} {text}")));
+        }
+        // A link stays a link.
+        let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(failed)?;
+        let directory = path.parent().unwrap_or(&path);
+        let mut signals = Signals::new().map_err(Error::failed)?;
+        let partial = tempfile::Builder::new().prefix(".rs2p-export-").tempfile_in(directory);
+        let partial = partial.map_err(failed)?;
+        let count = tokio::select! {
+            count = self.write(partial.as_file(), &name) => count?,
+            _ = signals.next() => return Err(Error::interrupted("")),
+        };
+        partial.as_file().sync_all().map_err(failed)?;
+        partial.persist(&path).map_err(|error| failed(error.error))?;
+        if cfg!(unix) {
+            match File::open(directory).and_then(|it| it.sync_all()) {
+                // Some file systems cannot sync a directory.
+                Err(it)
+                    if matches!(
+                        it.kind(),
+                        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported
+                    ) => {}
+                synced => synced.map_err(failed)?,
+            }
+        }
+        Ok(count)
+    }
+
+    /// Writes all lines, and returns the number of records.
+    async fn write(mut self, out: impl Write, name: &str) -> Result<u64, Error> {
+        let bar = meter(self.shows_progress, "exporting", "keys");
+        let (mut out, is_for_terminal) = (BufWriter::new(out), self.is_for_terminal);
+        let mut put = |line: &str| {
+            let written = match is_for_terminal {
+                true => writeln!(out, "{}", printable(line)),
+                false => writeln!(out, "{line}"),
+            };
+            written.map_err(|error| unwritable(name, &error))
+        };
+        let (mut after, mut count) = (None, 0);
+        loop {
+            let page = self.page(after.as_deref()).await.map_err(|failure| {
+                failure.map_text(|text| format!("the export is incomplete: {text}"))
+            })?;
+            if after.is_none() {
+                put(&Line::Begin.to_text())?;
+            }
+            for line in &page.lines {
+                put(line)?;
+                count += 1;
+            }
+            bar.show(count, page.total);
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
+        }
+        put(&Line::End(count).to_text())?;
+        out.flush().map_err(|error| unwritable(name, &error))?;
+        Ok(count)
+    }
+
+    async fn page(&mut self, after: Option<&str>) -> Result<ExportPage, Error> {
+        let words = [Some(EXPORT_PAGE), after, self.force.then_some(FORCE)];
+        let page = self.node.ask(&Vec::from_iter(words.into_iter().flatten()), |_| {}).await?;
+        page.check()?.read()
+    }
+}
+
+fn unwritable(name: &str, error: &io::Error) -> Error {
+    let text = format!("the export is incomplete: cannot write to {name}: {error}");
+    Error::new(ErrorKind::Output, text)
+}

@@ -1,0 +1,24 @@
+//! Commands for a node that runs in another process.
+//!
+//! A client writes commands, a line each, and reads a JSON object on each line, as over the node's
+//! standard input with `--json`. [`ask`] runs one command and ends,
+//! [`lock`] holds a key while a command runs, [`export`] and [`import`] move all records, and
+//! [`attach`] is the prompt. Some commands also reach a node by its URL. [`files`] chooses between a
+//! running node and a [`temporary`] one.
+
+mod ask;
+mod attach;
+mod batches;
+pub(crate) mod connection;
+mod export;
+mod files;
+mod health;
+mod import;
+mod lock;
+mod progress;
+pub(crate) mod prompt;
+mod search;
+mod temporary;
+mod value;
+pub(crate) mod verbs;
+mod watch;

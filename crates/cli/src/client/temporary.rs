@@ -1,0 +1,253 @@
+//! `rs2p share` and `rs2p fetch` with a temporary node in their own process.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::MultiProgress;
+use rs2p_base::net::{EventStream, RecvError};
+use rs2p_base::{Endpoint, NodeId};
+use rs2p_files::{FilesEvent, Link, Shared, TemporaryBuilder, TemporaryNode, Upload};
+use rs2p_mesh::PortMapping;
+
+use super::ask;
+use super::progress::Bar;
+use super::verbs::Target;
+use crate::config::network;
+use crate::model::error::Error;
+use crate::model::output::{Answer, Output};
+use crate::model::values::{dial_address, listen_address};
+use crate::node::dictionary::bytes;
+use crate::node::files::progress_bar::{BYTES, Hashing};
+use crate::node::files::{self, replies};
+use crate::node::mesh;
+use crate::term::logs::start_for_temporary_node;
+use crate::term::progress::Progress;
+use crate::term::signals::{Signal, Signals};
+use crate::term::stdout;
+
+// No doc comment: clap would show it as the description of the command.
+#[derive(Args, Clone, Debug)]
+pub(super) struct TemporaryOptions {
+    /// Start a temporary node although a node runs; the options below imply that
+    #[arg(long, conflicts_with = "node", help_heading = HEADING)]
+    temporary: bool,
+
+    /// Listen on this address [default: all addresses, with a free port or that of --advertise]
+    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address, conflicts_with = "node", help_heading = HEADING)]
+    listen: Option<Endpoint>,
+
+    /// Put this address into the link instead of those of this machine; repeat the option for several
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_delimiter = ',',
+        value_parser = dial_address,
+        conflicts_with = "node",
+        help_heading = HEADING
+    )]
+    advertise: Vec<Endpoint>,
+
+    /// Ask the router to forward the port (UPnP, PCP, NAT-PMP), and put its address into the link
+    #[arg(long, conflicts_with_all = ["node", "advertise"], help_heading = HEADING)]
+    port_forwarding: bool,
+
+    /// iroh also connects two machines behind routers; the receiver needs a build with it, too [default: tcp]
+    #[cfg_attr(
+        feature = "nat",
+        arg(long, value_name = "NAME", value_parser = ["tcp", IROH], conflicts_with = "node", help_heading = HEADING)
+    )]
+    #[cfg_attr(not(feature = "nat"), arg(skip))]
+    transport: Option<String>,
+
+    /// Relay for --transport iroh, which the receiver has to name, too [default: the public ones of iroh's authors]
+    #[cfg_attr(
+        feature = "nat",
+        arg(long, env = "RS2P_RELAY", value_name = "URL", help_heading = HEADING)
+    )]
+    #[cfg_attr(not(feature = "nat"), arg(skip))]
+    relay: Option<String>,
+}
+
+impl TemporaryOptions {
+    pub(super) fn is_asked_for(&self) -> bool {
+        let has_address = self.listen.is_some() || !self.advertise.is_empty();
+        self.temporary || has_address || self.port_forwarding || self.transport.is_some()
+    }
+
+    fn is_iroh(&self) -> bool {
+        self.transport.as_deref() == Some(IROH)
+    }
+
+    fn builder(&self) -> Result<TemporaryBuilder, Error> {
+        let builder =
+            self.listen.iter().cloned().fold(TemporaryNode::builder(), TemporaryBuilder::listen);
+        if !self.is_iroh() {
+            return Ok(self.advertise.iter().cloned().fold(builder, TemporaryBuilder::advertise));
+        }
+        if !self.advertise.is_empty() {
+            let text = "--advertise cannot be used with --transport iroh, whose address is a key";
+            return Err(Error::usage(text));
+        }
+        Ok(builder.transport(network::iroh(self.relay.as_deref(), self.port_forwarding)?))
+    }
+}
+
+/// Prints a link, and serves it until a signal comes.
+pub(super) async fn share(
+    target: &Target,
+    options: &TemporaryOptions,
+    path: &Path,
+) -> Result<(), Error> {
+    let mut signals = Signals::new().map_err(Error::failed)?;
+    start_for_temporary_node();
+    let node = options.builder()?.start().await.map_err(|error| mesh::start_failure(&error))?;
+    // iroh maps its own port.
+    let maps_port = options.port_forwarding && !options.is_iroh();
+    let mapping = maps_port.then(|| PortMapping::open(node.files().mesh()));
+    let run = async {
+        let events = node.files().events().map_err(Error::failed)?;
+        let shared = tokio::select! {
+            shared = hash(target, &node, mapping.as_ref(), path) => shared?,
+            signal = signals.next() => return Err(unfinished(signal, "interrupted before the link was ready")),
+        };
+        let reply = announce(target, path, &shared)?;
+        tokio::select! {
+            failure = serve(target, &node, events) => Err(failure),
+            _ = signals.next() => match reply.kind() {
+                None => Ok(()),
+                Some(kind) => Err(Error::printed(kind)),
+            },
+        }
+    };
+    let result = run.await;
+    node.close().await;
+    if let Some(mapping) = mapping {
+        mapping.close().await;
+    }
+    result
+}
+
+async fn hash(
+    target: &Target,
+    node: &TemporaryNode,
+    mapping: Option<&PortMapping>,
+    path: &Path,
+) -> Result<Shared, Error> {
+    if let Some(mapping) = mapping {
+        // It logs why there is no mapping. The link then works where it would without one.
+        mapping.settled().await;
+    }
+    let hashing = Hashing::new(&progress(target));
+    let shared = node.share(path, hashing.of_bytes(path)).await;
+    shared.map_err(Error::from)
+}
+
+/// Prints the link on standard output, and its explanation on standard error. Returns the reply.
+fn announce(target: &Target, path: &Path, shared: &Shared) -> Answer {
+    let addresses = shared.link.invitation().map(|it| it.addresses()).unwrap_or_default();
+    let names: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+    let path = path.to_string_lossy();
+    let reply = replies::shared(&path, shared).field("addresses", names.clone());
+    if target.json {
+        return stdout::write(reply.to_json()).map(|()| reply);
+    }
+    let (link, skipped) = reply.to_data();
+    let size = format!("{}, {}", replies::files(shared.files), bytes(shared.size));
+    remark(target, &Output::note(&format!("{path}: {size}, served at {}", names.join(", "))));
+    // Also with --quiet: the exit status comes too late to warn anybody.
+    let _ = io::stderr().write_all(skipped.as_bytes());
+    stdout::write(link)?;
+    let is_local = |it: &Endpoint| matches!(it, Endpoint::Socket(it) if it.ip().is_loopback());
+    let who = if addresses.iter().all(is_local) { "Anyone on this machine" } else { "Anyone" };
+    let text =
+        format!("{who} with this link can get it with `rs2p fetch LINK`, until you press Ctrl-C.");
+    remark(target, &Output::note(&text));
+    Ok(reply)
+}
+
+/// Shows who fetches, until the share fails.
+async fn serve(
+    target: &Target,
+    node: &TemporaryNode,
+    mut events: EventStream<FilesEvent>,
+) -> Error {
+    let (screen, mut bars) = (MultiProgress::new(), BTreeMap::<NodeId, Bar>::new());
+    let shows_bars = !(target.json || target.quiet || screen.is_hidden());
+    let mut ticks = tokio::time::interval(GLANCE);
+    loop {
+        let event = tokio::select! {
+            event = events.recv() => Some(event),
+            _ = ticks.tick(), if shows_bars => None,
+        };
+        let uploads = node.files().uploads().ok().filter(|_| shows_bars).unwrap_or_default();
+        bars.retain(|peer, _| uploads.iter().any(|it| it.peer == *peer));
+        for Upload { peer, path, progress, .. } in &uploads {
+            let bar = bars.entry(*peer).or_insert_with(|| Bar::among(&screen));
+            bar.at("sending", BYTES, path, (progress.done, progress.total));
+        }
+        match event {
+            Some(Ok(FilesEvent::Withdrawn { reason, .. })) => return Error::failed(reason),
+            Some(Ok(event)) => match files::event(&event) {
+                // A reader that has taken the link may have ended.
+                Some(output) if target.json => drop(stdout::write(output.to_json())),
+                Some(output) => screen.suspend(|| remark(target, &output)),
+                None => {}
+            },
+            Some(Err(RecvError::Closed)) => return Error::failed(RecvError::Closed),
+            Some(Err(RecvError::Lagged(_))) | None => {}
+        }
+    }
+}
+
+/// Fetches a link with an invitation.
+pub(super) async fn fetch(
+    target: &Target,
+    link: &Link,
+    to: &Path,
+    relay: Option<&str>,
+) -> Result<(), Error> {
+    let progress = progress(target);
+    let reply = files::fetch_directly(link, to, relay, &progress).await;
+    // This takes the bar away.
+    drop(progress);
+    ask::finish(target, &reply?)
+}
+
+/// The failure of work that a signal has ended.
+pub(super) fn unfinished(signal: Signal, text: &str) -> Error {
+    match signal {
+        Signal::Interrupt => Error::interrupted(text),
+        Signal::Terminate => Error::failed(text),
+    }
+}
+
+/// Shows progress as for a running node.
+fn progress(target: &Target) -> Progress {
+    let (json, quiet, bar) = (target.json, target.quiet, Mutex::new(Bar::default()));
+    Progress::observed(move |event| {
+        if json {
+            // The reply fails in the same way.
+            let _ = stdout::write(event.to_json());
+        } else if !quiet {
+            bar.lock().unwrap_or_else(PoisonError::into_inner).show(event);
+        }
+    })
+}
+
+fn remark(target: &Target, output: &Output) {
+    if !target.quiet {
+        // Nobody may read remarks.
+        let _ = io::stderr().write_all(output.to_text(false).as_bytes());
+    }
+}
+
+const HEADING: &str = "Temporary node";
+
+const IROH: &str = "iroh";
+
+/// How often the bars of uploads move.
+const GLANCE: Duration = Duration::from_millis(200);

@@ -1,0 +1,85 @@
+//! Values that a command takes from a file or from standard input.
+
+use std::fs::File;
+use std::io::{self, Read};
+
+use crate::model::error::{Error, ErrorKind};
+use crate::model::json::MAX_VALUE;
+use crate::term::input::MAX_LINE;
+
+/// A value as the node reads it: what a file or standard input holds, byte by byte.
+pub(super) fn value_word(word: String) -> Result<String, Error> {
+    let (name, read) = match word.strip_prefix('@') {
+        Some(path) => (path, File::open(path).and_then(read)),
+        None if word == "-" => ("standard input", read(io::stdin())),
+        None => return Ok(word),
+    };
+    read.map_err(|error| {
+        let is_large = error.kind() == io::ErrorKind::FileTooLarge;
+        let kind = if is_large { ErrorKind::TooLarge } else { ErrorKind::Failed };
+        Error::new(kind, format!("cannot read {name}: {error}"))
+    })
+}
+
+fn read(input: impl Read) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    input.take(MAX_VALUE as u64 + 1).read_to_end(&mut bytes)?;
+    let too_large = |limit: String| {
+        io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("it is too large for a value: {limit}. Split it, or send it with `rs2p share`"),
+        )
+    };
+    if bytes.len() > MAX_VALUE {
+        return Err(too_large(format!("the limit is {MAX_VALUE} bytes")));
+    }
+    match String::from_utf8(bytes) {
+        Ok(text) if text.bytes().map(escaped_length).sum::<usize>() > MAX_LINE => {
+            Err(too_large(format!("its control characters take it over {MAX_LINE} bytes")))
+        }
+        Ok(text) => Ok(format!("json:{}", serde_json::Value::from(text))),
+        Err(error) => {
+            let mut word = hex::encode(error.into_bytes());
+            word.insert_str(0, "json:{\"bin\":\"");
+            Ok(word + "\"}")
+        }
+    }
+}
+
+/// In a JSON string within the JSON string of a command line.
+fn escaped_length(byte: u8) -> usize {
+    match byte {
+        b'\x08' | b'\t' | b'\n' | b'\x0c' | b'\r' => 3,
+        b'"' | b'\\' => 4,
+        ..b' ' => 7,
+        _ => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{json, words};
+
+    proptest! {
+        #[test]
+        fn every_file_comes_back_byte_by_byte(bytes in prop_oneof![
+            vec(any::<u8>(), 0..16),
+            "(json:|hex:|@|-|\u{feff}|\\{\"bin\":\"00\"\\})?(?s:.){0,8}".prop_map(String::into_bytes),
+        ]) {
+            let line = serde_json::json!(["set", read(&bytes[..]).unwrap()]).to_string();
+            let value = words::value(&words::of_line(&line, false, &[]).unwrap()[1]).unwrap();
+            let answer = json::from_value(&value);
+            let raw = answer.as_str().map_or_else(|| json::to_bytes(&answer), Vec::from);
+            prop_assert_eq!(raw, bytes);
+        }
+    }
+
+    #[test]
+    fn an_endless_input_is_refused_while_it_is_read() {
+        assert!(read(io::repeat(0xff)).unwrap_err().to_string().contains("too large"));
+    }
+}

@@ -1,0 +1,481 @@
+//! Commands to a running node, as they are typed in a shell.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+use super::connection::Connection;
+use super::prompt::Prompted;
+use super::value::value_word;
+use super::{ask, attach, export, files, health, import, lock, watch};
+use crate::config::url::{Access, BY_URL, is_url, local_only, name_or_url};
+use crate::model::command::Flags;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::values::{Lease, expiry, timeout};
+
+/// Which node is meant, and how its answer is printed.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Target {
+    /// Name of the running node, needed only if several run; or the URL of a node that has --http
+    #[arg(
+        short,
+        long,
+        alias = "url",
+        value_name = "NAME|URL",
+        env = "RS2P_NODE",
+        value_parser = name_or_url
+    )]
+    pub(crate) node: Option<String>,
+
+    /// Print the answer as one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+
+    /// Print nothing: the exit status is the answer
+    #[arg(short, long, conflicts_with = "json")]
+    pub(crate) quiet: bool,
+
+    #[command(flatten)]
+    pub(crate) deadline: Deadline,
+
+    #[command(flatten)]
+    pub(crate) access: Access,
+
+    /// Whether text is printed without a line ending of this program's.
+    #[arg(skip)]
+    pub(crate) raw: bool,
+}
+
+impl Target {
+    /// Fails if the node is named by its URL.
+    pub(super) fn require_local(&self) -> Result<(), Error> {
+        if self.node.as_deref().is_some_and(is_url) {
+            return Err(Error::new(ErrorKind::Unsupported, local_only()));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, Error> {
+        match self.node.as_deref() {
+            Some(url) if is_url(url) => {
+                Connection::open_url(url, &self.access, self.deadline.timeout).await
+            }
+            name => Connection::open(name, self.deadline.timeout).await,
+        }
+    }
+}
+
+// No doc comment: clap would show it as the description of each command.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    /// Fail if the node shows no sign of life for this long
+    #[arg(
+        long,
+        value_name = "DURATION",
+        env = "RS2P_CLIENT_TIMEOUT",
+        default_value = "15s",
+        value_parser = timeout
+    )]
+    pub(crate) timeout: Duration,
+}
+
+/// A command to a running node.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Print the value of a key.
+    #[command(after_help = "\
+Examples:
+  rs2p get colour
+  rs2p get --raw photo > photo.jpg
+  rs2p get colour -n https://node.example.org:8080 --token-file token
+  colour=$(rs2p get colour) || echo \"no colour is set\"
+
+Exit status: 0 printed, 3 no node runs, 4 there is no such key.")]
+    Get {
+        /// The key: text, or bytes as hex:00ff
+        key: String,
+        /// On a node of `rs2p kad`: which value of the key
+        index: Option<String>,
+        /// Print text exactly as it is stored, without adding a newline
+        #[arg(long, conflicts_with = "json")]
+        raw: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set a key.
+    #[command(after_help = "\
+Examples:
+  rs2p set colour green
+  rs2p set limits 'json:{\"cpu\":2}'
+  rs2p set photo @photo.jpg
+  date | rs2p set today -
+
+Exit status: 0 set, 3 no node runs, 7 another node has the key's lease.")]
+    Set {
+        /// The key: text, or bytes as hex:00ff
+        key: String,
+        /// Text; json:VALUE; @FILE for the contents of a file; - for those of standard input
+        #[arg(allow_hyphen_values = true)]
+        value: String,
+        /// Keep other nodes from writing the key for this long, such as 10m
+        #[arg(long, value_name = "DURATION")]
+        lease: Option<Lease>,
+        /// Delete the value after this long, unless it is set again
+        #[arg(long, value_name = "DURATION", value_parser = expiry)]
+        expire: Option<Duration>,
+        /// Set the key even if another node has its lease
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set a key only if it has an expected value: compare-and-set (`rs2p chord`).
+    #[command(after_help = "\
+Examples:
+  rs2p cas leader json:null ada       # only if the key is absent
+  rs2p cas leader ada json:null       # delete it only if it is still ada
+
+Exit status: 0 set, 3 no node runs, 7 the key has another value.")]
+    Cas {
+        /// The key: text, or bytes as hex:00ff
+        key: String,
+        /// The expected value, in the same forms as for `set`; json:null for an absent key
+        #[arg(allow_hyphen_values = true)]
+        old: String,
+        /// The new value; json:null deletes the key
+        #[arg(allow_hyphen_values = true)]
+        new: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delete a key.
+    #[command(after_help = "\
+Example:
+  rs2p del colour
+
+Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node has its lease.")]
+    Del {
+        /// The key
+        key: String,
+        /// Delete the key even if another node has its lease
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// List keys, one on each line.
+    #[command(after_help = "Example:\n  rs2p ls config/")]
+    Ls {
+        /// Only keys that begin with this
+        #[arg(default_value = "")]
+        prefix: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Write all keys and values as JSON Lines (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Types and expiry are kept. FILE is replaced only by a complete export. Keys that are written
+meanwhile may have their old or their new value.
+
+Examples:
+  rs2p export data.jsonl
+  rs2p -n old export | rs2p -n new import -
+
+Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
+    Export {
+        /// The file to write; standard output by default
+        file: Option<PathBuf>,
+        /// Export what the node has, even if it may lack records of its network
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set the keys of a file that `rs2p export` wrote (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
+import stops at the first error, and can be repeated.
+
+Examples:
+  rs2p import data.jsonl
+  jq -c 'to_entries[]' settings.json | rs2p import -
+
+Exit status: 0 imported, 1 the file is invalid or truncated, or a record was refused, 3 no node
+runs, or it ended, 7 another node has the lease of a key.")]
+    Import {
+        /// The file to read; - for standard input
+        file: PathBuf,
+        /// Override the leases of other nodes, also before this node has reached them
+        #[arg(long)]
+        force: bool,
+        /// Store values permanently that would expire
+        #[arg(long)]
+        drop_expiry: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Copy the store of a running node, as it is at one moment.
+    #[command(after_help = "\
+The copy contains the node's secret identity. To restore it, stop the node, put the file in place of
+its store (`rs2p status` shows the path), and start the node.
+
+Example:
+  rs2p backup node.backup")]
+    Backup {
+        /// The file to create; it must not exist
+        file: PathBuf,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print changes of keys as they happen (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+In a pipe each line is `set`, the key and the value, or `del` and the key, separated by tabs.
+A slow reader can miss values in between, but never the last value of a key.
+
+Examples:
+  rs2p watch config/ | while IFS=$'\\t' read -r change key value; do reload \"$key\"; done
+  rs2p watch config/ --current --reconnect --json
+
+Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
+    Watch {
+        /// Only keys that begin with this
+        #[arg(default_value = "")]
+        prefix: String,
+        #[command(flatten)]
+        options: watch::Options,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Send a message to every node of the network.
+    #[command(after_help = "Example:\n  rs2p send the backup is done")]
+    Send {
+        /// The message
+        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+        text: Vec<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// List the peers that the node is connected to.
+    #[command(after_help = "Example:\n  rs2p peers --json | jq '.peers | length'")]
+    Peers {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Show how the node is doing.
+    #[command(after_help = "Example:\n  rs2p status --json | jq .problems")]
+    Status {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Show whether the node can serve now, and if not, why.
+    #[command(after_help = "\
+Examples:
+  rs2p health
+  rs2p health --wait 2m && rs2p get colour
+
+Exit status: 0 ready, 1 not ready, 3 no node runs, or it does not answer.")]
+    Health {
+        #[command(flatten)]
+        options: health::Options,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Share a file or a folder, and print the link to it.
+    #[command(after_help = "\
+If no node runs, this starts a temporary one with a fresh key, and serves until Ctrl-C. Its link
+contains the key and the addresses, so `rs2p fetch LINK` needs nothing else. The link grants access,
+so keep it secret.
+
+A running node shares within its network, and the command returns at once. `sync`, `chord` and `mesh`
+nodes need a network key, and serve only members with the link. A `kad` node publishes to everybody.
+
+Examples:
+  rs2p share photos
+  rs2p share --temporary photos                         # although a node runs
+  rs2p share --port-forwarding photos                   # behind a router that opens ports on request
+  rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port
+
+Exit status: 0 shared, or ended by Ctrl-C or SIGTERM; 1 failed, or entries are unreadable or have
+changed; 2 the node has no key.")]
+    Share {
+        #[command(flatten)]
+        options: files::ShareOptions,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Fetch the file or folder of a link.
+    #[command(after_help = "\
+The link of a temporary share needs no node. Other links need a running node of their network: for a
+magnet link, one of `rs2p kad`. Nothing is replaced, and the same command resumes an interrupted fetch.
+
+Examples:
+  rs2p fetch rs2p:...
+  rs2p fetch - downloads < link.txt     # other users cannot see the link in the list of processes
+  rs2p fetch 'magnet:?xt=urn:bstagih:...' downloads
+
+Exit status: 0 fetched, 1 failed, 2 the link is damaged or for another kind of node, 3 the sharer is
+not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
+    Fetch {
+        #[command(flatten)]
+        options: files::FetchOptions,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Run a command while holding a lock that all nodes respect (`rs2p sync`, `rs2p chord`).
+    #[command(after_help = "\
+Waits for the lock, and releases it when the command and its background processes have ended. The
+command gets a fencing token in RS2P_LOCK_TOKEN, and the signals that are sent to `rs2p lock`. If the
+lock is lost, it gets SIGTERM and then SIGKILL. Two sides of a network that is cut in two can each
+grant the lock, except with `rs2p chord --partition consistency`.
+
+Examples:
+  rs2p lock backup -- ./backup.sh
+  rs2p lock backup --wait 0s -- ./backup.sh
+
+Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
+not found; 7 the lock was not free in time, or was lost.")]
+    Lock {
+        #[command(flatten)]
+        options: lock::Options,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Open the prompt of a running node.
+    #[command(after_help = "\
+`quit` or Ctrl-D leaves the node running, `stop` ends it.
+
+Example:
+  rs2p attach")]
+    Attach {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// End a running node, and wait until it has ended.
+    #[command(after_help = "Example:\n  rs2p stop -n sync")]
+    Stop {
+        #[command(flatten)]
+        target: Target,
+    },
+    #[command(skip)]
+    Prompted(Prompted),
+}
+
+/// Runs a command on a running node. `node` is the name that stands before the command.
+pub(crate) fn run(mut verb: Verb, node: Option<String>) -> Result<(), Error> {
+    let target = verb.target();
+    // The one beside the command may come from the environment.
+    target.node = node.or(target.node.take());
+    let (quiet, json) = (target.quiet, target.json);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(Error::failed)?;
+    let result = runtime.block_on(carry_out(verb));
+    runtime.shutdown_background();
+    if let Some(error) = result.as_ref().err().filter(|it| json && it.text().is_some()) {
+        // Standard error and the exit status report the failure, too.
+        let _ = crate::term::stdout::write(error.to_output("").to_json());
+    }
+    result.map_err(|failure| if quiet { Error::exit(failure.status()) } else { failure })
+}
+
+impl Verb {
+    fn works_by_url(&self) -> bool {
+        match self {
+            Self::Get { .. }
+            | Self::Set { .. }
+            | Self::Del { .. }
+            | Self::Ls { .. }
+            | Self::Watch { .. }
+            | Self::Peers { .. }
+            | Self::Status { .. }
+            | Self::Health { .. } => true,
+            Self::Prompted(command) => BY_URL.contains(&&*command.name),
+            _ => false,
+        }
+    }
+
+    fn target(&mut self) -> &mut Target {
+        match self {
+            Self::Get { target, .. }
+            | Self::Set { target, .. }
+            | Self::Cas { target, .. }
+            | Self::Del { target, .. }
+            | Self::Ls { target, .. }
+            | Self::Export { target, .. }
+            | Self::Import { target, .. }
+            | Self::Backup { target, .. }
+            | Self::Watch { target, .. }
+            | Self::Send { target, .. }
+            | Self::Peers { target }
+            | Self::Status { target }
+            | Self::Health { target, .. }
+            | Self::Share { target, .. }
+            | Self::Fetch { target, .. }
+            | Self::Lock { target, .. }
+            | Self::Attach { target }
+            | Self::Stop { target }
+            | Self::Prompted(Prompted { target, .. }) => target,
+        }
+    }
+}
+
+async fn carry_out(mut verb: Verb) -> Result<(), Error> {
+    // The link decides whether a fetch needs the node.
+    if !verb.works_by_url() && !matches!(verb, Verb::Fetch { .. }) {
+        verb.target().require_local()?;
+    }
+    let (target, words) = match verb {
+        Verb::Get { key, index, raw, target } => {
+            let target = Target { raw, ..target };
+            (target, [Some("get".to_owned()), Some(key), index].into_iter().flatten().collect())
+        }
+        Verb::Set { key, value, lease, expire, force, target } => {
+            let mut words = vec!["set".to_owned(), key, value_word(value)?];
+            words.extend(lease.map(|Lease(lease)| format!("{}s", lease.as_secs())));
+            words.extend(expire.map(|time| format!("--expire={}s", time.as_secs())));
+            words.extend(force.then(|| "--force".to_owned()));
+            (target, words)
+        }
+        Verb::Cas { key, old, new, target } => {
+            (target, vec!["cas".to_owned(), key, value_word(old)?, value_word(new)?])
+        }
+        Verb::Del { key, force, target } => {
+            let force = force.then(|| "--force".to_owned());
+            (target, ["del".to_owned(), key].into_iter().chain(force).collect())
+        }
+        Verb::Ls { prefix, target } => (target, vec!["ls".to_owned(), prefix]),
+        Verb::Export { file, force, target } => {
+            return export::run(&target, file.as_deref(), force).await;
+        }
+        Verb::Import { file, force, drop_expiry, target } => {
+            return import::run(&target, &file, Flags { force, drop_expiry }).await;
+        }
+        Verb::Backup { file, target } => (target, vec!["backup".to_owned(), path_word(&file)?]),
+        Verb::Watch { prefix, options, target } => {
+            return watch::run(&target, &prefix, options).await;
+        }
+        Verb::Send { text, target } => (target, [vec!["send".to_owned()], text].concat()),
+        Verb::Peers { target } => (target, vec!["peers".to_owned()]),
+        Verb::Status { target } => (target, vec!["status".to_owned()]),
+        Verb::Health { options, target } => return health::run(&target, options).await,
+        Verb::Share { options, target } => return files::share(&target, &options).await,
+        Verb::Fetch { options, target } => return files::fetch(&target, &options).await,
+        Verb::Lock { options, target } => {
+            return lock::run(&target, &options).await;
+        }
+        Verb::Attach { target } => return attach::run(&target).await,
+        Verb::Stop { target } => return ask::stop(&target).await,
+        Verb::Prompted(command) => (command.target.clone(), command.words()?),
+    };
+    ask::ask(&target, &words).await
+}
+
+/// A path as another process finds it.
+pub(super) fn path_word(path: &Path) -> Result<String, Error> {
+    let absolute = std::path::absolute(path).map_err(Error::failed)?;
+    absolute.into_os_string().into_string().map_err(|path| {
+        Error::usage(format!("the path {} is not UTF-8", Path::new(&path).display()))
+    })
+}

@@ -1,0 +1,216 @@
+//! `rs2p watch`: prints the changes of some keys, also across restarts of the node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use sha2::{Digest as _, Sha256};
+
+use super::ask::finish;
+use super::connection::Connection;
+use super::verbs::Target;
+use crate::config::url::is_url;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::names::{CURRENT, WATCH};
+use crate::model::output::Output;
+use crate::model::{json, key};
+use crate::node::watch::deleted;
+use crate::term::printer::shows_colours;
+use crate::term::stdout;
+
+/// The options of `rs2p watch`.
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub(crate) struct Options {
+    /// Begin with the current values; with --json, the event `caught_up` follows them
+    #[arg(long)]
+    current: bool,
+    /// If the node ends, wait until it runs again, and print what has changed meanwhile
+    #[arg(long)]
+    reconnect: bool,
+}
+
+/// Prints changes until the reader ends, or the node does.
+pub(super) async fn run(target: &Target, prefix: &str, options: Options) -> Result<(), Error> {
+    let mut node = target.connect().await?;
+    let lists = options.current || options.reconnect;
+    let words: Vec<_> = [WATCH, prefix].into_iter().chain(lists.then_some(CURRENT)).collect();
+    let mut view = View::new(options);
+    loop {
+        let failure = match follow(target, &mut node, &words, &mut view).await {
+            Err(failure) if options.reconnect && is_unreachable(&failure) => failure,
+            result => return result,
+        };
+        if !target.quiet {
+            let reason = failure.text().unwrap_or_default();
+            // Nobody may read remarks.
+            let _ = writeln!(io::stderr(), "warning: {reason}; waiting until it runs again");
+        }
+        node = reopen(&Target { node: Some(node.node), ..target.clone() }).await?;
+        view.restart();
+    }
+}
+
+/// Prints what one connection reports. It succeeds only when the reader has ended.
+async fn follow(
+    target: &Target,
+    node: &mut Connection,
+    words: &[&str],
+    view: &mut View,
+) -> Result<(), Error> {
+    let mut early = Vec::new();
+    // Only earlier releases send events before the reply, and none of them has a URL.
+    let is_local = !is_url(&node.node);
+    let reply = node.ask(words, |event| early.extend(is_local.then(|| event.clone()))).await?;
+    if reply.kind().is_some() {
+        return finish(target, &reply);
+    }
+    let mut early = early.into_iter();
+    loop {
+        let event = match early.next() {
+            Some(event) => event,
+            None => node.next().await?.ok_or_else(|| node.ended())?,
+        };
+        let gap = gap(&event);
+        for output in view.apply(event) {
+            if !print(target, &output)? {
+                return Ok(());
+            }
+        }
+        if let Some(gap) = gap {
+            return Err(Error::new(ErrorKind::Incomplete, gap));
+        }
+    }
+}
+
+async fn reopen(target: &Target) -> Result<Connection, Error> {
+    loop {
+        tokio::time::sleep(RETRY).await;
+        match target.connect().await {
+            Err(failure) if is_unreachable(&failure) => {}
+            result => return result,
+        }
+    }
+}
+
+fn is_unreachable(failure: &Error) -> bool {
+    failure.status() == ErrorKind::Unreachable.status()
+}
+
+/// Why the output lacks changes, if the event says so.
+fn gap(event: &Output) -> Option<String> {
+    if text(event, "event") != Some("missed") {
+        return text(event, "incomplete").map(ToOwned::to_owned);
+    }
+    let reason = text(event, "reason").unwrap_or("they came faster than they were read");
+    Some(format!("changes were missed ({reason}): watch again with {CURRENT}"))
+}
+
+fn text<'a>(output: &'a Output, field: &str) -> Option<&'a str> {
+    output.get(field).and_then(Json::as_str)
+}
+
+fn print(target: &Target, output: &Output) -> Result<bool, Error> {
+    stdout::stream(match (target.json, io::stdout().is_terminal()) {
+        (true, _) => output.to_json(),
+        (false, true) => output.to_text(shows_colours(&io::stdout())),
+        (false, false) => to_line(output),
+    })
+}
+
+/// A change for scripts: `set`, key and value, or `del` and the key, separated by tabs.
+fn to_line(output: &Output) -> String {
+    match (output.get("key").map(key::json_to_text), output.get("value")) {
+        (Some(key), Some(value)) => format!("set\t{key}\t{}\n", json::to_line(value)),
+        (Some(key), None) => format!("del\t{key}\n"),
+        (None, _) => String::new(),
+    }
+}
+
+/// What the reader knows, so that it gets only the differences after a restart of the node.
+struct View {
+    /// A digest of each value; nothing if the watch ends with its node.
+    known: Option<BTreeMap<Vec<u8>, [u8; 32]>>,
+    /// Known keys that the restarted node has not listed yet.
+    unconfirmed: BTreeSet<Vec<u8>>,
+    prints_current: bool,
+}
+
+impl View {
+    fn new(Options { current, reconnect }: Options) -> Self {
+        let known = reconnect.then(BTreeMap::new);
+        Self { known, unconfirmed: BTreeSet::new(), prints_current: current }
+    }
+
+    fn restart(&mut self) {
+        self.unconfirmed = self.known.iter().flat_map(BTreeMap::keys).cloned().collect();
+        self.prints_current = true;
+    }
+
+    /// What to print for an event of the node.
+    fn apply(&mut self, event: Output) -> Vec<Output> {
+        let Some(known) = &mut self.known else { return vec![event] };
+        let Some(key) = event.get("key").and_then(key::from_json) else {
+            // Only a complete list shows that a key is gone.
+            let is_complete = text(&event, "event") == Some("caught_up") && gap(&event).is_none();
+            let gone = self.unconfirmed.extract_if(.., |_| is_complete);
+            let gone = gone.filter_map(|key| known.remove(&key).map(|_| deleted(&key)));
+            return gone.chain([event]).collect();
+        };
+        self.unconfirmed.remove(&key);
+        let is_news = match event.get("value") {
+            Some(value) => {
+                let digest = Sha256::digest(value.to_string()).into();
+                known.insert(key, digest) != Some(digest)
+            }
+            None => {
+                known.remove(&key);
+                true
+            }
+        };
+        let is_wanted = self.prints_current || event.get("current").is_none();
+        if is_news && is_wanted { vec![event] } else { Vec::new() }
+    }
+}
+
+/// How often to look whether the node runs again.
+const RETRY: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(key: &str, value: u8) -> Output {
+        Output::event("update").field("key", key).field("value", value).field("current", true)
+    }
+
+    fn printed(view: &mut View, events: impl IntoIterator<Item = Output>) -> String {
+        events.into_iter().flat_map(|it| view.apply(it)).map(|it| to_line(&it)).collect()
+    }
+
+    #[test]
+    fn a_key_counts_as_deleted_only_when_a_complete_list_lacks_it() {
+        let mut view = View::new(Options { current: false, reconnect: true });
+        let end = || Output::event("caught_up");
+        assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 1), listed("c", 1), end()]), "");
+        view.restart();
+        let incomplete = end().field("incomplete", "keys may be missing");
+        assert_eq!(printed(&mut view, [listed("b", 2), incomplete]), "set\tb\t2\n");
+        view.restart();
+        assert_eq!(printed(&mut view, [listed("a", 1), listed("b", 2), end()]), "del\tc\n");
+    }
+
+    #[test]
+    fn missed_changes_and_incomplete_lists_are_failures() {
+        assert!(gap(&Output::missed(3)).unwrap().contains("missed"));
+        let incomplete = Output::event("caught_up").field("incomplete", "why");
+        assert_eq!(gap(&incomplete).unwrap(), "why");
+        assert_eq!(gap(&listed("a", 1)), None);
+    }
+
+    #[test]
+    fn tabs_and_line_endings_never_break_a_line() {
+        let output = Output::event("update").field("key", "a\tb").field("value", "c\nd");
+        assert_eq!(to_line(&output), "set\thex:610962\t\"c\\nd\"\n");
+    }
+}

@@ -1,0 +1,274 @@
+//! Where a node keeps its identity and data, and the name by which it is found on this machine.
+//!
+//! A node has a name: that of its network unless `--name` says otherwise. Below the platform's data
+//! directory a folder of that name holds its store, and in the runtime directory a socket of that
+//! name takes commands. [`folders`] chooses the name of a node that has none. No folder is ever deleted.
+
+mod folders;
+mod presence;
+#[cfg(test)]
+mod tests;
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use etcetera::base_strategy::{BaseStrategy as _, choose_native_strategy};
+
+use crate::model::error::Error;
+use folders::{file_name, is_unused, names};
+use presence::{lock, runs_in};
+
+pub(crate) use folders::Start;
+pub(crate) use presence::{Presence, ShortPath, file_id, names_in, socket_in};
+
+/// What a node asks for when it looks for its place.
+#[derive(Clone, Debug)]
+pub(crate) struct Request<'a> {
+    /// `--name`.
+    pub(crate) name: Option<&'a str>,
+    pub(crate) start: Start<'a>,
+    pub(crate) keep: Keep,
+}
+
+/// What is kept on disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Keep {
+    /// Identity and data, in the node's own folder.
+    Folder,
+    /// Nothing.
+    Nothing,
+    /// Identity and data, in this file.
+    File(PathBuf),
+}
+
+/// The place of a running node. Its name is free again when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Home {
+    pub(crate) name: String,
+    /// The file that keeps identity and data.
+    pub(crate) store: Option<PathBuf>,
+    /// The folder that records how the node was started.
+    folder: Option<PathBuf>,
+    /// Its name among the running nodes; nothing where there is no place for a socket.
+    pub(crate) presence: Option<Presence>,
+    _folder_lock: Option<File>,
+}
+
+impl Home {
+    /// Finds the place of a node, and holds it.
+    pub(crate) fn open(request: &Request<'_>) -> Result<Self, Error> {
+        let mut places = Places::of_this_machine();
+        if request.keep == Keep::Folder {
+            let made = match &places.data {
+                Some(directory) => make_private(directory).map_err(|error| error.to_string()),
+                None => Err("HOME is not set".to_owned()),
+            };
+            if let Err(reason) = made {
+                tracing::warn!(
+                    "this node keeps its identity and data in memory, since there is no directory for \
+                     them ({reason}): set XDG_DATA_HOME, or give --store FILE or --memory"
+                );
+                places.data = None;
+            }
+        }
+        let usable = places.socket_directories().into_iter().find(|it| make_private(it).is_ok());
+        places.runtime = usable.unwrap_or(places.runtime);
+        if let Err(error) = make_private(&places.runtime) {
+            // Services often have no such directory, and work without.
+            tracing::warn!(
+                "other processes cannot command this node ({error}): set XDG_RUNTIME_DIR"
+            );
+            let name = request.name.unwrap_or(request.start.network).to_owned();
+            return places.without_socket(request, name);
+        }
+        let home = places.claim(request).map_err(|error| {
+            let text =
+                format!("cannot prepare the node's folder: {error}. Use --memory to do without");
+            Error::failed(text)
+        })?;
+        home.ok_or_else(|| {
+            let name = request.name.unwrap_or(request.start.network);
+            Error::failed(format!(
+                "a node named `{name}` is running already: `rs2p -n {name} status` shows it; choose \
+                 another --name for this one"
+            ))
+        })
+    }
+
+    /// The node's own folder, if it keeps its data in one.
+    pub(crate) fn folder(&self) -> Option<&Path> {
+        self.folder.as_deref()
+    }
+
+    /// Records that the node has started, so that it gets this folder again.
+    pub(crate) fn record(&self, start: &Start<'_>) {
+        if let Some(Err(error)) = self.folder.as_deref().map(|folder| start.record(folder)) {
+            tracing::warn!(
+                "cannot record the options of the node `{}` in its folder: {error}",
+                self.name
+            );
+        }
+    }
+}
+
+/// The directories of this program.
+#[derive(Clone, Debug)]
+pub(crate) struct Places {
+    /// Holds a folder for each node.
+    pub(crate) data: Option<PathBuf>,
+    /// Holds a socket for each running node.
+    pub(crate) runtime: PathBuf,
+}
+
+impl Places {
+    pub(crate) fn of_this_machine() -> Self {
+        // The user of a container may have no home directory, and every strategy needs one.
+        let declared = || std::env::var_os("XDG_DATA_HOME").map(PathBuf::from);
+        let data = choose_native_strategy().ok().map(|strategy| strategy.data_dir());
+        let data = data.or_else(|| declared().filter(|it| it.is_absolute()));
+        let data = data.map(|directory| directory.join(PROGRAM));
+        // Services and scheduled jobs may lack the variable that sessions of the same user have.
+        let session = || {
+            #[cfg(unix)]
+            let directory = PathBuf::from(format!("/run/user/{}", nix::unistd::getuid()));
+            #[cfg(not(unix))]
+            let directory = PathBuf::new();
+            directory.is_dir().then_some(directory)
+        };
+        let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty());
+        let runtime = runtime.map(PathBuf::from).or_else(session);
+        let runtime = runtime.map(|directory| directory.join(PROGRAM));
+        let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join(RUN)));
+        let runtime = runtime.unwrap_or_else(|| std::env::temp_dir().join(PROGRAM));
+        Self { data, runtime }
+    }
+
+    /// Where nodes are found: the runtime directory, and one that all logins of the user share.
+    pub(crate) fn socket_directories(&self) -> Vec<PathBuf> {
+        let shared = self.data.as_ref().map(|data| data.join(RUN));
+        let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let shared = shared.filter(|shared| resolved(shared) != resolved(&self.runtime));
+        std::iter::once(self.runtime.clone()).chain(shared).collect()
+    }
+
+    /// The names of the running nodes, in order.
+    pub(crate) fn running(&self) -> Vec<String> {
+        let directories = self.socket_directories();
+        let mut names: Vec<_> = directories.iter().flat_map(|it| names_in(it)).flatten().collect();
+        names.sort_by_key(|name| (name.len(), name.clone()));
+        names.dedup();
+        names
+    }
+
+    /// Whether a node of this name runs.
+    pub(crate) fn is_running(&self, name: &str) -> bool {
+        self.socket_directories().iter().any(|directory| runs_in(directory, name))
+    }
+
+    /// A place for a node that no other process can command.
+    fn without_socket(&self, request: &Request<'_>, name: String) -> Result<Home, Error> {
+        let (mut store, mut held) = (None, None);
+        match (&request.keep, &self.data) {
+            (Keep::File(path), _) => store = Some(path.clone()),
+            (Keep::Folder, Some(data)) => {
+                let folder = data.join(file_name(&name));
+                let locked = make_private(&folder).and_then(|()| lock(&folder.join("lock")));
+                let locked = locked.map_err(Error::failed)?.ok_or_else(|| {
+                    let text =
+                        format!("a node named `{name}` is running already: choose another --name");
+                    Error::failed(text)
+                })?;
+                held = Some(locked);
+                store = Some(folder.join(request.start.kind));
+            }
+            _ => {}
+        }
+        Ok(Home { name, store, folder: None, presence: None, _folder_lock: held })
+    }
+
+    /// A free place; nothing if the name asked for is taken.
+    fn claim(&self, request: &Request<'_>) -> io::Result<Option<Home>> {
+        let data = self.data.as_deref().filter(|_| request.keep == Keep::Folder);
+        let Some(data) = data else {
+            let store = match &request.keep {
+                Keep::File(path) => Some(path.clone()),
+                _ => None,
+            };
+            if let Some(name) = request.name {
+                return self.hold(name, store, None);
+            }
+            let is_free =
+                |name: &String| !self.data.as_ref().is_some_and(|it| it.join(name).exists());
+            for name in names(request.start.network).filter(is_free) {
+                if let Some(home) = self.hold(&name, store.clone(), None)? {
+                    return Ok(Some(home));
+                }
+            }
+            return Ok(None);
+        };
+        if let Some(name) = request.name {
+            return self.settle(data, name, request);
+        }
+        let choice = request.start.choose(data);
+        for name in &choice.own {
+            if let Some(home) = self.settle(data, name, request)? {
+                return Ok(Some(home));
+            }
+        }
+        for name in names(request.start.network).filter(|name| is_unused(&data.join(name))) {
+            if let Some(home) = self.settle(data, &name, request)? {
+                if let Some(other) = choice.of_other_key {
+                    tracing::warn!(
+                        "the data of the node `{other}` belongs to a network with another key, and stays in its \
+                         folder: this node is `{name}`, and begins without data"
+                    );
+                }
+                return Ok(Some(home));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The folder of this name, unless a node is running there.
+    fn settle(&self, data: &Path, name: &str, request: &Request<'_>) -> io::Result<Option<Home>> {
+        let folder = data.join(name);
+        make_private(&folder)?;
+        let Some(held) = lock(&folder.join("lock"))? else { return Ok(None) };
+        let home = self.hold(name, Some(folder.join(request.start.kind)), Some(held))?;
+        Ok(home.map(|home| Home { folder: Some(folder), ..home }))
+    }
+
+    /// This name, unless a running node has it.
+    fn hold(
+        &self,
+        name: &str,
+        store: Option<PathBuf>,
+        folder: Option<File>,
+    ) -> io::Result<Option<Home>> {
+        Ok(Presence::claim(name, self.socket_directories())?.map(|presence| Home {
+            name: name.to_owned(),
+            store,
+            folder: None,
+            presence: Some(presence),
+            _folder_lock: folder,
+        }))
+    }
+}
+
+/// Makes a directory that no other user can read.
+fn make_private(directory: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true);
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder
+        .create(directory)
+        .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", directory.display())))
+}
+
+/// Names this program's directories.
+const PROGRAM: &str = "rs2p";
+
+/// The socket directory within the data directory.
+const RUN: &str = "run";

@@ -1,0 +1,100 @@
+//! How links are protected: the transport of a node, and whether it may listen without a key.
+
+use std::sync::Arc;
+
+use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
+use rs2p_base::{Endpoint, NetworkKey};
+
+use crate::config::options::{MeshOptions, TransportName};
+use crate::model::error::Error;
+
+#[cfg(feature = "nat")]
+use rs2p_nat::Iroh;
+
+/// Tells the steps of a rotation apart, without showing a secret.
+pub(crate) fn describe(key: &NetworkKey) -> String {
+    let short: Vec<String> = key.fingerprints().iter().map(|it| format!("{it:.8}")).collect();
+    short.join(", also accepts ")
+}
+
+/// What carries the links of a node, before they are encrypted with a key.
+pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Error> {
+    Ok(match options.transport {
+        TransportName::Tcp => Arc::new(Tcp),
+        TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
+        TransportName::Ws => Arc::new(websocket(options)),
+        #[cfg(feature = "nat")]
+        TransportName::Iroh => iroh(options.relay.as_deref(), options.port_forwarding)?,
+    })
+}
+
+/// The transport of `--transport iroh`.
+#[cfg(feature = "nat")]
+pub(crate) fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Arc<dyn Transport>, Error> {
+    let iroh = relay.map_or_else(|| Ok(Iroh::new()), Iroh::with_relay);
+    let iroh = iroh.map_err(|error| Error::usage(format!("--relay is no URL: {error}")))?;
+    Ok(Arc::new(iroh.port_mapping(maps_port)))
+}
+
+#[cfg(not(feature = "nat"))]
+pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Arc<dyn Transport>, Error> {
+    let text = "this needs the transport iroh: build rs2p with `--features nat`";
+    Err(Error::new(crate::model::error::ErrorKind::Unsupported, text))
+}
+
+/// The transport of `--transport ws` and of `--websocket`.
+pub(crate) fn websocket(options: &MeshOptions) -> WebSocket {
+    WebSocket::new(Tcp).allow_origins(options.allow_origin.iter().cloned())
+}
+
+/// What another node needs to use the same transport.
+pub(crate) fn transport_options(options: &MeshOptions) -> String {
+    #[cfg(feature = "nat")]
+    if options.transport == TransportName::Iroh {
+        let relay = options.relay.as_ref().map(|url| format!(" --relay {}", words::quote(url)));
+        return format!(" --transport iroh{}", relay.unwrap_or_default());
+    }
+    match options.transport {
+        TransportName::Tls => " --transport tls".to_owned(),
+        TransportName::Ws => " --transport ws".to_owned(),
+        _ => String::new(),
+    }
+}
+
+/// How links are protected: the label of everything that is about them.
+pub(crate) fn encryption(options: &MeshOptions) -> &'static str {
+    match (&options.key, options.transport) {
+        (Some(_), _) => "noise",
+        (None, TransportName::Tls) => "tls",
+        #[cfg(feature = "nat")]
+        (None, TransportName::Iroh) => "iroh",
+        (None, _) => "plaintext",
+    }
+}
+
+/// Without a key, a node accepts other machines only if its user insists.
+pub(crate) async fn check_listening(options: &MeshOptions, listen: &Endpoint) -> Result<(), Error> {
+    if options.key.is_some() || options.insecure {
+        return Ok(());
+    }
+    #[cfg(feature = "nat")]
+    if options.transport == TransportName::Iroh {
+        return Err(exposed("its address"));
+    }
+    for endpoint in [Some(listen), options.websocket.as_ref()].into_iter().flatten() {
+        // Whoever listens there reports what is wrong with the name.
+        let addresses = resolve(endpoint).await.unwrap_or_default();
+        if addresses.iter().any(|address| !address.ip().to_canonical().is_loopback()) {
+            return Err(exposed(&endpoint.to_string()));
+        }
+    }
+    Ok(())
+}
+
+fn exposed(address: &str) -> Error {
+    Error::usage(format!(
+        "without a network key, everyone who reaches {address} could read and change the data of the \
+         network. Create a key with `rs2p network new FILE` and start all nodes with --key FILE, or accept \
+         the risk with --insecure"
+    ))
+}

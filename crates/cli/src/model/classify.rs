@@ -1,0 +1,145 @@
+//! The [kinds](ErrorKind) of the errors of the libraries.
+
+use std::fmt::Display;
+
+use rs2p_bytestag::{DhtError, FetchError, GetError, PutError};
+use rs2p_chord::{ChordError, LockError, ReadError, Refusal};
+use rs2p_files::ManifestError;
+use rs2p_mesh::{MeshError, SendError};
+use rs2p_sync::SyncError;
+
+use crate::model::error::{Error, ErrorKind};
+
+/// An error of a library that a command can fail with.
+pub(crate) trait Classify: Display {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Failed
+    }
+}
+
+impl<T: Classify> From<T> for Error {
+    fn from(error: T) -> Self {
+        Self::new(error.kind(), error)
+    }
+}
+
+impl Classify for rs2p_mesh::Stopped {}
+
+impl Classify for std::io::Error {}
+
+impl Classify for rs2p_bytestag::ShareError {}
+
+impl Classify for SendError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoPeers => ErrorKind::NoPeers,
+            Self::Message(_) | Self::BroadcastTooLarge { .. } => ErrorKind::TooLarge,
+            Self::QueueFull(_) | Self::TooManyDeferred { .. } => ErrorKind::Full,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for MeshError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Send(error) => error.kind(),
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for SyncError {
+    fn kind(&self) -> ErrorKind {
+        use rs2p_sync::WriteError as Write;
+        match self {
+            Self::Write(Write::Leased { .. }) => ErrorKind::Conflict,
+            Self::Write(Write::NoSuchKey { .. }) => ErrorKind::NotFound,
+            Self::Write(Write::KeyTooLong { .. } | Write::ValueTooLarge { .. }) => {
+                ErrorKind::TooLarge
+            }
+            Self::Write(Write::TooManyKeys { .. } | Write::Full { .. }) => ErrorKind::Full,
+            Self::Write(Write::NotCompared) => ErrorKind::NoPeers,
+            Self::Write(Write::Send(error)) => error.kind(),
+            Self::NotSaved(_) | Self::Unsaved(_) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for ChordError {
+    fn kind(&self) -> ErrorKind {
+        use rs2p_chord::WriteError as Write;
+        match self {
+            Self::Lock(LockError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Lock(LockError::Key(_)) => ErrorKind::TooLarge,
+            Self::Lock(LockError::TooManyWaiters | LockError::Refused(Refusal::Full)) => {
+                ErrorKind::Full
+            }
+            Self::Write(Write::Absent) => ErrorKind::NotFound,
+            Self::Write(Write::Conflict) => ErrorKind::Conflict,
+            Self::Write(Write::NotAcknowledged { .. })
+            | Self::Read(ReadError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Write(
+                Write::Key(_) | Write::Value { .. } | Write::Refused(Refusal::TooLarge),
+            )
+            | Self::Read(ReadError::Key(_)) => ErrorKind::TooLarge,
+            Self::Write(Write::Busy(_) | Write::Refused(Refusal::Full))
+            | Self::Read(ReadError::Busy(_) | ReadError::TooManyWatches { .. }) => ErrorKind::Full,
+            Self::NotSaved(_)
+            | Self::Unsaved(_)
+            | Self::Write(Write::Refused(Refusal::Unsaved)) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for DhtError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Get(GetError::Absent { .. }) => ErrorKind::NotFound,
+            Self::Get(GetError::Alone) => ErrorKind::NoPeers,
+            Self::Get(GetError::Unavailable { .. }) => ErrorKind::Timeout,
+            Self::Get(GetError::Busy(_)) | Self::Put(PutError::Busy(_)) => ErrorKind::Full,
+            Self::Put(PutError::TooLong(_)) => ErrorKind::TooLarge,
+            Self::Unsaved(_) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for FetchError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Missing { .. } | Self::Changed { .. } => ErrorKind::Incomplete,
+            Self::TooLarge { .. } => ErrorKind::TooLarge,
+            Self::Io { .. } => ErrorKind::Output,
+            Self::Node(error) => error.kind(),
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::ShareError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+impl Classify for rs2p_files::FetchError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotFound { .. } => ErrorKind::NotFound,
+            Self::Unreachable { .. } => ErrorKind::Unreachable,
+            Self::HoldersLost { .. } | Self::Changed => ErrorKind::Incomplete,
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            Self::Manifest(ManifestError::Format(_)) => ErrorKind::OtherVersion,
+            Self::NoSpace { .. } => ErrorKind::Full,
+            Self::Io { .. } => ErrorKind::Output,
+            _ => ErrorKind::Failed,
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! A command as one typed value. Lines are parsed into it, and HTTP builds it directly.
+
+use std::time::Duration;
+
+use rs2p_wire::Value;
+
+use crate::model::condition::Condition;
+use crate::model::error::Error;
+use crate::model::export::{Line, Record};
+use crate::model::key::parse_key;
+use crate::model::names::{DROP_EXPIRY, EXPORT_PAGE, FORCE, IMPORT_LINES, LS_PAGE, SET_IF};
+use crate::model::values::{Lease, expiry};
+use crate::model::words;
+
+type Key = Vec<u8>;
+
+/// What a node is asked to do.
+pub(crate) enum Command {
+    Get(Key),
+    /// Nil deletes the key.
+    Set(Key, Value, Write),
+    Del(Key, Write),
+    SetIf(Key, Condition, Value, Write),
+    Cas {
+        key: Key,
+        old: Option<Value>,
+        new: Option<Value>,
+    },
+    SetDefault(Key, Value),
+    Update(Vec<(Key, Value)>),
+    Delta(Key, Vec<(Value, Value)>),
+    Pop(Key),
+    PopItem,
+    /// Deletes the keys with a prefix.
+    Clear(Key),
+    Entry(Key),
+    Entries(Key),
+    Renew(Key, Option<Lease>),
+    Release(Key),
+    /// `ls`, `keys`, `len`, `values`, `items` or `copy`, and a prefix.
+    List(&'static str, Key),
+    KeyPage(Range),
+    Export(Option<Key>, Flags),
+    Import(Vec<Record>, Flags),
+    /// A command that only arrives as words, which its layer reads.
+    Other(&'static str, Vec<String>),
+}
+
+/// The options of a write.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Write {
+    pub(crate) lease: Option<Lease>,
+    pub(crate) expiry: Option<Duration>,
+    pub(crate) force: bool,
+}
+
+/// Up to `limit` keys that begin with a prefix, and follow a key.
+pub(crate) struct Range {
+    pub(crate) prefix: Key,
+    pub(crate) after: Option<Key>,
+    pub(crate) limit: usize,
+}
+
+/// Options of an export or import.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Flags {
+    pub(crate) force: bool,
+    pub(crate) drop_expiry: bool,
+}
+
+impl Command {
+    /// Reads the arguments of a dictionary's command. The caller has checked their number.
+    pub(crate) fn parse(name: &'static str, words: &[String]) -> Result<Self, Error> {
+        let key = || parse_key(words.first().map_or("", String::as_str));
+        let optional = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
+        Ok(match (name, words) {
+            ("get", _) => Self::Get(key()?),
+            ("set", [_, value, rest @ ..]) => {
+                Self::Set(key()?, words::value(value)?, Write::parse(name, rest)?)
+            }
+            ("del", [_, rest @ ..]) => Self::Del(key()?, Write::parse(name, rest)?),
+            (SET_IF, [_, tags, value, rest @ ..]) => Self::SetIf(
+                key()?,
+                Condition(tags.clone()),
+                words::value(value)?,
+                Write::parse("set", rest)?,
+            ),
+            ("cas", [_, old, new]) => {
+                Self::Cas { key: key()?, old: optional(old)?, new: optional(new)? }
+            }
+            ("setdefault", [_, value]) => Self::SetDefault(key()?, words::value(value)?),
+            ("update", _) => Self::Update(pairs(words)?),
+            ("delta", [_, delta]) => Self::Delta(key()?, words::entries(delta)?),
+            ("pop", _) => Self::Pop(key()?),
+            ("popitem", _) => Self::PopItem,
+            ("clear", [all]) if all == "--all" => Self::Clear(Key::new()),
+            // An unset variable of a script must not delete everything.
+            ("clear", _) if key()?.is_empty() => {
+                return Err(Error::usage("the prefix is empty: `clear --all` deletes all keys"));
+            }
+            ("clear", _) => Self::Clear(key()?),
+            ("entry", _) => Self::Entry(key()?),
+            ("entries", _) => Self::Entries(key()?),
+            ("renew", _) => Self::Renew(key()?, words.get(1).map(|it| lease(it)).transpose()?),
+            ("release", _) => Self::Release(key()?),
+            ("ls" | "keys" | "len" | "values" | "items" | "copy", _) => Self::List(name, key()?),
+            (LS_PAGE, [_, limit, after @ ..]) => {
+                Self::KeyPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
+            }
+            (EXPORT_PAGE, _) => {
+                let (flags, after) = split_flags(words);
+                Self::Export(after.first().map(|word| parse_key(word)).transpose()?, flags)
+            }
+            (IMPORT_LINES, _) => {
+                let (flags, lines) = split_flags(words);
+                let record = |line| match Line::parse(line).map_err(Error::usage)? {
+                    Line::Record(record) => Ok(record),
+                    _ => Err(Error::usage("this line is not a record")),
+                };
+                Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags)
+            }
+            _ => Self::Other(name, words.to_vec()),
+        })
+    }
+
+    /// Its label in metrics.
+    pub(crate) fn class(&self) -> &'static str {
+        match self {
+            Self::Get(_) | Self::Entry(_) | Self::Other("get" | "get_signed", _) => "get",
+            Self::Set(..)
+            | Self::SetIf(..)
+            | Self::Cas { .. }
+            | Self::SetDefault(..)
+            | Self::Update(_)
+            | Self::Delta(..)
+            | Self::Other("set_signed" | "put", _) => "set",
+            Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
+            Self::List(..) | Self::KeyPage(_) | Self::Other("values", _) => "list",
+            _ => "other",
+        }
+    }
+}
+
+impl Write {
+    fn parse(name: &str, words: &[String]) -> Result<Self, Error> {
+        let mut options = Self::default();
+        for word in words {
+            if word == FORCE {
+                options.force = true;
+            } else if let (Some(time), "set") = (word.strip_prefix("--expire="), name) {
+                options.expiry =
+                    Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
+            } else if name == "set" && options.lease.is_none() {
+                options.lease = Some(lease(word).map_err(|error| {
+                    error.map_text(|it| format!("{it}: set KEY VALUE [OPTION ...]"))
+                })?);
+            } else {
+                return Err(Error::usage(format!("`{word}` is not an option of `{name}`")));
+            }
+        }
+        Ok(options)
+    }
+}
+
+impl Range {
+    pub(crate) fn parse(prefix: Key, limit: &str, after: Option<&str>) -> Result<Self, Error> {
+        let limit = limit.parse().ok().filter(|limit| (1..=MAX_PAGE).contains(limit));
+        let limit =
+            limit.ok_or_else(|| Error::usage(format!("a page has 1 to {MAX_PAGE} keys")))?;
+        Ok(Self { prefix, after: after.map(parse_key).transpose()?, limit })
+    }
+}
+
+fn lease(word: &str) -> Result<Lease, Error> {
+    let lease = word.parse().map_err(|reason| {
+        Error::usage(format!("{reason}; a VALUE of several words has to be quoted"))
+    })?;
+    if let Some(warning) = Lease::warning(word) {
+        tracing::warn!("{warning}");
+    }
+    Ok(lease)
+}
+
+fn pairs(words: &[String]) -> Result<Vec<(Key, Value)>, Error> {
+    let (pairs, rest) = words.as_chunks();
+    if let [key] = rest {
+        let text = format!("`{key:.64}` has no value: update KEY VALUE KEY VALUE ...");
+        return Err(Error::usage(text));
+    }
+    let values = words::values(pairs.iter().map(|[_, value]| value))?;
+    pairs.iter().zip(values).map(|([key, _], value)| Ok((parse_key(key)?, value))).collect()
+}
+
+/// The flags among some words, and the other words.
+fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
+    let (flags, rest): (Vec<_>, _) =
+        words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));
+    (Flags { force: flags.contains(&FORCE), drop_expiry: flags.contains(&DROP_EXPIRY) }, rest)
+}
+
+/// Keys of a page.
+const MAX_PAGE: usize = 10_000;

@@ -1,0 +1,68 @@
+//! Conditional writes: the entity tag of a value, and what a write expects of it.
+
+use rs2p_wire::Value;
+use sha2::{Digest as _, Sha256};
+
+use crate::model::json;
+
+/// The entity tag of a value, from its form in answers. Equal values have equal tags on all nodes.
+pub(crate) fn etag(value: &Value) -> String {
+    let mut hash = Sha256::new();
+    if let Value::Binary(bytes) = value {
+        // The digits are hashed in pieces, so that a large value is not copied.
+        const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        hash.update(r#"{"bin":""#);
+        for piece in bytes.chunks(4_096) {
+            let digits = piece
+                .iter()
+                .map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]);
+            hash.update(Vec::from_iter(digits).as_flattened());
+        }
+        hash.update(r#""}"#);
+    } else {
+        hash.update(json::from_value(value).to_string());
+    }
+    hex::encode(&hash.finalize()[..16])
+}
+
+/// `*` holds for every value, and `TAG,TAG` for the values with these tags. A leading `!` negates
+/// it, so `!*` holds for an absent key.
+#[derive(Debug)]
+pub(crate) struct Condition(pub(crate) String);
+
+impl Condition {
+    /// `None` stands for an absent key.
+    pub(crate) fn holds(&self, value: Option<&Value>) -> bool {
+        self.holds_for_tag(value.map(etag).as_deref())
+    }
+
+    pub(crate) fn holds_for_tag(&self, tag: Option<&str>) -> bool {
+        let (tags, expected) = self.0.strip_prefix('!').map_or((&*self.0, true), |it| (it, false));
+        tag.is_some_and(|tag| tags == "*" || tags.split(',').any(|it| it == tag)) == expected
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_condition_lists_tags_or_any_value_and_can_be_negated() {
+        let holds = |word: &str| {
+            [None, Some("a"), Some("c")].map(|it| Condition(word.into()).holds_for_tag(it))
+        };
+        assert_eq!(holds("*"), [false, true, true]);
+        assert_eq!(holds("!*"), [true, false, false]);
+        assert_eq!(holds("a,b"), [false, true, false]);
+        assert_eq!(holds("!a,b"), [true, false, true]);
+        assert_eq!(holds(""), [false; 3]);
+    }
+
+    #[test]
+    fn values_of_different_types_have_different_tags() {
+        let values = [Value::from("7"), Value::from(7), Value::Binary(b"7".to_vec())];
+        let [text, number, binary] = values.map(|value| etag(&value));
+        assert!(text != number && number != binary && binary != text);
+        assert_eq!(binary, hex::encode(&Sha256::digest(r#"{"bin":"37"}"#)[..16]));
+    }
+}

@@ -1,0 +1,128 @@
+//! The error of the program, and its kinds, which scripts can distinguish.
+
+use serde::{Deserialize, Serialize};
+
+/// Why a command or the program has failed. No text converts to it, because that would lose the kind.
+#[derive(Clone, Debug)]
+pub(crate) struct Error {
+    pub(crate) kind: ErrorKind,
+    /// The cause and the remedy; empty if the user has seen them.
+    pub(crate) text: String,
+    /// An exit status other than that of the kind.
+    status: Option<u8>,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, text: impl ToString) -> Self {
+        Self { kind, text: text.to_string(), status: None }
+    }
+
+    pub(crate) fn failed(text: impl ToString) -> Self {
+        Self::new(ErrorKind::Failed, text)
+    }
+
+    pub(crate) fn usage(text: impl ToString) -> Self {
+        Self::new(ErrorKind::Usage, text)
+    }
+
+    pub(crate) fn unreachable(text: impl ToString) -> Self {
+        Self::new(ErrorKind::Unreachable, text)
+    }
+
+    /// A failure whose text has been printed.
+    pub(crate) fn printed(kind: ErrorKind) -> Self {
+        Self::new(kind, "")
+    }
+
+    /// Ends the program silently, as with the status of a child.
+    pub(crate) fn exit(status: u8) -> Self {
+        Self { status: Some(status), ..Self::failed("") }
+    }
+
+    /// SIGINT or Ctrl-C, with the status that shells expect.
+    pub(crate) fn interrupted(text: &str) -> Self {
+        Self { status: Some(130), ..Self::failed(text) }
+    }
+
+    /// The same failure, with its text in a context.
+    pub(crate) fn map_text(self, context: impl FnOnce(&str) -> String) -> Self {
+        Self { text: self.text().map(context).unwrap_or_default(), ..self }
+    }
+
+    pub(crate) fn status(&self) -> u8 {
+        self.status.unwrap_or(self.kind.status())
+    }
+
+    pub(crate) fn text(&self) -> Option<&str> {
+        Some(&*self.text).filter(|text| !text.is_empty())
+    }
+}
+
+/// What kind of failure it was. Its name is the field `kind` of an error object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ErrorKind {
+    /// None of the others.
+    Failed,
+    /// The network did not answer in time. A write may still take effect.
+    Timeout,
+    /// The node has no peer for a command that needs one.
+    NoPeers,
+    /// A store or a queue has reached its limit.
+    Full,
+    /// A key, a value or a command is over its limit.
+    TooLarge,
+    /// The write has taken effect, and is not on disk yet.
+    NotSaved,
+    /// Only a part of the data was returned or delivered.
+    Incomplete,
+    /// The output cannot be written.
+    Output,
+    Usage,
+    /// Only another kind of node has the command.
+    Unsupported,
+    /// No node was reached.
+    Unreachable,
+    /// The node runs, and does not answer. A command may still take effect.
+    Unresponsive,
+    /// There is no such key.
+    NotFound,
+    /// Another node has the key's lease, or the key does not have the expected value.
+    Conflict,
+    OtherNetwork,
+    /// The node speaks another version. Unlike its network, that changes when it is upgraded.
+    OtherVersion,
+}
+
+impl ErrorKind {
+    /// The exit status of a program that fails so.
+    pub(crate) const fn status(self) -> u8 {
+        match self {
+            Self::Failed
+            | Self::Timeout
+            | Self::NoPeers
+            | Self::Full
+            | Self::TooLarge
+            | Self::NotSaved
+            | Self::Incomplete
+            | Self::Output => 1,
+            Self::Usage | Self::Unsupported => 2,
+            Self::Unreachable | Self::Unresponsive => 3,
+            Self::NotFound => 4,
+            Self::Conflict => 7,
+            Self::OtherNetwork | Self::OtherVersion => 8,
+        }
+    }
+
+    /// The most general kind with this status.
+    pub(crate) const fn of_status(status: u64) -> Self {
+        match status {
+            2 => Self::Usage,
+            3 => Self::Unreachable,
+            4 => Self::NotFound,
+            7 => Self::Conflict,
+            8 => Self::OtherNetwork,
+            _ => Self::Failed,
+        }
+    }
+}

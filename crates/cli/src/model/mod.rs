@@ -1,0 +1,15 @@
+//! What all parts of the program share: commands, replies, errors, and their forms as text. No I/O.
+
+pub(crate) mod classify;
+pub(crate) mod command;
+pub(crate) mod condition;
+pub(crate) mod error;
+pub(crate) mod export;
+pub(crate) mod json;
+pub(crate) mod key;
+pub(crate) mod names;
+pub(crate) mod output;
+pub(crate) mod replies;
+pub(crate) mod spec;
+pub(crate) mod values;
+pub(crate) mod words;

@@ -1,0 +1,44 @@
+//! The names of the commands, options and events that clients and nodes share.
+
+/// Waits for what goes on in the background, in layers that have it among their commands.
+pub(crate) const WAIT: &str = "wait";
+
+/// Stops it, likewise.
+pub(crate) const CANCEL: &str = "cancel";
+
+/// Sends changes as they happen.
+pub(crate) const WATCH: &str = "watch";
+
+/// Lists words that complete an argument.
+pub(crate) const CANDIDATES: &str = "candidates";
+
+/// Adds the text for people to each object, and with an interval starts heartbeats.
+pub(crate) const RECORDS: &str = "records";
+
+/// Takes a lock, and holds it for this connection.
+pub(crate) const HOLD: &str = "hold";
+
+/// Releases it, or ends the wait for it.
+pub(crate) const UNLOCK: &str = "unlock";
+
+/// The event that moves the deadline of the lock.
+pub(crate) const LOCK_RENEWED: &str = "lock_renewed";
+
+/// The event that ends the lock before its deadline.
+pub(crate) const LOCK_LOST: &str = "lock_lost";
+
+/// The event that shows a client that its node is not frozen.
+pub(crate) const HEARTBEAT: &str = "heartbeat";
+
+/// The event after `stop` if the node ends with a failure.
+pub(crate) const STOP_FAILED: &str = "stop_failed";
+
+/// The option with which a watch begins with the current values.
+pub(crate) const CURRENT: &str = "--current";
+
+pub(crate) const SET_IF: &str = "set_if";
+pub(crate) const LS_PAGE: &str = "ls_page";
+pub(crate) const EXPORT_PAGE: &str = "export_page";
+pub(crate) const IMPORT_LINES: &str = "import_lines";
+pub(crate) const FORCE: &str = "--force";
+pub(crate) const DROP_EXPIRY: &str = "--drop-expiry";

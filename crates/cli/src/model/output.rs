@@ -1,0 +1,381 @@
+//! One piece of output: a reply, an event or an error, in a form for programs and one for people.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+
+use crate::model::error::{Error, ErrorKind};
+use crate::model::{json, key};
+
+/// What is printed, in both forms.
+#[derive(Clone, Debug)]
+pub(crate) struct Output {
+    json: Map<String, Json>,
+    lines: Vec<Vec<Span>>,
+    /// Why the command did not do what it is for.
+    kind: Option<ErrorKind>,
+}
+
+/// The result of a command.
+pub(crate) type Answer = Result<Output, Error>;
+
+/// A piece of a line, and how it looks at a terminal that shows colours.
+pub(crate) type Span = (Style, String);
+
+/// The beginning of an id, enough to know it by.
+pub(crate) fn name(id: &str) -> Span {
+    let mut short: String = id.chars().take(SHORT).collect();
+    if short.len() < id.len() {
+        short.push('…');
+    }
+    (Style::Name, short)
+}
+
+/// A line of `status`.
+pub(crate) fn row(title: &str, text: String) -> [Span; 2] {
+    [(Style::Bold, format!("{title:10}")), (Style::Plain, text)]
+}
+
+/// Characters of an id that people are shown.
+const SHORT: usize = 10;
+
+/// Characters of a failed command that its error repeats.
+const SHOWN: usize = 4_096;
+
+/// What a piece of text is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Style {
+    Plain,
+    Bold,
+    /// A remark. Lines of nothing else are diagnostics, not data.
+    Faint,
+    /// An id.
+    Name,
+    Good,
+    Bad,
+}
+
+impl Output {
+    pub(crate) fn reply(command: &str) -> Self {
+        Self::of("reply", command)
+    }
+
+    pub(crate) fn event(name: &str) -> Self {
+        Self::of("event", name)
+    }
+
+    /// A command that failed.
+    pub(crate) fn error(reason: &str, kind: ErrorKind, command: &str) -> Self {
+        let mut shown: String = command.chars().take(SHOWN).collect();
+        if shown.len() < command.len() {
+            shown.push('…');
+        }
+        let output = Self::of("error", reason).field("command", shown).fails(kind).with_kind();
+        output.line([(Style::Bad, "error: ".to_owned()), (Style::Plain, reason.to_owned())])
+    }
+
+    /// Events that were dropped since they came faster than they were read.
+    pub(crate) fn missed(count: u64) -> Self {
+        let text = format!("{count} events were dropped: they came faster than they were read");
+        Self::event("missed").field("count", count).line([(Style::Bad, text)])
+    }
+
+    /// For people only.
+    pub(crate) fn note(text: &str) -> Self {
+        Self { json: Map::new(), lines: vec![vec![(Style::Faint, text.to_owned())]], kind: None }
+    }
+
+    fn of(key: &str, name: &str) -> Self {
+        Self { json: Map::new(), lines: Vec::new(), kind: None }.field(key, name)
+    }
+
+    /// For programs: one more field.
+    pub(crate) fn field(mut self, key: &str, value: impl Into<Json>) -> Self {
+        self.json.insert(key.to_owned(), value.into());
+        self
+    }
+
+    /// For programs: the fields of one of the [`replies`](super::replies).
+    pub(crate) fn with(mut self, reply: impl Serialize) -> Self {
+        if let Json::Object(fields) = serde_json::json!(reply) {
+            self.json.extend(fields);
+        }
+        self
+    }
+
+    /// Reads what [`with`](Self::with) has added.
+    pub(crate) fn read<T: serde::de::DeserializeOwned>(&self) -> Result<T, Error> {
+        T::deserialize(&self.json)
+            .map_err(|error| Error::failed(format!("the node has sent an invalid answer: {error}")))
+    }
+
+    /// Fails if the command has.
+    pub(crate) fn check(&self) -> Result<&Self, Error> {
+        let text = self.get("error").and_then(Json::as_str).unwrap_or_default();
+        self.kind.map_or(Ok(self), |kind| Err(Error::new(kind, text)))
+    }
+
+    /// For people: one more line.
+    pub(crate) fn line(mut self, spans: impl IntoIterator<Item = Span>) -> Self {
+        self.lines.push(spans.into_iter().collect());
+        self
+    }
+
+    /// The command was answered, and did not do what it is for.
+    pub(crate) fn fails(self, kind: ErrorKind) -> Self {
+        Self { kind: Some(kind), ..self }
+    }
+
+    /// The reply has only a part of the data, for this reason.
+    pub(crate) fn incomplete(self, reason: &str) -> Self {
+        let output = self.field("incomplete", reason).fails(ErrorKind::Incomplete).with_kind();
+        output.line([(Style::Faint, reason.to_owned())])
+    }
+
+    fn with_kind(self) -> Self {
+        let kind = serde_json::json!(self.kind);
+        self.field(KIND, kind)
+    }
+
+    /// Why the command did not do what it is for, if it did not.
+    pub(crate) fn kind(&self) -> Option<ErrorKind> {
+        self.kind
+    }
+
+    /// A field for programs.
+    pub(crate) fn get(&self, key: &str) -> Option<&Json> {
+        self.json.get(key)
+    }
+
+    /// Whether this is an event, not the answer to a command.
+    pub(crate) fn is_event(&self) -> bool {
+        self.json.contains_key("event")
+    }
+
+    /// The JSON object on a line of its own; nothing for a note.
+    pub(crate) fn to_json(&self) -> String {
+        if self.json.is_empty() {
+            return String::new();
+        }
+        to_line(&self.json)
+    }
+
+    /// The object with its text and exit status, for another process of this program.
+    pub(crate) fn to_record(&self) -> String {
+        let mut record = self.json.clone();
+        record.insert(TEXT.to_owned(), serde_json::json!(self.lines));
+        if let Some(kind) = self.kind {
+            record.insert(STATUS.to_owned(), kind.status().into());
+        }
+        to_line(&record)
+    }
+
+    /// Reads what [`to_record`](Self::to_record) wrote.
+    pub(crate) fn from_record(line: &str) -> Result<Self, serde_json::Error> {
+        let mut json: Map<String, Json> = serde_json::from_str(line)?;
+        let lines = json.remove(TEXT).map(serde_json::from_value).transpose()?;
+        let status = json.remove(STATUS).and_then(|it| it.as_u64());
+        // Earlier releases send no kind, and later ones may have more.
+        let named = json.get(KIND).and_then(|it| ErrorKind::deserialize(it).ok());
+        let kind = status.map(|status| named.unwrap_or(ErrorKind::of_status(status)));
+        let lacks_kind = json.contains_key("error") && !json.contains_key(KIND);
+        let output = Self { json, lines: lines.unwrap_or_default(), kind };
+        Ok(if lacks_kind { output.with_kind() } else { output })
+    }
+
+    /// The lines for people; nothing for a reply that has none.
+    pub(crate) fn to_text(&self, coloured: bool) -> String {
+        text_of(self.lines.iter(), coloured)
+    }
+
+    /// For a pipe: the bare data, and what is said beside it.
+    pub(crate) fn to_data(&self) -> (Vec<u8>, String) {
+        let is_remark = |line: &&Vec<Span>| line.iter().all(|(style, _)| *style == Style::Faint);
+        let remarks = || text_of(self.lines.iter().filter(is_remark), false);
+        if self.is_event() || self.json.contains_key("error") {
+            return (Vec::new(), self.to_text(false));
+        }
+        match self.bare() {
+            Some(data) if data.is_empty() || self.needs_remarks() => (data, remarks()),
+            Some(data) => (data, String::new()),
+            None => {
+                let data = self.lines.iter().filter(|line| !is_remark(line));
+                (text_of(data, false).into_bytes(), remarks())
+            }
+        }
+    }
+
+    /// Whether its data alone would mislead: the command has failed, or may have skipped or renamed files.
+    pub(crate) fn needs_remarks(&self) -> bool {
+        self.kind.is_some() || self.get("reply").is_some_and(|it| it == "share" || it == "fetch")
+    }
+
+    /// What a script wants of a reply, without quotes, titles or remarks; nothing where the reply
+    /// has no such form.
+    fn bare(&self) -> Option<Vec<u8>> {
+        let field = |name: &str| self.json.get(name);
+        let list = |name: &str| field(name).and_then(Json::as_array).into_iter().flatten();
+        let mut data = Vec::new();
+        match self.json.get("reply")?.as_str()? {
+            "get" | "get_signed" | "pop" => match field("value")? {
+                Json::Null => {}
+                value => data = json::to_bytes(value),
+            },
+            "keys" | "ls" => {
+                list("keys").for_each(|it| push_line(&mut data, &key::json_to_text(it)))
+            }
+            "values" => list("values").for_each(|it| push_line(&mut data, &json::to_line(it))),
+            "items" => {
+                for item in list("items") {
+                    let text =
+                        format!("{}\t{}", key::json_to_text(&item[0]), json::to_line(&item[1]));
+                    push_line(&mut data, &text);
+                }
+            }
+            "id" => push_line(&mut data, field("id")?.as_str()?),
+            "share" => push_line(&mut data, field("link").or(field("magnet"))?.as_str()?),
+            "put" => push_line(&mut data, field("key")?.as_str()?),
+            "fetch" => push_line(&mut data, field("path")?.as_str()?),
+            _ => return None,
+        }
+        Some(data)
+    }
+}
+
+impl Error {
+    /// The answer to the command that has failed.
+    pub(crate) fn to_output(&self, command: &str) -> Output {
+        Output::error(&self.text, self.kind, command)
+    }
+}
+
+fn push_line(data: &mut Vec<u8>, text: &str) {
+    data.extend_from_slice(text.as_bytes());
+    data.push(b'\n');
+}
+
+fn to_line(json: &Map<String, Json>) -> String {
+    // A map with keys of text can always be written.
+    let mut line = serde_json::to_string(json).unwrap_or_default();
+    line.push('\n');
+    line
+}
+
+fn text_of<'a>(lines: impl Iterator<Item = &'a Vec<Span>>, coloured: bool) -> String {
+    let mut text = String::new();
+    for spans in lines {
+        for (style, span) in spans {
+            let code = if coloured { style.code() } else { "" };
+            text.push_str(code);
+            push_printable(&mut text, span);
+            if !code.is_empty() {
+                text.push_str("\x1b[0m");
+            }
+        }
+        text.push('\n');
+    }
+    text
+}
+
+impl Style {
+    fn code(self) -> &'static str {
+        match self {
+            Self::Plain => "",
+            Self::Bold => "\x1b[1m",
+            Self::Faint => "\x1b[2m",
+            Self::Name => "\x1b[36m",
+            Self::Good => "\x1b[32m",
+            Self::Bad => "\x1b[31m",
+        }
+    }
+}
+
+/// Text from the network, as it can be shown.
+pub(crate) fn printable(text: &str) -> String {
+    let mut shown = String::new();
+    push_printable(&mut shown, text);
+    shown
+}
+
+/// Much of the output comes from the network: nothing in it may steer the terminal, break the line
+/// or turn the direction of writing.
+fn push_printable(text: &mut String, span: &str) {
+    for character in span.chars() {
+        let steers = character.is_control()
+            || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if steers {
+            text.extend(character.escape_default());
+        } else {
+            text.push(character);
+        }
+    }
+}
+
+const KIND: &str = "kind";
+
+/// Fields that only another process of this program is sent.
+const TEXT: &str = "text";
+const STATUS: &str = "status";
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn programs_get_one_object_on_a_line_with_the_fields_in_order() {
+        let output = Output::reply("x").field("b", 1).field("a", "two\nlines");
+        assert_eq!(output.to_json(), "{\"reply\":\"x\",\"b\":1,\"a\":\"two\\nlines\"}\n");
+        assert_eq!(Output::note("x").to_json(), "");
+    }
+
+    #[test]
+    fn people_get_colours_only_where_they_are_shown() {
+        let output =
+            Output::event("x").line([(Style::Bold, "a".to_owned()), (Style::Plain, "b".into())]);
+        assert_eq!(output.to_text(true), "\x1b[1ma\x1b[0mb\n");
+        assert_eq!(output.to_text(false), "ab\n");
+    }
+
+    #[test]
+    fn text_from_the_network_cannot_steer_the_terminal_or_fake_a_line() {
+        let output = Output::note("a\x1b[2J\nb\u{202e}c\u{9b}日本");
+        let text = output.to_text(false);
+        assert_eq!(text, "a\\u{1b}[2J\\nb\\u{202e}c\\u{9b}日本\n");
+    }
+
+    #[test]
+    fn a_pipe_gets_bare_data_and_remarks_go_elsewhere() {
+        let get = |value: Json| Output::reply("get").field("key", "k").field("value", value);
+        let data = |output: &Output| output.to_data().0;
+        assert_eq!(data(&get("green".into())), b"green\n");
+        assert_eq!(data(&get("two\nlines\n".into())), b"two\nlines\n");
+        assert_eq!(data(&get(json!({ "bin": "00ff" }))), [0, 255]);
+        assert_eq!(data(&get(json!({ "a": [1] }))), b"{\"a\":[1]}\n");
+        let absent = get(Json::Null).line([(Style::Faint, "no such key".to_owned())]);
+        assert_eq!(absent.to_data(), (Vec::new(), "no such key\n".to_owned()));
+        let keys = Output::reply("keys").field("keys", json!(["a b", { "bin": "ff" }]));
+        assert_eq!(data(&keys), b"a b\nhex:ff\n");
+        let set = Output::reply("set").line([(Style::Faint, "set".to_owned())]);
+        assert_eq!(set.to_data(), (Vec::new(), "set\n".to_owned()));
+    }
+
+    #[test]
+    fn another_process_reads_the_same_output() {
+        let output = Output::error("no", ErrorKind::NotFound, &"x".repeat(10_000));
+        let read = Output::from_record(&output.to_record()).unwrap();
+        assert_eq!(read.to_json(), output.to_json());
+        assert!(read.to_json().len() < 5_000, "a long command is not repeated");
+        assert_eq!(read.to_text(true), output.to_text(true));
+        assert_eq!(read.kind(), Some(ErrorKind::NotFound));
+        let full = Output::error("no", ErrorKind::Full, "set").to_record();
+        assert_eq!(Output::from_record(&full).unwrap().kind(), Some(ErrorKind::Full));
+    }
+
+    #[test]
+    fn the_error_of_an_earlier_release_gets_the_kind_of_its_status() {
+        let read = Output::from_record(r#"{"error":"leased","status":7}"#).unwrap();
+        assert_eq!(read.to_json(), "{\"error\":\"leased\",\"kind\":\"conflict\"}\n");
+    }
+}

@@ -1,0 +1,105 @@
+//! The rows of the tables in which each kind of node lists its commands.
+
+/// A row of the table.
+#[derive(Debug)]
+pub(crate) struct CommandSpec {
+    pub(crate) name: &'static str,
+    /// The command with its arguments.
+    pub(crate) usage: &'static str,
+    pub(crate) help: &'static str,
+    /// The least and the greatest number of arguments.
+    pub(crate) arity: (usize, Option<usize>),
+    /// What its first argument is.
+    pub(crate) completes: Completes,
+    /// Whether other commands run while it goes on.
+    pub(crate) in_background: bool,
+    /// Whether it needs the network: after the start it waits until the node has
+    /// caught up.
+    pub(crate) needs_network: bool,
+    /// Whether its arguments are a text that people type without quotes.
+    pub(crate) takes_text: bool,
+}
+
+impl CommandSpec {
+    pub(crate) const fn new(
+        name: &'static str,
+        usage: &'static str,
+        help: &'static str,
+        arity: (usize, Option<usize>),
+        completes: Completes,
+    ) -> Self {
+        Self {
+            name,
+            usage,
+            help,
+            arity,
+            completes,
+            in_background: false,
+            needs_network: false,
+            takes_text: false,
+        }
+    }
+
+    /// A command without arguments.
+    pub(crate) const fn plain(name: &'static str, help: &'static str) -> Self {
+        Self::new(name, name, help, (0, Some(0)), Completes::Nothing)
+    }
+
+    /// Whether it can have so many arguments.
+    pub(crate) fn takes(&self, words: usize) -> bool {
+        let (least, most) = self.arity;
+        words >= least && most.is_none_or(|most| words <= most)
+    }
+
+    /// The same, but other commands run while it goes on.
+    pub(crate) const fn in_background(self) -> Self {
+        Self { in_background: true, ..self }
+    }
+
+    /// The same, but it waits for the network after the start.
+    pub(crate) const fn needs_network(self) -> Self {
+        Self { needs_network: true, ..self }
+    }
+
+    /// The same, but its arguments are a text.
+    pub(crate) const fn takes_text(self) -> Self {
+        Self { takes_text: true, ..self }
+    }
+}
+
+/// What the first argument of a command can be completed to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Completes {
+    Nothing,
+    /// Addresses to dial.
+    Addresses,
+    /// Ids of peers.
+    Peers,
+    /// Keys of a dictionary.
+    Keys,
+    /// Files and directories.
+    Paths,
+    /// Those that are shared.
+    Shared,
+}
+
+impl Completes {
+    const ALL: [Self; 6] =
+        [Self::Nothing, Self::Addresses, Self::Peers, Self::Keys, Self::Paths, Self::Shared];
+
+    /// By which another process names it.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Nothing => "nothing",
+            Self::Addresses => "addresses",
+            Self::Peers => "peers",
+            Self::Keys => "keys",
+            Self::Paths => "paths",
+            Self::Shared => "shared",
+        }
+    }
+
+    pub(crate) fn of_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|of| of.name() == name)
+    }
+}

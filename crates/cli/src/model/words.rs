@@ -1,0 +1,320 @@
+//! Command lines of a session: words as in a shell, values as in JSON.
+
+use std::fmt;
+
+use rs2p_wire::Value;
+use serde::de::{Deserializer as _, SeqAccess, Visitor};
+
+use crate::model::error::{Error, ErrorKind};
+use crate::model::json::{self, Dialect, MAX_VALUE, Reader};
+use crate::model::spec::CommandSpec;
+
+/// Splits a line into words as a POSIX shell does, without what a shell would expand.
+///
+/// White space separates words. Single quotes keep all up to the next one. Double quotes keep all
+/// but a backslash before `"`, `\`, `$` or a backtick. Elsewhere a backslash keeps the character
+/// behind it. Nothing is a comment: people send `#1`.
+pub(crate) fn split(line: &str) -> Result<Vec<String>, WordError> {
+    let mut words = Vec::new();
+    let mut word: Option<String> = None;
+    let mut characters = line.chars().zip(1..).peekable();
+    while let Some((character, column)) = characters.next() {
+        if words.len() > MAX_WORDS {
+            return Err(WordError::TooMany);
+        }
+        match character {
+            space if space.is_whitespace() => words.extend(word.take()),
+            '\'' => {
+                let word = word.get_or_insert_default();
+                loop {
+                    match characters.next() {
+                        Some(('\'', _)) => break,
+                        Some((inside, _)) => word.push(inside),
+                        None => return Err(WordError::Open { quote: '\'', column }),
+                    }
+                }
+            }
+            '"' => {
+                let word = word.get_or_insert_default();
+                loop {
+                    match characters.next() {
+                        Some(('"', _)) => break,
+                        Some(('\\', _)) => match characters.peek() {
+                            Some(('"' | '\\' | '$' | '`', _)) => {
+                                word.extend(characters.next().map(|(kept, _)| kept));
+                            }
+                            _ => word.push('\\'),
+                        },
+                        Some((inside, _)) => word.push(inside),
+                        None => return Err(WordError::Open { quote: '"', column }),
+                    }
+                }
+            }
+            '\\' => match characters.next() {
+                Some((kept, _)) => word.get_or_insert_default().push(kept),
+                None => return Err(WordError::Dangling { column }),
+            },
+            other => word.get_or_insert_default().push(other),
+        }
+    }
+    words.extend(word);
+    Ok(words)
+}
+
+/// The words of a command line, its name first.
+///
+/// A line that begins with `[` is a JSON array of words, for programs that do not want to quote. At a
+/// terminal the text of a message needs no quotes either: `send it's me`. A line that begins with `#`
+/// is a comment, and has no words.
+pub(crate) fn of_line(
+    line: &str,
+    is_terminal: bool,
+    commands: &[&CommandSpec],
+) -> Result<Vec<String>, WordError> {
+    match line.trim_start().chars().next() {
+        Some('#') => return Ok(Vec::new()),
+        Some('[') => return of_array(line).map_err(|error| WordError::Array { error }),
+        _ => {}
+    }
+    let (name, text) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
+    let is_text = commands.iter().any(|spec| spec.name == name && spec.takes_text);
+    let mut words = if is_terminal && is_text {
+        [vec![name.to_owned()], split_text(text)].concat()
+    } else {
+        split(line)?
+    };
+    if let Some(name) = words.first_mut()
+        && let Some((_, meant)) = ALIASES.iter().find(|(alias, _)| alias == name)
+    {
+        *name = (*meant).to_owned();
+    }
+    Ok(words)
+}
+
+fn of_array(line: &str) -> Result<Vec<String>, serde_json::Error> {
+    struct Words;
+
+    impl<'de> Visitor<'de> for Words {
+        type Value = Vec<String>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an array of strings")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Vec<String>, A::Error> {
+            let mut words = Vec::new();
+            while let Some(word) = array.next_element()? {
+                if words.len() == MAX_WORDS {
+                    return Err(serde::de::Error::custom(WordError::TooMany));
+                }
+                words.push(word);
+            }
+            Ok(words)
+        }
+    }
+
+    let mut parser = serde_json::Deserializer::from_str(line);
+    let words = parser.deserialize_seq(Words)?;
+    parser.end().map(|()| words)
+}
+
+/// Splits text at white space. A word is quoted only if a quote begins it and one ends it.
+fn split_text(text: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut rest = text.trim();
+    while let Some(first) = rest.chars().next() {
+        let quoted = rest[first.len_utf8()..].find(first).filter(|_| matches!(first, '\'' | '"'));
+        let quoted = quoted
+            .map(|length| rest[1..].split_at(length))
+            .filter(|(_, after)| after[1..].chars().next().is_none_or(char::is_whitespace));
+        let (word, after) = match quoted {
+            Some((word, after)) => (word, &after[1..]),
+            None => rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len())),
+        };
+        words.push(word.to_owned());
+        rest = after.trim_start();
+    }
+    words
+}
+
+/// A line of which these are the words.
+pub(crate) fn join(words: &[String]) -> String {
+    words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
+}
+
+/// Other names of commands.
+const ALIASES: &[(&str, &str)] = &[("delete", "del"), ("exit", "quit")];
+
+/// A word as it has to be typed to be one word.
+pub(crate) fn quote(word: &str) -> String {
+    let is_plain = |it: char| !it.is_whitespace() && !matches!(it, '\'' | '"' | '\\');
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    if !word.contains('\'') {
+        return format!("'{word}'");
+    }
+    format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+/// A value as the user writes one: text, or with a leading `json:` any JSON value.
+pub(crate) fn value(word: &str) -> Result<Value, Error> {
+    read(&mut Reader::new(Dialect::Command), word)
+}
+
+/// The values of one command, which are limited together.
+pub(crate) fn values<'a>(words: impl IntoIterator<Item = &'a String>) -> Result<Vec<Value>, Error> {
+    let mut reader = Reader::new(Dialect::Command);
+    words.into_iter().map(|word| read(&mut reader, word)).collect()
+}
+
+/// A JSON object as the user writes one where nothing else makes sense: its entries.
+pub(crate) fn entries(word: &str) -> Result<Vec<(Value, Value)>, Error> {
+    let text = word.strip_prefix(JSON).unwrap_or(word);
+    let mut reader = Reader::new(Dialect::Command);
+    match reader.parse_entries(text).map_err(|error| unparsed(&reader, word, error))? {
+        Value::Map(entries) => Ok(entries),
+        _ => Err(Error::failed(WordError::NoObject { word: beginning(word) })),
+    }
+}
+
+fn read(reader: &mut Reader, word: &str) -> Result<Value, Error> {
+    match word.strip_prefix(JSON) {
+        Some(text) => reader.parse(text).map_err(|error| unparsed(reader, word, error)),
+        None if word.len() <= MAX_VALUE => Ok(word.into()),
+        None => {
+            let reason = format!("the value is over the limit of {MAX_VALUE} bytes");
+            Err(Error::new(ErrorKind::TooLarge, reason))
+        }
+    }
+}
+
+fn unparsed(reader: &Reader, word: &str, error: serde_json::Error) -> Error {
+    if !error.is_data() {
+        return Error::failed(WordError::Json { word: beginning(word), error });
+    }
+    let kind = if reader.is_over_limit() { ErrorKind::TooLarge } else { ErrorKind::Failed };
+    Error::new(kind, json::reason(&error))
+}
+
+fn beginning(word: &str) -> String {
+    word.chars().take(64).collect()
+}
+
+/// What begins a word that is JSON.
+const JSON: &str = "json:";
+
+/// Words of a line. Each costs memory, however short it is.
+const MAX_WORDS: usize = 500_000;
+
+/// Why a line makes no sense.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WordError {
+    #[error(
+        "the {quote} in column {column} is not closed: close it, or write \\{quote} for the sign \
+         itself"
+    )]
+    Open { quote: char, column: usize },
+    #[error("the \\ in column {column} has nothing behind it: write \\\\ for the sign itself")]
+    Dangling { column: usize },
+    #[error(
+        "`{word}` holds no JSON: {error} (quotes are taken away as in a shell, so write \
+         'json:{{\"key\":1}}' within single ones)"
+    )]
+    Json { word: String, error: serde_json::Error },
+    #[error("`{word}` is no JSON object: write '{{\"key\":1}}' within single quotes")]
+    NoObject { word: String },
+    #[error("the line begins with [ and is no JSON array of strings: {error}")]
+    Array { error: serde_json::Error },
+    #[error("the line has more than {MAX_WORDS} words: split the command")]
+    TooMany,
+}
+
+/// Whether a line of the prompt contains the link of a private share, which is a secret.
+pub(crate) fn has_link(line: &str) -> bool {
+    line.contains(SCHEME)
+}
+
+pub(crate) const SCHEME: &str = "rs2p:";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_split_as_in_a_shell() {
+        let same = |line: &str, words: &[&str]| assert_eq!(split(line).unwrap(), words, "{line}");
+        same("", &[]);
+        same("  a \t b ", &["a", "b"]);
+        same("'a b'\"c d\"e", &["a bc de"]);
+        same("'' \"\"", &["", ""]);
+        same(r#""a \" \\ \n \$" 'a\'"#, &[r#"a " \ \n $"#, r"a\"]);
+        same(r"a\ b don\'t", &["a b", "don't"]);
+        same("send #1 日本", &["send", "#1", "日本"]);
+        same(r#"'json:{"a": 1}'"#, &[r#"json:{"a": 1}"#]);
+    }
+
+    #[test]
+    fn what_is_left_open_is_named_with_its_column() {
+        assert!(split("send don't").unwrap_err().to_string().contains("' in column 9"));
+        assert!(split("a \"b").unwrap_err().to_string().contains("\" in column 3"));
+        assert!(split("a\\").unwrap_err().to_string().contains("column 2"));
+    }
+
+    #[test]
+    fn a_message_needs_no_quotes_at_a_terminal() {
+        use crate::run::{CommandSpec, Completes};
+        const SEND: CommandSpec =
+            CommandSpec::new("send", "", "", (1, None), Completes::Nothing).takes_text();
+        let of_line = |line: &str| of_line(line, true, &[&SEND]).unwrap();
+        assert_eq!(of_line("send it's  Bob's"), ["send", "it's", "Bob's"]);
+        assert_eq!(
+            of_line("send 'two words' \"and two\" don't 'open"),
+            ["send", "two words", "and two", "don't", "'open"]
+        );
+        assert_eq!(of_line(r"send C:\dir '' ' é'é"), ["send", r"C:\dir", "", "'", "é'é"]);
+        assert_eq!(of_line("delete 'a b'"), ["del", "a b"]);
+        assert_eq!(of_line(r#"["send","two\nlines"]"#), ["send", "two\nlines"]);
+    }
+
+    #[test]
+    fn a_line_that_begins_with_a_number_sign_is_a_comment() {
+        assert!(of_line("  # don't run this", false, &[]).unwrap().is_empty());
+        assert_eq!(of_line("send #1", false, &[]).unwrap(), ["send", "#1"]);
+    }
+
+    #[test]
+    fn words_are_counted_while_a_line_is_split() {
+        let array = format!("[{}\"\"]", "\"\",".repeat(MAX_WORDS));
+        for line in ["a ".repeat(MAX_WORDS + 2), array] {
+            assert!(of_line(&line, false, &[]).unwrap_err().to_string().contains("500000 words"));
+        }
+    }
+
+    #[test]
+    fn the_entries_of_a_delta_can_have_any_name() {
+        assert_eq!(entries(r#"{"bin":"00"}"#).unwrap(), [("bin".into(), "00".into())]);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_words_come_back_from_both_forms_of_a_line(
+            words in proptest::collection::vec("[ '\"\\\\$`#\t\na\u{a0}]{0,6}", 0..4),
+        ) {
+            let words = [vec!["set".to_owned()], words].concat();
+            for line in [join(&words), serde_json::json!(words).to_string()] {
+                assert_eq!(of_line(&line, false, &[]).unwrap(), words, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_value_is_text_or_json() {
+        assert_eq!(value("12").unwrap(), Value::from("12"));
+        assert_eq!(value("json:12").unwrap(), Value::from(12));
+        assert_eq!(value("json:\"json:1\"").unwrap(), Value::from("json:1"));
+        assert_eq!(value("json:{\"bin\":\"00ff\"}").unwrap(), Value::Binary(vec![0, 255]));
+        assert!(value("json:{a:1}").unwrap_err().text.contains("single ones"));
+        assert!(value("json:").is_err());
+    }
+}

@@ -1,0 +1,282 @@
+//! The commands of a DHT: keys and values, and whether the node stores.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use rs2p_chord::{ChordError, Membership, Partition, Unavailable, WriteError, WriteOptions};
+use rs2p_wire::Value;
+use tokio::time::timeout;
+
+use super::ChordNode;
+use super::place::{NO_RING, standing};
+use crate::model::classify::Classify as _;
+use crate::model::command::{Command, Write};
+use crate::model::condition::Condition;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::key::parse_key;
+use crate::model::output::{Answer, Output, Style};
+use crate::model::spec::{CommandSpec, Completes};
+use crate::model::words;
+use crate::node::dictionary::withheld::{self, Decision};
+use crate::node::dictionary::{
+    Conditional, Dictionary, Item, Replicas, Reply, count_of_keys, duration, on, on_key, read,
+    written,
+};
+
+pub(super) const SET: CommandSpec =
+    on_key("set", "set KEY VALUE [--expire=TIME]", "set a key", (2, Some(3)));
+
+/// Commands that other dictionaries do not have.
+pub(super) const COMMANDS: &[CommandSpec] = &[
+    on_key("cas", "cas KEY OLD NEW", "set a key only if its value is OLD", (3, Some(3))),
+    on_key(
+        "setdefault",
+        "setdefault KEY VALUE",
+        "set a key unless it has a value, and print its value",
+        (2, Some(2)),
+    ),
+    on_key(
+        "clear",
+        "clear PREFIX|--all",
+        "delete the keys that begin with PREFIX, or all keys",
+        (1, Some(1)),
+    ),
+    on_key(
+        "set_signed",
+        "set_signed NAME SEQ VALUE",
+        "publish a value that only this node can change; SEQ must rise",
+        (3, Some(3)),
+    ),
+    CommandSpec::new(
+        "get_signed",
+        "get_signed ID NAME",
+        "read and verify a value that the node ID has published",
+        (2, Some(2)),
+        Completes::Peers,
+    )
+    .needs_network(),
+    plain("join", "store data for the network"),
+    plain("unjoin", "stop storing, and hand the data to other nodes"),
+    super::recover::COMMAND,
+    withheld::COMMAND,
+    on_key("explain", "explain KEY", "show the route to the five positions of a key", (1, Some(1))),
+    plain("ring", "show this node's position on the ring, and its neighbours"),
+];
+
+const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
+    CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing)
+}
+
+impl ChordNode {
+    /// `withheld [drop|offer]`
+    pub(super) async fn withheld(&self, words: &[String]) -> Answer {
+        let Some(decision) = Decision::parse(words)? else {
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
+        };
+        Ok(decision.done(match decision {
+            Decision::Drop => self.socket.drop_withheld()?,
+            Decision::Offer => self.socket.offer_withheld().await.map_err(refused)?,
+        }))
+    }
+
+    pub(super) async fn set_signed(&self, words: &[String]) -> Answer {
+        let (name, value) = (parse_key(&words[0])?, words::value(&words[2])?);
+        let sequence = words[1].parse().map_err(|_| expected("a sequence number", &words[1]))?;
+        let ack = self.socket.set_signed(&name, sequence, value).await.map_err(refused)?;
+        Ok(written(on("set_signed", &name), "set", Some(ack.replicas)))
+    }
+
+    pub(super) async fn get_signed(&self, words: &[String]) -> Answer {
+        let author = words[0].parse().map_err(|_| expected("the full id of a node", &words[0]))?;
+        let name = parse_key(&words[1])?;
+        let signed = self.socket.get_signed(author, &name).await.map_err(refused)?;
+        let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
+        let output = read(on("get_signed", &name).field("sequence", sequence), value.as_ref());
+        Ok(match sequence {
+            Some(sequence) => output.line([done(&format!("sequence number {sequence}"))]),
+            None => output,
+        })
+    }
+
+    pub(super) async fn join(&self) -> Answer {
+        let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
+            let (waited, reason) = (JOINING.as_secs(), standing(&self.socket.status()?));
+            let text = format!("still joining after {waited} s: {reason}");
+            return Err(Error::new(ErrorKind::Timeout, text));
+        };
+        joined?;
+        Ok(Output::reply("join").line([done("this node stores for the network")]))
+    }
+
+    pub(super) async fn unjoin(&self) -> Answer {
+        let membership = self.socket.status()?.membership;
+        let lost = self.socket.unjoin().await?;
+        let output = Output::reply("unjoin").field("lost", lost);
+        Ok(match (membership, lost) {
+            (Membership::Leeching, _) => output.line([done("this node stores nothing anyway")]),
+            (_, 0) => output.line([done("all records are handed over")]),
+            (_, lost) => output.incomplete(&format!("{lost} records were not handed over in time")),
+        })
+    }
+}
+
+#[async_trait]
+impl Dictionary for ChordNode {
+    async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        self.socket.get(key).await.map_err(refused)
+    }
+
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        write: Write,
+    ) -> Result<Reply, Error> {
+        let options = options(write)?;
+        let done = match write.expiry {
+            _ if value.as_ref().is_none_or(Value::is_nil) => "deleted".to_owned(),
+            Some(time) => format!("set for {}", duration(time)),
+            None => "set".to_owned(),
+        };
+        let ack = match value {
+            Some(value) => self.socket.set_with(key, value, options).await,
+            None => self.socket.del(key).await,
+        };
+        Ok(Reply::Done(written(reply, &done, Some(ack.map_err(refused)?.replicas))))
+    }
+
+    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer {
+        match command {
+            Command::Entries(prefix) => self.entries(&prefix, is_cut_off).await,
+            Command::SetDefault(key, default) => {
+                let value = self.socket.setdefault(&key, default).await.map_err(refused)?;
+                Ok(read(on("setdefault", &key), Some(&value)))
+            }
+            Command::Cas { key, old, new } => {
+                let done = if new.is_some() { "set" } else { "deleted" };
+                let ack = self.socket.compare_and_set(&key, old, new).await.map_err(refused)?;
+                let ack = ack.ok_or_else(|| refused(WriteError::Conflict.into()))?;
+                Ok(written(on("cas", &key), done, Some(ack.replicas)))
+            }
+            Command::Clear(prefix) => {
+                let count = self.socket.clear_prefix(prefix).await.map_err(|error| {
+                    refused(error).map_text(|it| format!("{it} (some of the keys may be deleted)"))
+                })?;
+                let text = format!("{} deleted", count_of_keys(count));
+                Ok(Output::reply("clear").field("deleted", count).line([done(&text)]))
+            }
+            _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p sync`")),
+        }
+    }
+
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        write: Write,
+    ) -> Result<Conditional, Error> {
+        let mut rejected = None;
+        let check = |held: Option<&Value>| {
+            let holds = condition.holds(held);
+            rejected = held.filter(|_| !holds).cloned();
+            holds
+        };
+        let ack = self.socket.set_if(key, value, options(write)?, check).await.map_err(refused)?;
+        Ok(ack
+            .map_or(Conditional::Rejected(rejected), |it| Conditional::Written(Some(it.replicas))))
+    }
+
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, Error> {
+        self.socket.update(items).await.map_err(|error| {
+            let mut error = refused(error);
+            error.text += " (others of these keys may be set)";
+            error
+        })
+    }
+
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {
+        Ok(self.socket.pop(key).await.map_err(refused)?.map(|ack| (ack.value, Some(ack.replicas))))
+    }
+
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, Error> {
+        let popped = self.socket.popitem().await.map_err(refused)?;
+        Ok(popped.map(|(key, ack)| ((key, ack.value), Some(ack.replicas))))
+    }
+
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), Error> {
+        let ack = self.socket.apply_delta(key, delta).await.map_err(refused)?;
+        Ok((ack.value, Some(ack.replicas)))
+    }
+
+    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, Error> {
+        let mut keys = self.socket.keys_with(prefix);
+        let mut all = Vec::new();
+        while let Some(key) = keys.next().await {
+            all.push(key.map_err(refused)?);
+        }
+        all.sort_unstable();
+        all.dedup();
+        Ok(all)
+    }
+
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Error> {
+        self.socket.keys_from(prefix, after, limit).await.map_err(refused)
+    }
+
+    async fn count(&self) -> Result<usize, Error> {
+        self.socket.len().await.map_err(refused)
+    }
+
+    async fn items(&self) -> Result<Vec<Item>, Error> {
+        let all = self.socket.copy().await.map_err(refused)?;
+        Ok(all.into_iter().collect())
+    }
+
+    async fn gap(&self) -> Result<Option<String>, Error> {
+        let status = self.socket.status()?;
+        let text = "this node has lost all other members, and has taken over their ranges";
+        // With consistency, an operator has decided that this is all there is.
+        let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
+        Ok((is_alone && status.counts.forced > 0).then(|| text.to_owned()))
+    }
+}
+
+pub(super) fn refused(error: ChordError) -> Error {
+    // The library's advice does not name the options of this program.
+    let text = error.to_string().replace(&Unavailable::NoRoute.to_string(), NO_RING);
+    Error::new(error.kind(), text)
+}
+
+fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
+    if lease.is_some() || force {
+        return Err(Error::usage(format!(
+            "a lease or --force is not an option of a write in a chord network, whose keys have no \
+             leases. usage: {}",
+            SET.usage
+        )));
+    }
+    Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))
+}
+
+fn expected(what: &str, word: &str) -> Error {
+    Error::usage(format!("`{word}` is not {what}"))
+}
+
+fn done(text: &str) -> (Style, String) {
+    (Style::Faint, text.to_owned())
+}
+
+/// How long `join` waits.
+const JOINING: Duration = Duration::from_secs(30);

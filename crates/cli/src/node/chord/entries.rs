@@ -1,0 +1,45 @@
+//! The command `entries` of a DHT.
+
+use std::time::Duration;
+
+use rs2p_chord::{ChordError, Table};
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::ChordNode;
+use super::commands::refused;
+use crate::model::error::Error;
+use crate::model::output::Answer;
+use crate::node::dictionary;
+use crate::node::entries::Listing;
+
+impl ChordNode {
+    pub(super) async fn entries(&self, prefix: &[u8], is_cut_off: bool) -> Answer {
+        let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
+        let mut listing = Listing::new(chord.with(|_, cx| cx.network_time())?);
+        let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
+            Ok(result) => {
+                result.map_err(refused)?;
+                dictionary::gap(self, is_cut_off).await?
+            }
+            Err(_) => Some(format!("the ring has not answered within {} s", LISTING.as_secs())),
+        };
+        Ok(listing.finish(gap))
+    }
+
+    async fn collect(&self, prefix: &[u8], listing: &mut Listing) -> Result<(), ChordError> {
+        let mut keys = self.socket.keys_with(prefix);
+        while let Some(key) = keys.next().await.transpose()? {
+            if !listing.has_room() {
+                break;
+            }
+            let Some(entry) = self.socket.entry(&key).await? else { continue };
+            let fields = json!({ "position": Table::HOME.position(&key).to_string() });
+            listing.push(key, &entry.value, entry.expiry, fields, None);
+        }
+        Ok(())
+    }
+}
+
+/// After this time, the reply has the keys that were read so far.
+const LISTING: Duration = Duration::from_secs(8);

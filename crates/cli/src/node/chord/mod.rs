@@ -1,0 +1,310 @@
+//! `rs2p chord`: a node of a DHT in a session; and `rs2p seed`, one of the bootstrap network.
+
+mod commands;
+mod entries;
+mod monitor;
+mod place;
+mod recover;
+mod render;
+mod transfer;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rs2p_base::net::NetProblem;
+use rs2p_chord::{
+    Bootstrap, Chord, ChordConfig, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition,
+    Watch,
+};
+use rs2p_mesh::{AnyEvent, Handle};
+use rs2p_store::StoreError;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::config::options::ChordOptions;
+use crate::model::error::Error;
+use crate::model::output::{Answer, Output};
+use crate::model::spec::{CommandSpec, Completes};
+use crate::node::dictionary::{self, Dictionary};
+use crate::node::layer::{Call, Changes, Interest, Layer};
+use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
+
+/// A node of a DHT, with the mesh that it stands on.
+pub(crate) struct ChordNode {
+    socket: ChordSocket,
+    mesh: MeshPart,
+    is_seed: bool,
+    /// Whether it stores from the start.
+    joins: bool,
+    /// Whether it creates the ring if the bootstrap network lists no other node.
+    creates_if_first: bool,
+    /// Whether it has [caught up](ChordSocket::caught_up) since its start.
+    is_caught_up: Arc<AtomicBool>,
+    store: Option<PathBuf>,
+}
+
+impl ChordNode {
+    pub(crate) async fn start(
+        options: &ChordOptions,
+        store: Option<PathBuf>,
+    ) -> Result<Self, Error> {
+        let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
+        // Discovery can miss an existing ring. Two rings merge like the sides of a partition, which
+        // only availability permits.
+        let is_available = *partition == Partition::Availability;
+        let creates_if_first = mesh.connect.is_empty() && is_available;
+        let discovers = !mesh.bootstrap.is_empty() || mesh.lan && !is_available;
+        let creates = match mesh.connect.is_empty() {
+            _ if *create => Some(true),
+            true if discovers => Some(false),
+            _ if is_available => Some(mesh.connect.is_empty()),
+            _ => None,
+        };
+        let config =
+            ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
+        let mut chord_options = rs2p_chord::ChordOptions::default();
+        chord_options.extra_seeds.clone_from(&mesh.connect);
+        // It joins after its first attempts to connect, so that --create prefers an existing ring.
+        let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
+        let mut builder = builder
+            .chord_config(config)
+            .chord_options(chord_options)
+            .joins(false)
+            .partition(*partition)
+            .timeout(*timeout);
+        builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
+        if !no_join {
+            builder = builder.ask_for_place(mesh.connect.iter().cloned());
+        }
+        builder = options.capacity.apply(builder);
+        if let Some(path) = &store {
+            builder = builder.store(path).adopt_store(mesh.adopt_store);
+        }
+        let socket = builder.start().await.map_err(failure)?;
+        let weigh = |event: &AnyEvent| match event.of::<Chord>() {
+            Some(ChordEvent::Add { key } | ChordEvent::Delete { key }) => key.len(),
+            _ => 0,
+        };
+        let command = if mesh.subnet == Bootstrap::SUBNET { "seed" } else { "chord" };
+        let mesh = MeshPart::new(command, mesh, socket.mesh().clone(), "--subnet", weigh)?;
+        Ok(Self {
+            socket,
+            mesh,
+            is_seed: command == "seed",
+            joins: !no_join,
+            creates_if_first,
+            is_caught_up: Arc::new(AtomicBool::new(*no_join)),
+            store,
+        })
+    }
+
+    async fn bootstrap(&self, call: Call<'_>) -> Answer {
+        let output = self.mesh.run(call).await?;
+        // The list is updated atomically, so only one of several new nodes finds it empty.
+        if self.creates_if_first
+            && output.get("found").is_some_and(|found| found == 0)
+            && let Some(chord) = self.chord()
+        {
+            chord.with(|chord, _| chord.allow_creation())?;
+        }
+        Ok(output)
+    }
+
+    /// The protocol, for what the socket does not offer.
+    fn chord(&self) -> Option<Handle<Chord>> {
+        self.socket.mesh().protocol()
+    }
+}
+
+/// All commands of such a node.
+pub(crate) fn commands() -> Vec<&'static CommandSpec> {
+    let set = std::iter::once(&commands::SET);
+    let own = set.chain(dictionary::COMMANDS).chain(commands::COMMANDS);
+    own.chain(crate::node::transfer::COMMANDS).chain(mesh::commands()).collect()
+}
+
+#[async_trait]
+impl Layer for ChordNode {
+    fn name(&self) -> &'static str {
+        "chord"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a \
+         leading json: any JSON value."
+    }
+
+    fn commands(&self) -> Vec<&'static CommandSpec> {
+        commands()
+    }
+
+    fn dictionary(&self) -> Option<&dyn Dictionary> {
+        Some(self)
+    }
+
+    fn ready(&self) -> Output {
+        self.mesh.ready()
+    }
+
+    fn begun(&self) {
+        if self.joins {
+            // That the node has stopped is output elsewhere.
+            let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
+            if let Some(Ok(Err(error))) = joining {
+                tracing::warn!("{error}");
+            } else {
+                tokio::spawn(explain_delay(self.socket.clone()));
+            }
+            let (socket, is_caught_up) = (self.socket.clone(), self.is_caught_up.clone());
+            tokio::spawn(async move {
+                is_caught_up.store(socket.caught_up().await.is_ok(), Ordering::Relaxed);
+            });
+        }
+    }
+
+    fn invitation(&self) -> String {
+        self.mesh.invitation()
+    }
+
+    fn peer_count(&self) -> usize {
+        self.mesh.peer_count()
+    }
+
+    /// With consistency, only `recover` takes a range without a majority.
+    fn has_recovered(&self) -> bool {
+        let status = self.socket.status();
+        status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
+    }
+
+    /// Requests go to the owner of their key, so they need not wait until this node has joined.
+    async fn caught_up(&self) {}
+
+    async fn run(&self, call: Call<'_>) -> Answer {
+        let words = call.words;
+        match call.name {
+            "set_signed" => self.set_signed(words).await,
+            "get_signed" => self.get_signed(words).await,
+            "bootstrap" => self.bootstrap(call).await,
+            "join" => self.join().await,
+            "unjoin" => self.unjoin().await,
+            "recover" => self.recover(words).await,
+            "withheld" => self.withheld(words).await,
+            "explain" => self.explain(words).await,
+            "ring" => self.ring(),
+
+            "status" => self.status().await,
+            "backup" => super::transfer::backup(self, words[0].as_ref()).await,
+            _ => self.mesh.run(call).await,
+        }
+    }
+
+    async fn lock(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<rs2p_mesh::LockGuard>, Error> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(commands::refused)
+    }
+
+    fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
+        self.mesh.network_problems()
+    }
+
+    fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        self.socket.store_problems()
+    }
+
+    async fn watch(&self, prefix: &[u8], lists: bool) -> Result<Changes, Error> {
+        let watch =
+            if lists { self.socket.watch(prefix) } else { self.socket.watch_changes(prefix).await };
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        Ok(Box::pin(futures_util::stream::unfold(watch.map_err(commands::refused)?, next)))
+    }
+
+    fn subscribe(&self) -> Interest {
+        // The keys of a bootstrap network are those of strangers.
+        let chord = self.chord().filter(|_| !self.is_seed)?;
+        Some(Box::new(chord.with(Chord::subscribe_keys).ok()?))
+    }
+
+    async fn next_event(&self) -> Option<Output> {
+        self.mesh.next_event(|event| render::event(event.of::<Chord>()?)).await
+    }
+
+    fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
+        if of != Completes::Keys {
+            return self.mesh.candidates(of, begun);
+        }
+        // Completion cannot wait for the network, so it offers the keys that this node stores.
+        let stored = |chord: &Chord| -> BTreeSet<_> {
+            chord.stored_keys().take(MAX_SCANNED).cloned().collect()
+        };
+        let keys = self.chord().and_then(|chord| chord.read(stored).ok());
+        dictionary::offered(keys.unwrap_or_default(), begun)
+    }
+
+    async fn stopped(&self) {
+        self.mesh.stopped().await;
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        self.mesh.leave().await;
+        match (self.socket.status(), &self.store) {
+            (Ok(status), None) if status.storing_peers > 0 => {
+                // Should that take too long, the other replicas still have the records.
+                let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
+            }
+            // A node with a store keeps its place, and one of two replicas is no majority.
+            (Ok(status), Some(_))
+                if status.partition == Partition::Consistency && status.replicas.len() == 2 =>
+            {
+                tracing::warn!(
+                    "the other member cannot serve until this node runs again: to leave for good, use \
+                     `unjoin` before stopping"
+                );
+            }
+            _ => {}
+        }
+        let closed = self.socket.close().await;
+        self.mesh.release_port().await;
+        closed.map_err(Error::failed)
+    }
+}
+
+/// Logs why the node has not joined, if that takes long.
+async fn explain_delay(socket: ChordSocket) {
+    let joined = timeout(EXPLAIN_AFTER, socket.joined()).await;
+    if matches!(joined, Err(_) | Ok(Err(ChordError::Refused(_))))
+        && let Ok(status) = socket.status()
+    {
+        tracing::warn!("{}", place::standing(&status));
+    }
+}
+
+fn failure(error: ChordStartError) -> Error {
+    match error {
+        ChordStartError::Start(error) => start_failure(&error),
+        ChordStartError::Store(error) => store_failure(&error),
+        error => Error::failed(error),
+    }
+}
+
+/// How long the end may wait for others to take what the node has.
+const HANDING_OVER: Duration = Duration::from_secs(10);
+/// Longer than a node listens before it creates a consistent ring.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(8);
+/// Records that one completion examines, while the node is blocked.
+const MAX_SCANNED: usize = 50_000;

@@ -1,0 +1,130 @@
+//! The health and the metrics of a node of a ring.
+
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use rs2p_chord::{ChordStatus, Membership, NotServing, distance};
+use rs2p_mesh::{MemberInfo, MemberRole, MeshSocket};
+
+use super::ChordNode;
+use super::place::{cause, ids, place, remedy};
+use crate::node::dictionary::withheld;
+use crate::node::monitor::metrics::{events, set};
+use crate::node::monitor::{Health, Monitored, State};
+
+#[async_trait]
+impl Monitored for ChordNode {
+    fn mesh(&self) -> Option<&MeshSocket> {
+        Some(self.socket.mesh())
+    }
+
+    /// A node that has created a ring serves, although it has reached no other.
+    fn health(&self, is_cut_off: bool) -> Health {
+        let Ok(status) = self.socket.status() else { return Health::stopping() };
+        let mut health = Health::default();
+        if status.membership == Membership::Leaving {
+            let reason = "this node is handing over its records";
+            health.fail(State::Stopping, reason, "wait until it has left the ring");
+        }
+        if let Err(problem) = &status.serves {
+            health.fail(state(problem), cause(problem), remedy(problem));
+        } else if !self.is_caught_up.load(Ordering::Relaxed) {
+            let reason = "this node is receiving the records that it replicates for other members";
+            health.fail(State::CatchingUp, reason, "wait before you stop another member");
+        } else if !status.waits_for.is_empty() {
+            let silent = status.waits_for.len();
+            health.warn(format!("replicas of this node's range that do not answer: {silent}"));
+        } else if is_cut_off {
+            health.warn("this node serves alone: none of the nodes to connect to is reachable");
+        }
+        if status.is_slow && status.serves.is_ok() {
+            health.warn("this node's disk takes over 1.5 s for a write, so the others avoid it");
+        }
+        if status.is_full {
+            health.warn("this node refuses new keys, because it or its replicas are full");
+        } else if status.fill >= 1.0 {
+            health.warn("this node is full, and stores only what its other replicas have room for");
+        }
+        if status.withheld > 0 {
+            health.warn(withheld::problem(status.withheld as u64).0);
+        }
+        if health.state() != State::Refused {
+            status.other_rings.iter().for_each(|other| health.warn(other));
+        }
+        health
+    }
+
+    async fn probe(&self) {
+        // The status contains the result.
+        let _ = self.socket.serves().await;
+    }
+
+    fn describe(&self) -> MemberInfo {
+        let mut info = self.socket.mesh().member_info();
+        let Ok(status) = self.socket.status() else { return info };
+        if status.membership == Membership::Leeching {
+            info.role = Some(MemberRole::Client);
+        }
+        info.share = Some(share(&status));
+        info.records = Some(status.records);
+        info.bytes = Some(status.bytes as u64);
+        if let Some(lease) = status.lease {
+            let range = info.lease.get_or_insert_default();
+            (range.from, range.to) = (lease.range.from.to_string(), lease.range.to.to_string());
+            range.epoch = lease.epoch;
+        }
+        info.replicas = Some(ids(&status.replicas));
+        info.waits_for = ids(&status.waits_for).into_iter().take(MAX_NAMED).collect();
+        info
+    }
+
+    fn measure(&self) {
+        let Ok(status) = self.socket.status() else { return };
+        let wanted = match status.membership {
+            Membership::Leeching => 0.0,
+            _ => status.ring.replicas as f64,
+        };
+        set("rs2p_chord_records", status.records as f64);
+        set("rs2p_chord_tombstones", status.tombstones as f64);
+        set("rs2p_chord_bytes", status.bytes as f64);
+        set("rs2p_chord_max_bytes", status.max_bytes as f64);
+        set("rs2p_chord_max_records", status.max_records as f64);
+        set("rs2p_chord_fill_ratio", status.fill);
+        set("rs2p_chord_withheld_keys", status.withheld as f64);
+        set("rs2p_chord_share_ratio", share(&status));
+        set("rs2p_chord_replicas", status.replicas.len() as f64);
+        set("rs2p_chord_replicas_wanted", wanted);
+        set("rs2p_chord_replicas_silent", status.waits_for.len() as f64);
+        set("rs2p_chord_suspect_peers", status.suspect_peers as f64);
+        set("rs2p_chord_other_rings", status.other_rings.len() as f64);
+        events!(
+            "rs2p_chord_events_total",
+            status.counts,
+            [served, routed, dropped, lookups, hops, retried, leases, forced, transferred, moved],
+            [refused, disk_reads, failed_reads, malformed, suspected, displaced]
+        );
+    }
+}
+
+fn state(problem: &NotServing) -> State {
+    match problem {
+        NotServing::OtherRing(_) => State::Refused,
+        NotServing::NoMajority { .. } | NotServing::Stalled => State::NoMajority,
+        NotServing::Syncing => State::CatchingUp,
+        NotServing::Unsaved => State::DiskFailing,
+        NotServing::Overfull => State::Refused,
+        _ => State::Connecting,
+    }
+}
+
+/// The part of the ring for which the node has a lease.
+fn share(status: &ChordStatus) -> f64 {
+    match status.lease.map(|lease| lease.range) {
+        None => 0.0,
+        Some(range) if range.from == range.to => 1.0,
+        Some(range) => place(distance(range.from, range.to)),
+    }
+}
+
+/// Silent members in a description, whose size is limited.
+const MAX_NAMED: usize = 16;

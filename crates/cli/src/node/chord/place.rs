@@ -1,0 +1,332 @@
+//! The commands `explain`, `ring` and `status`.
+
+use rs2p_base::NodeId;
+use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Path, distance};
+use serde_json::{Value as Json, json};
+
+use super::ChordNode;
+use crate::model::key::parse_key;
+use crate::model::output::{Answer, Output, Span, Style, name, row};
+use crate::node::dictionary::{self, withheld};
+
+impl ChordNode {
+    pub(super) async fn explain(&self, words: &[String]) -> Answer {
+        let key = parse_key(&words[0])?;
+        let paths = self.socket.explain(&key).await?;
+        let list: Json = paths
+            .iter()
+            .map(|path| {
+                json!({
+                    "table": path.table.name(),
+                    "position": path.position.to_string(),
+                    "hops": path.hops.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                    "addr": path.address.as_ref().map(ToString::to_string),
+                })
+            })
+            .collect();
+        let output = dictionary::on("explain", &key).field("paths", list);
+        Ok(paths.iter().fold(output, |output, path| output.line(self.way(path))))
+    }
+
+    pub(super) fn ring(&self) -> Answer {
+        let status = self.socket.status()?;
+        let id = self.socket.id();
+        let owned = share(&status, id);
+        let output = Output::reply("ring")
+            .field("position", self.socket.ring_position().to_string())
+            .field("membership", membership(status.membership))
+            .field("predecessor", status.predecessor.map(|id| id.to_string()))
+            .field("successors", ids(&status.successors))
+            .field("share", owned);
+        let output = output.line(row("node", format!("{id}, at {}", percent(place(id)))));
+        let output = output.line(row("ring", standing(&status)));
+        if matches!(status.membership, Membership::Leeching | Membership::Joining) {
+            return Ok(output);
+        }
+        let owned = match owned {
+            Some(share) => format!("{} of the ring is this node's", percent(share)),
+            None => "all of the ring: no other node stores".to_owned(),
+        };
+        let output = output.line(row("owns", owned));
+        let output = match status.predecessor {
+            Some(id) => output.line(neighbour("before", id)),
+            None => output,
+        };
+        Ok(status.successors.iter().fold(output, |output, id| output.line(neighbour("next", *id))))
+    }
+
+    pub(super) async fn status(&self) -> Answer {
+        let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
+        // The status contains the result.
+        let _ = self.socket.serves().await;
+        let status = self.socket.status()?;
+        let counts = status.counts;
+        let announced = self.chord().map(|it| it.read(Chord::announced_keys)).transpose()?;
+        let partition = mode(status.partition);
+        let json_counts = json!({
+            "served": counts.served,
+            "routed": counts.routed,
+            "dropped": counts.dropped,
+            "lookups": counts.lookups,
+            "hops": counts.hops,
+            "most_hops": counts.most_hops,
+            "retried": counts.retried,
+            "leases": counts.leases,
+            "forced": counts.forced,
+            "transferred": counts.transferred,
+            "moved": counts.moved,
+            "refused": counts.refused,
+            "disk_reads": counts.disk_reads,
+            "failed_reads": counts.failed_reads,
+            "malformed": counts.malformed,
+            "suspected": counts.suspected,
+            "displaced": counts.displaced,
+            // Fields of earlier releases. Owners order all writes, so none is dated anew, and reads
+            // repair nothing.
+            "repaired": counts.transferred,
+            "silent": counts.suspected,
+            "redated": 0,
+            "read_repairs": 0,
+        });
+        let mut json = json!({
+            "partition": partition,
+            "lease": status.lease.map(|lease| json!({
+                "from": lease.range.from.to_string(),
+                "to": lease.range.to.to_string(),
+                "epoch": lease.epoch,
+            })),
+            "replicas": ids(&status.replicas),
+            "membership": membership(status.membership),
+            "predecessor": status.predecessor.map(|id| id.to_string()),
+            "successors": ids(&status.successors),
+            "storing_peers": status.storing_peers,
+            "suspect_peers": status.suspect_peers,
+            "fingers": status.fingers,
+            "shortcuts": status.shortcuts,
+            "records": status.records,
+            "tombstones": status.tombstones,
+            "bytes": status.bytes,
+            "max_bytes": status.max_bytes,
+            "max_records": status.max_records,
+            "full": status.is_full,
+            "withheld": status.withheld,
+            "cached_bytes": status.cached_bytes,
+            "operations": status.operations,
+            // Fields of earlier releases.
+            "keys": announced,
+            "silent_peers": status.suspect_peers,
+            "store": self.store.as_ref().map(|path| path.to_string_lossy()),
+            "store_bytes": self.socket.store_size(),
+            "store_problem": unsaved,
+            "counts": json_counts,
+        });
+        for (name, value) in health(&status) {
+            json[name] = value;
+        }
+        let storing = format!(
+            "{} of the peers; {} do not answer",
+            status.storing_peers, status.suspect_peers
+        );
+        let records = format!(
+            "{} ({} B) for this node and its neighbours, {} of them deletions",
+            status.records, status.bytes, status.tombstones
+        );
+        let requests = format!("{} served, {} forwarded", counts.served, counts.routed);
+        let lookups = match counts.lookups {
+            0 => "none yet".to_owned(),
+            lookups => format!(
+                "{lookups}, of {:.1} hops on average and {} at the most",
+                counts.hops as f64 / lookups as f64,
+                counts.most_hops
+            ),
+        };
+        let store = match &self.store {
+            Some(path) => {
+                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
+            }
+            None => "none: records live in memory".to_owned(),
+        };
+        self.mesh.status(|output| {
+            let output = output.field("chord", json).line(row("ring", standing(&status)));
+            let others = status.other_rings.iter().map(|other| row("conflict", other.to_string()));
+            let withheld = (status.withheld > 0).then(|| withheld::problem(status.withheld as u64));
+            Ok(others
+                .chain(withheld.map(|(what, remedy)| row("withheld", format!("{what}; {remedy}"))))
+                .fold(output, Output::line)
+                .line(row("settings", status.ring.to_string()))
+                .line(row("lease", lease(&status)))
+                .line(row("replicas", replicas(&status)))
+                .line(row(
+                    "partition",
+                    match counts.forced {
+                        0 => partition.to_owned(),
+                        forced => format!("{partition}; takeovers without a majority: {forced}"),
+                    },
+                ))
+                .line(row("storing", storing))
+                .line(row("records", records))
+                .line(row("requests", requests))
+                .line(row("lookups", lookups))
+                .line(row("store", store)))
+        })
+    }
+
+    /// A way to a key, on a line.
+    fn way(&self, path: &Path) -> Vec<Span> {
+        let plain = |text: &str| (Style::Plain, text.to_owned());
+        let mut line = vec![(Style::Bold, format!("{:8}", path.table.name()))];
+        let Some(owner) = path.hops.last() else {
+            line.push((Style::Bad, "timed out".to_owned()));
+            return line;
+        };
+        for (at, hop) in path.hops.iter().enumerate() {
+            if at > 0 {
+                line.push(plain(" → "));
+            }
+            if *hop == self.socket.id() {
+                line.push(plain("this node"));
+            } else {
+                line.push(name(&hop.to_string()));
+            }
+        }
+        let address = path.address.as_ref().filter(|_| *owner != self.socket.id());
+        line.extend(address.map(|address| (Style::Faint, format!("  {address}"))));
+        line
+    }
+}
+
+fn mode(partition: Partition) -> &'static str {
+    match partition {
+        Partition::Availability => "availability",
+        Partition::Consistency => "consistency",
+    }
+}
+
+/// The fields that identify the ring, and tell whether the node can serve.
+fn health(status: &ChordStatus) -> [(&'static str, Json); 6] {
+    let problem = status.serves.as_ref().err();
+    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": remedy(it) }));
+    let others = status.other_rings.iter().map(|other| {
+        json!({
+            "peer": other.peer.to_string(),
+            "addr": other.address.as_ref().map(ToString::to_string),
+            "ring_id": other.theirs.id.map(|id| id.to_string()),
+            "partition": mode(other.theirs.partition),
+            "replication": other.theirs.replicas,
+            "what": other.cause(),
+            "remedy": other.remedy(),
+        })
+    });
+    [
+        ("ring_id", json!(status.ring.id.map(|id| id.to_string()))),
+        ("replication", json!(status.ring.replicas)),
+        ("serves", json!(problem.is_none())),
+        ("problem", json!(problem)),
+        ("waits_for", json!(ids(&status.waits_for))),
+        ("other_rings", others.collect()),
+    ]
+}
+
+pub(super) fn cause(problem: &NotServing) -> String {
+    match problem {
+        NotServing::OtherRing(other) => other.cause(),
+        problem => problem.to_string(),
+    }
+}
+
+pub(super) fn remedy(problem: &NotServing) -> &'static str {
+    match problem {
+        NotServing::OtherRing(other) => other.remedy(),
+        NotServing::NoRing => "connect to one, or start the first node with --create",
+        NotServing::AwaitsSeeds { .. } => {
+            "start the other nodes of --connect; if there is no ring yet, one node can use --create"
+        }
+        NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
+        NotServing::NoMajority { .. } => "start those members, or restore the links to them",
+        NotServing::Stalled => "check the disks of the replicas, and the links to them",
+        NotServing::Unsaved => "make room on the disk, or repair it; the node returns by itself",
+        NotServing::Overfull => "make room on the disk, or raise --max-records and --max-bytes",
+        NotServing::Withdrawn { missing } if !missing.is_empty() => {
+            "restore the links to those members; the node returns by itself"
+        }
+        NotServing::Withdrawn { .. } => "check its load and its links; it returns within 30 s",
+        _ => "this usually ends within seconds",
+    }
+}
+
+fn membership(membership: Membership) -> &'static str {
+    match membership {
+        Membership::Leeching => "leeching",
+        Membership::Joining => "joining",
+        Membership::Syncing => "syncing",
+        Membership::Joined => "joined",
+        Membership::Leaving => "leaving",
+        _ => "other",
+    }
+}
+
+/// The role of the node, or why it is waiting.
+pub(super) fn standing(status: &ChordStatus) -> String {
+    match status.membership {
+        Membership::Joining if status.serves == Err(NotServing::Syncing) => {
+            "this node is looking for its place in the ring"
+        }
+        Membership::Leeching if matches!(status.serves, Ok(()) | Err(NotServing::NoRing)) => {
+            "this node is a client: `join` makes it store data"
+        }
+        Membership::Leaving => "this node is handing over its records",
+        _ => match &status.serves {
+            Ok(()) => "this node is a member",
+            Err(problem) => return format!("{}: {}", cause(problem), remedy(problem)),
+        },
+    }
+    .to_owned()
+}
+
+fn lease(status: &ChordStatus) -> String {
+    let Some(lease) = status.lease else { return "none".to_owned() };
+    if lease.range.from == lease.range.to {
+        return format!("epoch {}, for the whole ring", lease.epoch);
+    }
+    let [from, to] = [lease.range.from, lease.range.to].map(|id| percent(place(id)));
+    format!("epoch {}, from {from} to {to} of the ring", lease.epoch)
+}
+
+fn replicas(status: &ChordStatus) -> String {
+    let names = |ids: &[NodeId]| ids.iter().map(|id| name(&id.to_string()).1).collect::<Vec<_>>();
+    let answering = match status.replicas.split_first() {
+        Some((_, others)) => [vec!["this node".to_owned()], names(others)].concat().join(", "),
+        None => "none".to_owned(),
+    };
+    match &names(&status.waits_for)[..] {
+        [] => answering,
+        silent => format!("{answering}; no answer from {}", silent.join(", ")),
+    }
+}
+
+pub(super) fn ids(all: &[NodeId]) -> Vec<String> {
+    all.iter().map(ToString::to_string).collect()
+}
+
+fn neighbour(title: &str, id: NodeId) -> [Span; 2] {
+    row(title, format!("{id}, at {}", percent(place(id))))
+}
+
+/// How much of the ring belongs to a member; nothing where that is all of it.
+fn share(status: &ChordStatus, id: NodeId) -> Option<f64> {
+    status.successors.first().map(|next| place(distance(id, *next)))
+}
+
+/// A place on the ring, from 0 to 1.
+pub(super) fn place(id: NodeId) -> f64 {
+    let bytes = id.to_bytes();
+    let first = bytes.first_chunk().map_or(0, |first| u64::from_be_bytes(*first));
+    first as f64 / 2_f64.powi(64)
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.2} %", share * 100.0)
+}
+
+pub(super) const NO_RING: &str =
+    "no storing node is reachable: connect to one, or start the first node with --create";

@@ -1,0 +1,46 @@
+//! `recover`: a ring with consistency continues without the members that it has lost.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::ChordNode;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Answer, Output, Style};
+use crate::model::spec::{CommandSpec, Completes};
+
+pub(super) const COMMAND: CommandSpec = CommandSpec::new(
+    "recover",
+    "recover [--accept-loss]",
+    "give up all unreachable members for good; writes can be lost",
+    (0, Some(1)),
+    Completes::Nothing,
+);
+
+impl ChordNode {
+    pub(super) async fn recover(&self, words: &[String]) -> Answer {
+        if words != ["--accept-loss"] {
+            return Err(Error::usage(WARNING));
+        }
+        let Ok(recovered) = timeout(LONGEST, self.socket.recover()).await else {
+            let text = format!(
+                "not all members have recovered after {} s: check `status` on each, and repeat \
+                 the command if a range is still not ready",
+                LONGEST.as_secs()
+            );
+            return Err(Error::new(ErrorKind::Timeout, text));
+        };
+        let (members, forced) = recovered.map(|it| (it.members, it.forced))?;
+        let outcome = match forced {
+            0 => "all ranges had a majority".to_owned(),
+            _ => format!("ranges without a majority, which can lack writes: {forced}"),
+        };
+        let output = Output::reply("recover").field("members", members).field("forced", forced);
+        Ok(output.line([(Style::Faint, format!("remaining members: {members}; {outcome}"))]))
+    }
+}
+
+const WARNING: &str = "nothing was changed. `recover` gives up all members that are unreachable \
+    now. Acknowledged writes that only they have stored are lost, and so are locks. They must never \
+    run again with their stores. Start all members that still exist, then run `recover --accept-loss`";
+const LONGEST: Duration = Duration::from_secs(120);

@@ -1,0 +1,30 @@
+//! Renders the events of a DHT.
+
+use rs2p_chord::ChordEvent;
+
+use crate::model::key;
+use crate::model::output::{Output, Style};
+
+/// The output for an event, if it has one.
+pub(super) fn event(event: &ChordEvent) -> Option<Output> {
+    let of_key = |name: &str, key: &[u8], text: &str| {
+        Output::event(name)
+            .field("key", key::to_json(key))
+            .line([(Style::Bold, key::to_word(key)), (Style::Faint, text.to_owned())])
+    };
+    match event {
+        ChordEvent::Add { key } => Some(of_key("add", key, " is a new key")),
+        ChordEvent::Delete { key } => Some(of_key("delete", key, " is gone")),
+        ChordEvent::Unsubscribed { reason } => {
+            let text = format!("new and deleted keys are not shown, because {reason}");
+            Some(
+                Output::event("unsubscribed").field("reason", &**reason).line([(Style::Bad, text)]),
+            )
+        }
+        ChordEvent::Joined => {
+            let text = "this node stores for the network now".to_owned();
+            Some(Output::event("joined").line([(Style::Good, text)]))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,397 @@
+//! The commands on keys and values, the same for each layer that holds a dictionary.
+
+pub(crate) mod withheld;
+
+use std::path::Path;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use rs2p_wire::Value;
+use serde_json::{Map, Value as Json, json};
+
+use crate::model::command::{Command, Range, Write};
+use crate::model::condition::{Condition, etag};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::names::{LS_PAGE, SET_IF};
+use crate::model::output::{Answer, Output, Style};
+use crate::model::spec::{CommandSpec, Completes};
+use crate::model::{json, key};
+use crate::node::transfer::{self, Transfer};
+
+/// A key with its value.
+pub(crate) type Item = (Bytes, Value);
+
+type Done<T> = Result<T, Error>;
+
+/// The number of nodes that have acknowledged a write, if the layer waits for them.
+pub(crate) type Replicas = Option<usize>;
+
+/// What a command returns, before it is formatted.
+pub(crate) enum Reply {
+    Done(Output),
+    /// The write has taken effect, and the disk has yet to confirm it. Later commands can run meanwhile.
+    Saving(Output, BoxFuture<'static, Done<()>>),
+    /// The key of `get`, and its value.
+    Value(Vec<u8>, Option<Value>),
+    /// Why a condition does not hold, and the entity tag of the key's value.
+    Rejected(String, Option<String>),
+}
+
+impl Reply {
+    /// Waits until the command is complete, and formats its answer.
+    pub(crate) async fn finish(self) -> Answer {
+        Ok(match self {
+            Self::Done(output) => output,
+            Self::Saving(output, saved) => saved.await.map(|()| output)?,
+            Self::Value(key, value) => read(on("get", &key), value.as_ref()),
+            Self::Rejected(text, etag) => {
+                Output::error(&text, ErrorKind::Conflict, SET_IF).field("etag", etag)
+            }
+        })
+    }
+}
+
+/// The outcome of a conditional write.
+pub(crate) enum Conditional {
+    Written(Replicas),
+    /// The condition does not hold for this value, or absent key.
+    Rejected(Option<Value>),
+}
+
+/// A dictionary of some layer.
+#[async_trait]
+pub(crate) trait Dictionary: Transfer + Sync {
+    async fn get(&self, key: &[u8]) -> Done<Option<Value>>;
+
+    /// Sets a key, or deletes it. `reply` gets the outcome.
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        options: Write,
+    ) -> Done<Reply>;
+
+    /// Runs a command that this kind of dictionary has for itself.
+    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer;
+
+    /// Sets a key, or deletes it with nil, if a condition holds.
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        options: Write,
+    ) -> Done<Conditional>;
+
+    /// Sets many keys. An error says which of them are set.
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Done<Replicas>;
+
+    async fn pop(&self, key: &[u8]) -> Done<Option<(Value, Replicas)>>;
+
+    /// Deletes some key.
+    async fn popitem(&self) -> Done<Option<(Item, Replicas)>>;
+
+    /// Merges a map into the one that is the key's value, and gives what comes of it.
+    async fn merge(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Done<(Value, Replicas)>;
+
+    /// The keys that begin with a prefix, in order.
+    async fn keys_with(&self, prefix: &[u8]) -> Done<Vec<Bytes>>;
+
+    /// Up to `limit` keys that begin with a prefix and follow a key, in an order of the layer's choice.
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Done<Vec<Bytes>>;
+
+    /// The number of keys.
+    async fn count(&self) -> Done<usize>;
+
+    /// All keys and values, in the order of the keys.
+    async fn items(&self) -> Done<Vec<Item>>;
+
+    /// Why the node may lack records of its network, and what to do about it.
+    async fn gap(&self) -> Done<Option<String>>;
+
+    /// What to say of a write, such as `set`.
+    fn remark(&self, done: &str) -> String {
+        done.to_owned()
+    }
+}
+
+/// Commands of every dictionary.
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    on_key("get", "get KEY", "print the value of a key", (1, Some(1))),
+    on_key("del", "del KEY", "delete a key (also: delete)", (1, Some(1))),
+    on_key("pop", "pop KEY", "delete a key and print its value", (1, Some(1))),
+    plain("popitem", "delete some key and print it with its value"),
+    on_key("ls", "ls [PREFIX]", "list keys, or those that begin with PREFIX", (0, Some(1))),
+    plain("keys", "list all keys"),
+    plain("values", "list all values, in the order of their keys"),
+    plain("items", "list all keys and values"),
+    crate::node::entries::COMMAND,
+    plain("copy", "print the whole dictionary as one object"),
+    plain("len", "print the number of keys"),
+    on_key("update", "update KEY VALUE ...", "set many keys", (2, None)),
+    on_key(
+        "delta",
+        "delta KEY JSON",
+        "merge an object into the object that is the value",
+        (2, Some(2)),
+    ),
+    on_key(
+        SET_IF,
+        "set_if KEY ETAGS VALUE [OPTION ...]",
+        "a conditional write, for programs",
+        (3, Some(6)),
+    ),
+    on_key(LS_PAGE, "ls_page PREFIX COUNT [AFTER]", "a page of keys, for programs", (2, Some(3))),
+];
+
+/// A command without arguments.
+pub(crate) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
+    CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing).needs_network()
+}
+
+/// A command whose first argument is a key.
+pub(crate) const fn on_key(
+    name: &'static str,
+    usage: &'static str,
+    help: &'static str,
+    arity: (usize, Option<usize>),
+) -> CommandSpec {
+    CommandSpec::new(name, usage, help, arity, Completes::Keys).needs_network()
+}
+
+pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
+    Ok(Reply::Done(match command {
+        Command::Get(key) => return node.get(&key).await.map(|value| Reply::Value(key, value)),
+        Command::Set(key, value, options) => {
+            return node.write(on("set", &key), &key, Some(value), options).await;
+        }
+        Command::Del(key, options) => {
+            return node.write(on("del", &key), &key, None, options).await;
+        }
+        Command::SetIf(key, condition, value, options) => {
+            let tag = (!value.is_nil()).then(|| etag(&value));
+            let done = if value.is_nil() { "deleted" } else { "set" };
+            match node.set_if(&key, &condition, value, options).await? {
+                Conditional::Written(replicas) => {
+                    written(on(SET_IF, &key).field("etag", tag), done, replicas)
+                }
+                Conditional::Rejected(held) => {
+                    let state = if held.is_some() { "has another value" } else { "has no value" };
+                    let text =
+                        format!("the condition does not hold: {} {state}", key::to_word(&key));
+                    return Ok(Reply::Rejected(text, held.as_ref().map(etag)));
+                }
+            }
+        }
+        Command::Update(items) => {
+            let done = node.remark(&format!("{} set", count_of_keys(items.len())));
+            written(Output::reply("update"), &done, node.update(items).await?)
+        }
+        Command::Delta(key, delta) => {
+            let (value, replicas) = node.merge(&key, delta).await?;
+            with_replicas(with_item(on("delta", &key), &key, &value), replicas)
+        }
+        Command::Pop(key) => {
+            let (value, replicas) = node.pop(&key).await?.ok_or_else(|| absent(&key))?;
+            with_replicas(with_value(on("pop", &key), &value), replicas)
+        }
+        Command::PopItem => {
+            let ((key, value), replicas) = node.popitem().await?.ok_or_else(|| {
+                Error::new(ErrorKind::NotFound, "there is no key that this node can delete")
+            })?;
+            with_replicas(with_item(on("popitem", &key), &key, &value), replicas)
+        }
+        Command::List(name, prefix) => listing(node, is_cut_off, list(node, name, &prefix)).await?,
+        Command::KeyPage(range) => listing(node, is_cut_off, page(node, range)).await?,
+        Command::Export(after, flags) => transfer::export(node, after, flags, is_cut_off).await?,
+        Command::Import(records, flags) => {
+            transfer::import(node, &records, flags, is_cut_off).await?
+        }
+        command => node.run_own(command, is_cut_off).await?,
+    }))
+}
+
+pub(crate) fn absent(key: &[u8]) -> Error {
+    Error::new(ErrorKind::NotFound, format!("there is no key {}", key::to_word(key)))
+}
+
+/// Reads many keys. The reply counts as a failure if some may be missing.
+async fn listing(
+    node: &dyn Dictionary,
+    is_cut_off: bool,
+    read: impl Future<Output = Answer>,
+) -> Answer {
+    let before = gap(node, is_cut_off).await?;
+    let output = read.await?;
+    let gap = if before.is_some() { before } else { node.gap().await? };
+    let Some(gap) = gap else { return Ok(output) };
+    Ok(output.incomplete(&format!("keys may be missing: {gap}")))
+}
+
+async fn list(node: &dyn Dictionary, name: &str, prefix: &[u8]) -> Answer {
+    match name {
+        "ls" | "keys" => Ok(key_list(name, &node.keys_with(prefix).await?)),
+        "len" => {
+            let count = node.count().await?;
+            Ok(Output::reply(name).field(name, count).line([plain_line(count.to_string())]))
+        }
+        _ => items(node, name).await,
+    }
+}
+
+async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: Range) -> Answer {
+    // One more shows whether another page follows.
+    let mut keys = node.keys_from(&prefix, after.as_deref(), limit + 1).await?;
+    let next = (keys.len() > limit).then(|| key::to_hex(&keys[limit - 1]));
+    keys.truncate(limit);
+    Ok(key_list(LS_PAGE, &keys).field("next", next))
+}
+
+/// The reply to a read.
+pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
+    match value {
+        Some(value) => with_value(output, value),
+        None => output.field("value", Json::Null).fails(ErrorKind::NotFound).line([no_such_key()]),
+    }
+}
+
+/// The reply to a successful write.
+pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output {
+    let Some(count) = replicas else { return output.line([remark(done.to_owned())]) };
+    let plural = if count == 1 { "" } else { "s" };
+    output.field("replicas", count).line([remark(format!("{done} on {count} replica{plural}"))])
+}
+
+/// Why the node may lack records of its network.
+pub(crate) async fn gap(dictionary: &dyn Dictionary, is_cut_off: bool) -> Done<Option<String>> {
+    if is_cut_off { Ok(Some(CUT_OFF.to_owned())) } else { dictionary.gap().await }
+}
+
+pub(crate) const CUT_OFF: &str = "this node has not reached its network yet";
+
+async fn items(dictionary: &dyn Dictionary, name: &str) -> Answer {
+    let items = dictionary.items().await?;
+    Ok(match name {
+        "values" => {
+            let list: Json = items.iter().map(|(_, value)| json::from_value(value)).collect();
+            let line = |(_, value): &Item| [plain_line(value_text(value))];
+            lines(Output::reply("values").field("values", list), &items, line)
+        }
+        "items" => {
+            let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
+            let list: Json = items.iter().map(item).collect();
+            let output = Output::reply("items").field("items", list);
+            lines(output, &items, |(key, value)| pair(key, value))
+        }
+        _ => {
+            let field = |(key, value): &Item| (key::to_text(key), json::from_value(value));
+            let object: Map<String, Json> = items.iter().map(field).collect();
+            let text = Json::from(object.clone()).to_string();
+            Output::reply("copy").field("copy", object).line([plain_line(text)])
+        }
+    })
+}
+
+/// Keys to offer for completion, in their order.
+pub(crate) fn offered(
+    keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    begun: &str,
+) -> Vec<String> {
+    /// So many are read at a glance.
+    const OFFERED: usize = 256;
+    // The editor takes words apart at white space, whatever the quotes.
+    let words = keys.into_iter().map(|key| key::to_word(key.as_ref()));
+    let fitting = words.filter(|word| word.starts_with(begun) && !word.contains(['\'', '"']));
+    fitting.take(OFFERED).collect()
+}
+
+/// The reply to a command on a key, as far as programs read it.
+pub(crate) fn on(command: &str, key: &[u8]) -> Output {
+    Output::reply(command).field("key", key::to_json(key))
+}
+
+/// So many keys, in words.
+pub(crate) fn count_of_keys(count: usize) -> String {
+    if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
+}
+
+pub(crate) fn remark(text: String) -> (Style, String) {
+    (Style::Faint, text)
+}
+
+pub(crate) fn no_such_key() -> (Style, String) {
+    remark("there is no such key".to_owned())
+}
+
+/// A value for people: as JSON, so that `7` and `"7"` differ.
+pub(crate) fn value_text(value: &Value) -> String {
+    json::from_value(value).to_string()
+}
+
+/// A duration for people, to the second.
+pub(crate) fn duration(duration: Duration) -> String {
+    humantime::format_duration(Duration::from_secs(duration.as_secs())).to_string()
+}
+
+/// A number of bytes for people.
+pub(crate) fn bytes(count: u64) -> String {
+    indicatif::BinaryBytes(count).to_string()
+}
+
+/// The store for people: its path and size, and why it cannot be written.
+pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) -> String {
+    let size = size.map(|size| format!(" ({})", bytes(size))).unwrap_or_default();
+    let problem = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
+    format!("{}{size}{problem}", path.display())
+}
+
+fn with_value(output: Output, value: &Value) -> Output {
+    output.field("value", json::from_value(value)).line([plain_line(value_text(value))])
+}
+
+fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
+    output.field("value", json::from_value(value)).line(pair(key, value))
+}
+
+/// Adds no text, because scripts read the value from that.
+fn with_replicas(output: Output, replicas: Replicas) -> Output {
+    match replicas {
+        Some(count) => output.field("replicas", count),
+        None => output,
+    }
+}
+
+fn plain_line(text: String) -> (Style, String) {
+    (Style::Plain, text)
+}
+
+/// A key and its value on a line.
+fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
+    [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {}", value_text(value)))]
+}
+
+fn key_list(command: &str, keys: &[Bytes]) -> Output {
+    let list: Json = keys.iter().map(|key| key::to_json(key)).collect();
+    let output = Output::reply(command).field("keys", list);
+    lines(output, keys, |key| [(Style::Bold, key::to_word(key))])
+}
+
+/// A line for each, or one that says that there are none.
+fn lines<T, const N: usize>(
+    output: Output,
+    all: &[T],
+    line: impl Fn(&T) -> [(Style, String); N],
+) -> Output {
+    if all.is_empty() {
+        return output.line([remark("there are no keys".to_owned())]);
+    }
+    all.iter().fold(output, |output, one| output.line(line(one)))
+}

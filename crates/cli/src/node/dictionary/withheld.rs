@@ -1,0 +1,66 @@
+//! The operator's decision about withheld records.
+
+use bytes::Bytes;
+use serde_json::Value as Json;
+
+use super::remark;
+use crate::model::error::Error;
+use crate::model::key;
+use crate::model::output::{Output, Style};
+use crate::model::spec::{CommandSpec, Completes};
+
+pub(crate) const COMMAND: CommandSpec = CommandSpec::new(
+    "withheld",
+    "withheld [drop|offer]",
+    "list, drop or offer old keys that may have been deleted",
+    (0, Some(1)),
+    Completes::Nothing,
+)
+.needs_network();
+
+#[derive(Clone, Copy)]
+pub(crate) enum Decision {
+    Drop,
+    Offer,
+}
+
+impl Decision {
+    /// `None` if the keys are to be listed.
+    pub(crate) fn parse(words: &[String]) -> Result<Option<Self>, Error> {
+        match words.first().map(String::as_str) {
+            None => Ok(None),
+            Some("drop") => Ok(Some(Self::Drop)),
+            Some("offer") => Ok(Some(Self::Offer)),
+            Some(word) => {
+                let text = format!("`{word}` is not an option of `withheld`: use drop or offer");
+                Err(Error::usage(text))
+            }
+        }
+    }
+
+    pub(crate) fn done(self, count: usize) -> Output {
+        let (field, done) = match self {
+            Self::Drop => ("dropped", "deleted on this node"),
+            Self::Offer => ("offered", "sent to all nodes"),
+        };
+        let output = Output::reply("withheld").field(field, count);
+        output.line([remark(format!("withheld keys {done}: {count}"))])
+    }
+}
+
+pub(crate) fn list(keys: &[Bytes]) -> Output {
+    let list: Json = keys.iter().map(|it| key::to_json(it)).collect();
+    let output = Output::reply("withheld").field("keys", list);
+    keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))]))
+}
+
+/// What is wrong, and the remedy.
+pub(crate) fn problem(keys: u64) -> (String, String) {
+    let what = format!(
+        "this node has missed deletions that its peers have forgotten, and withholds old records \
+         that may have been deleted: {keys}"
+    );
+    let remedy = "`rs2p withheld` lists them; `rs2p withheld drop` deletes them here, and \
+                  `rs2p withheld offer` sends them to all nodes";
+    (what, remedy.to_owned())
+}

@@ -1,0 +1,98 @@
+//! The command `entries`: a few keys with their values and leases, at a bounded cost.
+
+use bytes::Bytes;
+use rs2p_base::Time;
+use rs2p_wire::Value;
+use serde_json::{Value as Json, json};
+
+use crate::model::output::{Output, Span, Style};
+use crate::model::spec::CommandSpec;
+use crate::model::{json, key};
+use crate::node::dictionary::{duration, on_key, remark};
+
+pub(crate) const COMMAND: CommandSpec = on_key(
+    "entries",
+    "entries [PREFIX]",
+    "show up to 50 keys with their values and leases",
+    (0, Some(1)),
+);
+
+/// The keys of one reply.
+pub(crate) const MAX_KEYS: usize = 50;
+
+/// The reply, while it is collected.
+pub(crate) struct Listing {
+    /// The time of the network.
+    now: Time,
+    rows: Vec<(Bytes, Json, Vec<Span>)>,
+    /// Of the keys and values that were read.
+    bytes: usize,
+    has_more: bool,
+}
+
+impl Listing {
+    pub(crate) fn new(now: Time) -> Self {
+        Self { now, rows: Vec::new(), bytes: 0, has_more: false }
+    }
+
+    /// Called for each key before its value is read. `false` ends the listing.
+    pub(crate) fn has_room(&mut self) -> bool {
+        self.has_more = self.rows.len() >= MAX_KEYS || self.bytes >= MAX_BYTES;
+        !self.has_more
+    }
+
+    /// Adds a key. `fields` is an object with those of the layer, and `lease` their text.
+    pub(crate) fn push(
+        &mut self,
+        key: Bytes,
+        value: &Value,
+        expiry: Option<Time>,
+        mut fields: Json,
+        lease: Option<String>,
+    ) {
+        self.bytes += key.len() + weight(value);
+        let preview = json::to_short_text(value);
+        let expires = expiry.map(|end| format!("expires in {}", duration(end.since(self.now))));
+        let mut line =
+            vec![(Style::Bold, key::to_word(&key)), (Style::Plain, format!(" = {preview}"))];
+        line.extend(lease.into_iter().chain(expires).map(|it| remark(format!("  ({it})"))));
+        fields["key"] = key::to_json(&key);
+        fields["preview"] = preview.into();
+        fields["expiry"] = json!(expiry.map(Time::as_secs));
+        self.rows.push((key, fields, line));
+    }
+
+    /// The reply. `gap` says why keys may be missing.
+    pub(crate) fn finish(mut self, gap: Option<String>) -> Output {
+        self.rows.sort_by(|one, other| one.0.cmp(&other.0));
+        let (entries, lines): (Vec<_>, Vec<_>) =
+            self.rows.into_iter().map(|(_, fields, line)| (fields, line)).unzip();
+        let is_empty = entries.is_empty();
+        let output = Output::reply(COMMAND.name)
+            .field("entries", entries)
+            .field("more", self.has_more)
+            .field("now", self.now.as_secs());
+        let output = lines.into_iter().fold(output, Output::line);
+        let text = match gap {
+            Some(gap) => return output.incomplete(&format!("keys may be missing: {gap}")),
+            None if self.has_more => "there are more keys: `ls` lists them all",
+            None if is_empty => "there are no keys",
+            None => return output,
+        };
+        output.line([remark(text.to_owned())])
+    }
+}
+
+/// The bytes of a value, roughly.
+fn weight(value: &Value) -> usize {
+    match value {
+        Value::String(text) => text.as_bytes().len(),
+        Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),
+        Value::Array(values) => values.iter().map(|it| 1 + weight(it)).sum(),
+        Value::Map(pairs) => pairs.iter().map(|(key, it)| 1 + weight(key) + weight(it)).sum(),
+        _ => 1,
+    }
+}
+
+/// No further value is read after so many bytes. The dashboard repeats this command.
+const MAX_BYTES: usize = 1 << 20;

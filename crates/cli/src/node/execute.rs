@@ -1,0 +1,103 @@
+//! The one way in which a node runs a command, wherever that comes from.
+
+use std::path::PathBuf;
+
+use futures_util::FutureExt as _;
+
+use super::host::Host;
+use super::layer::Call;
+use crate::model::command::Command;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Output, row};
+use crate::node::dictionary::{self, Dictionary, Reply};
+use crate::node::help;
+use crate::node::monitor::members;
+use crate::node::monitor::metrics::Timed;
+use crate::term::progress::Progress;
+
+/// What a client needs to reach a node over HTTP.
+#[derive(Clone, Debug)]
+pub(crate) struct HttpAccess {
+    pub(crate) url: String,
+    pub(crate) token_file: PathBuf,
+}
+
+impl Host {
+    /// The command that some words stand for on this kind of node.
+    pub(crate) fn parse(&self, name: &str, words: &[String]) -> Result<Command, Error> {
+        if name == "help" {
+            return Ok(Command::Other("help", words.to_vec()));
+        }
+        let commands = self.layer.commands();
+        let spec = commands.iter().find(|spec| spec.name == name);
+        let spec = spec.ok_or_else(|| help::unknown(name, &commands))?;
+        if !spec.takes(words.len()) {
+            return Err(Error::usage(format!("usage: {}", spec.usage)));
+        }
+        match self.layer.dictionary() {
+            Some(_) => Command::parse(spec.name, words),
+            None => Ok(Command::Other(spec.name, words.to_vec())),
+        }
+    }
+
+    /// Runs a command, and measures it.
+    pub(crate) async fn execute(
+        &self,
+        command: Command,
+        progress: &Progress,
+    ) -> Result<Reply, Error> {
+        Ok(Reply::Done(match command {
+            Command::Other("help", words) => {
+                help::help(&self.layer.commands(), self.layer.note(), &words)?
+            }
+            Command::Other("health", _) => {
+                self.layer.probe().await;
+                self.health().to_output()
+            }
+            Command::Other("members", _) => {
+                members::to_output(&*self.layer.members(self.describe()).await?)
+            }
+            command => {
+                let timed = Timed::begin(command.class());
+                let result = self.on_layer(command, progress).await;
+                if let Ok(Reply::Saving(output, saved)) = result {
+                    let saved =
+                        saved.inspect(move |it| timed.end(it.as_ref().err().map(|it| it.kind)));
+                    return Ok(Reply::Saving(output, saved.boxed()));
+                }
+                timed.end(result.as_ref().err().map(|error| error.kind));
+                return result;
+            }
+        }))
+    }
+
+    async fn on_layer(&self, command: Command, progress: &Progress) -> Result<Reply, Error> {
+        let Command::Other(name, words) = &command else {
+            return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await;
+        };
+        let mut output = self.layer.run(Call { name, words, progress }).await?;
+        if *name == "status" {
+            let version = env!("CARGO_PKG_VERSION");
+            output = self.with_http(
+                output.field("version", version).line(row("program", format!("rs2p {version}"))),
+            );
+        }
+        Ok(Reply::Done(output))
+    }
+
+    pub(crate) fn dictionary(&self) -> Result<&dyn Dictionary, Error> {
+        self.layer.dictionary().ok_or_else(|| {
+            let layer = self.layer.name();
+            let text = format!("a {layer} node has no dictionary: use `rs2p sync` or `rs2p chord`");
+            Error::new(ErrorKind::Unsupported, text)
+        })
+    }
+
+    /// Adds the HTTP interface to `ready` or `status`, if the node has one.
+    pub(crate) fn with_http(&self, output: Output) -> Output {
+        let Some(HttpAccess { url, token_file }) = &self.http else { return output };
+        let output = output.field("http", &**url);
+        let text = format!("{url}, with the token in {}", token_file.display());
+        output.field("http_token_file", token_file.to_string_lossy()).line(row("http", text))
+    }
+}

@@ -1,0 +1,158 @@
+//! The replies to `share`, `unshare`, `shared` and `fetch`.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+
+use rs2p_files::{Fetched, Shared};
+use serde_json::Value as Json;
+
+use crate::model::error::Error;
+use crate::model::output::{Answer, Output, Style};
+use crate::node::dictionary::bytes;
+
+/// The reply to a private `share` of `path`.
+pub(crate) fn shared(path: &str, shared: &Shared) -> Output {
+    let link = shared.link.to_string();
+    let text = format!("{path}: {}, {}, shared as", files(shared.files), bytes(shared.size));
+    let output = Output::reply("share")
+        .field("link", &*link)
+        .field("path", path)
+        .field("files", shared.files)
+        .field("size", shared.size)
+        .line([(Style::Plain, text)])
+        .line([(Style::Bold, link)]);
+    let mut skipped = Skipped::new(shared.skipped.total());
+    for (reason, count) in shared.skipped.counts() {
+        let first = shared.skipped.paths().find(|(_, it)| it.kind() == reason.kind());
+        skipped.add(reason.kind(), count, first.map(|(path, _)| path), &reason);
+    }
+    let paths: Json = shared.skipped.paths().map(|(path, _)| path.to_string_lossy()).collect();
+    skipped.conclude(output.field("skipped_paths", paths), &Skipped::default())
+}
+
+/// The reply to `unshare`. `copies` says what becomes of them.
+pub(crate) fn unshared(path: &str, was_shared: bool, copies: &str) -> Answer {
+    if !was_shared {
+        return Err(Error::failed(format!("{path} is not shared; `shared` lists what is")));
+    }
+    let text = format!("no longer shared; {copies}");
+    Ok(Output::reply("unshare").field("path", path).line([(Style::Faint, text)]))
+}
+
+/// Adds the text of `shared`: paths, sizes and links.
+pub(crate) fn listing<'a>(
+    output: Output,
+    all: impl ExactSizeIterator<Item = (&'a Path, u64, String)>,
+) -> Output {
+    if all.len() == 0 {
+        let text = "nothing: `share PATH` shares a file or a directory";
+        return output.line([(Style::Faint, text.to_owned())]);
+    }
+    all.fold(output, |output, (path, size, link)| {
+        let (path, size) = (path.display().to_string(), bytes(size));
+        output
+            .line([(Style::Bold, path), (Style::Faint, format!("  {size}"))])
+            .line([(Style::Plain, format!("  {link}"))])
+    })
+}
+
+/// The reply to `fetch`.
+pub(crate) fn fetched(path: &Path, size: u64, count: u64) -> Output {
+    let path = path.strip_prefix(".").unwrap_or(path);
+    let output = Output::reply("fetch")
+        .field("path", path.to_string_lossy())
+        .field("size", size)
+        .field("files", count);
+    let text = format!("  {}, {}", files(count), bytes(size));
+    output.line([(Style::Bold, path.display().to_string()), (Style::Plain, text)])
+}
+
+/// The reply to a private `fetch`.
+pub(super) fn received(copy: &Fetched) -> Output {
+    let Fetched { path, size, files, received, renamed, .. } = copy;
+    let output =
+        fetched(path, *size, *files).field("received", *received).field("renamed", *renamed);
+    if *renamed == 0 {
+        return output;
+    }
+    let text = format!("{renamed} of the names were changed, because this system cannot hold them");
+    output.line([(Style::Faint, text)])
+}
+
+pub(crate) fn files(count: u64) -> String {
+    if count == 1 { "1 file".to_owned() } else { format!("{count} files") }
+}
+
+/// What is not shared, counted by the kind of reason.
+#[derive(Default)]
+pub(crate) struct Skipped {
+    total: u64,
+    kinds: BTreeMap<&'static str, Kind>,
+}
+
+struct Kind {
+    count: u64,
+    /// The name and the reason of the first entry.
+    name: Option<String>,
+    reason: String,
+}
+
+impl Skipped {
+    pub(crate) fn new(total: u64) -> Self {
+        Self { total, kinds: BTreeMap::new() }
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        kind: &'static str,
+        count: u64,
+        first: Option<&Path>,
+        reason: &dyn Display,
+    ) {
+        let name = |path: &Path| {
+            path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
+        };
+        let new = || Kind { count: 0, name: first.map(name), reason: reason.to_string() };
+        self.kinds.entry(kind).or_insert_with(new).count += count;
+    }
+
+    /// Adds the numbers, and a line for each kind that was not described before.
+    pub(crate) fn describe(&self, output: Output, before: &Self) -> Output {
+        let kinds: Json = self.kinds.iter().map(|(kind, it)| (*kind, it.count)).collect();
+        let output = output.field("skipped", self.total).field("skipped_by", kinds);
+        let new = self.kinds.iter().filter(|(kind, _)| !before.kinds.contains_key(*kind));
+        new.fold(output, |output, (kind, Kind { count, name, reason })| {
+            let entries = match (name, count) {
+                (Some(name), 1) => name.clone(),
+                (Some(name), _) => format!("{name} and {} more", count - 1),
+                (None, _) => format!("{count} of the entries"),
+            };
+            let hint =
+                if *kind == "hidden" { " (`share --hidden PATH` includes them)" } else { "" };
+            output.line([(Style::Faint, format!("not shared: {entries}: {reason}{hint}"))])
+        })
+    }
+
+    /// As [`describe`](Self::describe), for the reply: it is incomplete if an entry should have been shared.
+    pub(crate) fn conclude(&self, output: Output, before: &Self) -> Output {
+        let failed = self.kinds.iter().filter(|(kind, _)| !ON_PURPOSE.contains(kind));
+        match (self.describe(output, before), failed.map(|(_, it)| it.count).sum::<u64>()) {
+            (output, 0) => output,
+            (output, count) => output.incomplete(&format!(
+                "the link lacks {count} of the entries: they are unreadable, have changed, or exceed a limit"
+            )),
+        }
+    }
+}
+
+/// The kinds of entries that no share contains.
+const ON_PURPOSE: [&str; 7] = [
+    "hidden",
+    "link_outside",
+    "link_repeated",
+    "empty_directory",
+    "incomplete",
+    "not_a_file",
+    "unlisted",
+];

@@ -1,0 +1,241 @@
+//! What all who command a node share: the node, its events, and how it stands with its network.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use rs2p_base::net::{NetFault, NetProblem};
+use tokio::sync::{RwLock, broadcast, watch};
+use tokio::time::timeout;
+
+use super::layer::Layer;
+use crate::model::error::Error;
+use crate::model::names::STOP_FAILED;
+use crate::model::output::{Output, Style};
+use crate::node::execute::HttpAccess;
+use crate::term::printer::Printer;
+
+/// A running node.
+pub(crate) struct Host {
+    pub(crate) layer: Box<dyn Layer>,
+    /// The name by which other processes find it.
+    pub(crate) name: String,
+    pub(crate) http: Option<HttpAccess>,
+    events: broadcast::Sender<Arc<Output>>,
+    entry: watch::Sender<Entry>,
+    /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
+    pub(crate) refusal: watch::Sender<Option<String>>,
+    stop: watch::Sender<bool>,
+    /// The connection that has asked the node to end.
+    stopper: OnceLock<Printer>,
+    /// Keys that a process on this machine holds or waits for.
+    locks: Mutex<BTreeMap<Vec<u8>, Arc<RwLock<()>>>>,
+    is_ending: AtomicBool,
+    is_closing: AtomicBool,
+}
+
+/// How far the node is with connecting to the nodes that it was given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entry {
+    /// It was given none, or has reached one.
+    Done,
+    /// It is trying for the first time.
+    First,
+    /// It has reached none yet, and goes on trying.
+    Retrying,
+}
+
+impl Host {
+    pub(crate) fn new(layer: Box<dyn Layer>, name: String, http: Option<HttpAccess>) -> Self {
+        Self {
+            layer,
+            name,
+            http,
+            events: broadcast::Sender::new(EVENTS),
+            entry: watch::Sender::new(Entry::Done),
+            refusal: watch::Sender::new(None),
+            stop: watch::Sender::new(false),
+            stopper: OnceLock::new(),
+            locks: Mutex::default(),
+            is_ending: AtomicBool::new(false),
+            is_closing: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn set_entry(&self, entry: Entry) {
+        self.entry.send_replace(entry);
+    }
+
+    pub(crate) fn entry(&self) -> Entry {
+        *self.entry.borrow()
+    }
+
+    /// Whether the node was given nodes to connect to, and has reached none.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.has_recovered()
+    }
+
+    /// Waits until the first attempts to connect have ended.
+    pub(crate) async fn tried(&self) {
+        // The sender lives as long as this.
+        let _ = self.entry.subscribe().wait_for(|entry| *entry != Entry::First).await;
+    }
+
+    /// Waits until the node can answer for its network, within limits. Gives what to say if it
+    /// cannot.
+    pub(crate) async fn ready_for_commands(&self) -> Option<String> {
+        if self.entry() != Entry::Done && self.layer.has_recovered() {
+            return None;
+        }
+        let mut entry = self.entry.subscribe();
+        let connected = entry.wait_for(|entry| *entry == Entry::Done);
+        let is_connected = timeout(CONNECTING, connected).await.is_ok();
+        if !is_connected && self.layer.peer_count() == 0 {
+            let text = "no node is reached yet, so this answer is from this node alone; it goes on \
+                        trying";
+            let refusal = self.refusal.borrow().as_ref().map(|it| format!(" ({it})"));
+            return Some(text.to_owned() + &refusal.unwrap_or_default());
+        }
+        let caught_up = timeout(CATCHING_UP, self.layer.caught_up()).await;
+        caught_up.err().map(|_| {
+            let waited = CATCHING_UP.as_secs();
+            format!("this node has not received everything from its peers after {waited} s")
+        })
+    }
+
+    /// Everything that happens from now on.
+    pub(crate) fn events(&self) -> broadcast::Receiver<Arc<Output>> {
+        self.events.subscribe()
+    }
+
+    /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
+    /// or nobody reads.
+    pub(crate) async fn forward_events(&self, printer: &Printer) {
+        while let Some(output) = self.layer.next_event().await {
+            if !self.publish(output, printer).await {
+                return;
+            }
+        }
+    }
+
+    /// Prints when the disk fails, and when it works again, until the node has stopped.
+    pub(crate) async fn report_store(&self, printer: &Printer) {
+        let mut problems = self.layer.store_problems();
+        let mut reason = None;
+        loop {
+            let now = problems.borrow_and_update().as_ref().map(ToString::to_string);
+            if now.is_some() != reason.is_some() {
+                let (style, text) = match &now {
+                    Some(problem) => (Style::Bad, format!("data is not saved: {problem}")),
+                    None => (Style::Good, "all data is saved again".to_owned()),
+                };
+                let output = Output::event("store").field("problem", now.clone());
+                self.publish(output.line([(style, text)]), printer).await;
+                reason = now;
+            }
+            if problems.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Prints when this machine or its network fails, and when that is over, until the node has
+    /// stopped.
+    pub(crate) async fn report_network(&self, printer: &Printer) {
+        let mut problems = self.layer.network_problems();
+        let mut before: Vec<NetProblem> = Vec::new();
+        loop {
+            let now = problems.borrow_and_update().clone();
+            let has = |all: &[NetProblem], fault| all.iter().any(|it| it.fault == fault);
+            for over in before.iter().filter(|it| !has(&now, it.fault.clone())) {
+                let text = format!("solved: {}", over.fault);
+                let output = network_event(&over.fault).field("problem", None::<String>);
+                self.publish(output.line([(Style::Good, text)]), printer).await;
+            }
+            for new in now.iter().filter(|it| !has(&before, it.fault.clone())) {
+                let output = network_event(&new.fault).field("problem", new.to_string());
+                self.publish(output.line([(Style::Bad, new.to_string())]), printer).await;
+            }
+            before = now;
+            if problems.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Prints an event, and sends it to those who subscribe; `false` when nobody reads.
+    async fn publish(&self, output: Output, printer: &Printer) -> bool {
+        if self.events.receiver_count() > 0 {
+            // Receivers that are gone have been counted just now.
+            let _ = self.events.send(Arc::new(output.clone()));
+        }
+        printer.print(output).await
+    }
+
+    /// Asks the node to end.
+    pub(crate) fn stop(&self, client: Printer) {
+        self.stopper.get_or_init(|| client);
+        self.stop.send_replace(true);
+    }
+
+    /// Reports to the client that has stopped the node that something was lost by that.
+    pub(crate) async fn report_failed_stop(&self, reason: &str) {
+        if let Some(client) = self.stopper.get() {
+            client.print(Output::event(STOP_FAILED).field("reason", reason)).await;
+            client.flush().await;
+        }
+    }
+
+    /// Completes when the node has been asked to end.
+    pub(crate) async fn stopping(&self) {
+        // The sender lives as long as this.
+        let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
+    }
+
+    /// From now on, the node is not ready.
+    pub(crate) fn announce_end(&self) {
+        self.is_ending.store(true, Ordering::SeqCst);
+        #[cfg(unix)]
+        crate::node::monitor::systemd::stopping();
+    }
+
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::SeqCst)
+    }
+
+    /// Stops the node in an orderly way.
+    pub(crate) async fn close(&self) -> Result<(), Error> {
+        self.is_closing.store(true, Ordering::SeqCst);
+        self.layer.close().await
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::SeqCst)
+    }
+
+    /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
+    pub(crate) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        // Those that nobody holds or waits for.
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        locks.entry(key.to_vec()).or_default().clone()
+    }
+}
+
+fn network_event(fault: &NetFault) -> Output {
+    let host = match fault {
+        NetFault::Name(name) => Some(name.to_string()),
+        _ => None,
+    };
+    Output::event("network").field("fault", fault.code()).field("host", host)
+}
+
+/// Events that may wait for a slow subscriber before it misses some.
+const EVENTS: usize = 4_096;
+
+/// How long a command waits for the first connection.
+const CONNECTING: Duration = Duration::from_secs(5);
+
+/// How long a command waits for what peers hold.
+const CATCHING_UP: Duration = Duration::from_secs(30);

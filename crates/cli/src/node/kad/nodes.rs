@@ -1,0 +1,218 @@
+//! Other nodes: who is there, who is near a key, and how this one is doing.
+
+use std::io;
+
+use rs2p_base::Time;
+use rs2p_bytestag::{Contact, DhtError, PROTOCOL_VERSION};
+use serde_json::{Value as Json, json};
+use tokio::time::Instant;
+
+use super::{KadNode, parse_key};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Answer, Output, Span, Style, row};
+use crate::model::values::dial_address;
+use crate::node::dictionary::bytes;
+use crate::node::files::arguments::place;
+
+impl KadNode {
+    pub(super) async fn ping(&self, words: &[String]) -> Answer {
+        let address = address(&words[0]).await?;
+        let sent = Instant::now();
+        let contact = self.node.ping(address).await?;
+        let ms = (sent.elapsed().as_secs_f64() * 1e6).round() / 1e3;
+        let id = contact.id.to_string();
+        Ok(Output::reply("ping")
+            .field("id", &*id)
+            .field("ms", ms)
+            .line([(Style::Name, id), (Style::Plain, format!("  answers within {ms} ms"))]))
+    }
+
+    pub(super) async fn join(&self, words: &[String]) -> Answer {
+        let mut addresses = Vec::new();
+        for word in words {
+            addresses.push(dial_address(word).map_err(Error::failed)?);
+        }
+        let contacts = self.node.join(addresses).await?;
+        let text = format!("joined; {} known", nodes(contacts));
+        Ok(Output::reply("join").field("contacts", contacts).line([(Style::Good, text)]))
+    }
+
+    pub(super) async fn find(&self, words: &[String]) -> Answer {
+        let found = self.node.find(parse_key(&words[0])?).await?;
+        let output =
+            Output::reply("find").field("nodes", found.nodes.iter().map(to_json).collect::<Json>());
+        if found.nodes.is_empty() {
+            return Ok(output.line([nobody()]));
+        }
+        Ok(found.nodes.iter().fold(output, |output, node| output.line(line(node))))
+    }
+
+    pub(super) fn table(&self) -> Answer {
+        let table = self.node.table()?;
+        let filled = || table.iter().enumerate().filter(|(_, nodes)| !nodes.is_empty());
+        let buckets: Json = filled()
+            .map(|(bucket, nodes)| {
+                json!({ "bucket": bucket, "nodes": nodes.iter().map(to_json).collect::<Json>() })
+            })
+            .collect();
+        let mut output = Output::reply("table").field("buckets", buckets);
+        for (bucket, nodes) in filled() {
+            let bits = if bucket == 1 { "bit" } else { "bits" };
+            let text = format!("bucket {bucket}: {bucket} {bits} in common with this node");
+            output = output.line([(Style::Faint, text)]);
+            output = nodes.iter().fold(output, |output, node| output.line(line(node)));
+        }
+        Ok(if table.iter().all(Vec::is_empty) { output.line([nobody()]) } else { output })
+    }
+
+    pub(super) async fn backup(&self, words: &[String]) -> Answer {
+        let path = &words[0];
+        let size = self.node.backup(place(path)).await?;
+        let text = format!("copied the store to {path}: {}", bytes(size));
+        let output = Output::reply("backup").field("path", &**path).field("size", size);
+        Ok(output.line([(Style::Good, text)]))
+    }
+
+    pub(super) fn status(&self) -> Answer {
+        let status = self.node.status()?;
+        let now = self.node.machine().call(|_, now| now)?;
+        let limits = self.node.limits()?;
+        let mut problems: Vec<_> = limits.iter().map(ToString::to_string).collect();
+        problems.extend(self.node.machine().problems().borrow().iter().map(ToString::to_string));
+        let (id, listen) = (self.node.id().to_string(), self.node.address().to_string());
+        let counts = status.counts;
+        let shared = self.node.shared().len();
+        let unsaved = self.node.store_problems().borrow().as_ref().map(ToString::to_string);
+        let (store_bytes, others) = (self.node.store_size(), self.node.other_versions()?);
+        let other_version = |(node, version): &(Contact, u64)| json!({ "id": node.id.to_string(), "addr": node.address.to_string(), "version": version });
+        let output = Output::reply("status")
+            .field("id", &*id)
+            .field("listen", &*listen)
+            .field("contacts", status.contacts)
+            .field("isolated_since", status.isolated_since.map(Time::as_secs))
+            .field("duplicate_id", status.same_id.map(|address| address.to_string()))
+            .field("seen_from", status.seen_from.map(|ip| ip.to_string()))
+            .field("problems", problems.clone())
+            .field("limits", crate::node::limits::to_json(&limits))
+            .field("own_values", status.own_values)
+            .field("foreign_values", status.foreign_values)
+            .field("foreign_bytes", status.foreign_bytes)
+            .field("capacity", status.capacity)
+            .field("shared_files", shared)
+            .field("unpublished", status.unpublished)
+            .field("to_publish", status.to_publish)
+            .field("uploads", status.uploads)
+            .field("downloads", status.downloads)
+            .field("questions", status.questions)
+            .field("operations", status.operations)
+            .field("store", self.store.as_ref().map(|path| path.to_string_lossy().into_owned()))
+            .field("store_bytes", store_bytes)
+            .field("versions", json!({ "kad": PROTOCOL_VERSION }))
+            .field("other_versions", others.iter().map(other_version).collect::<Json>())
+            .field("store_problem", unsaved.clone())
+            .field(
+                "counts",
+                json!({
+                    "sent": counts.sent,
+                    "received": counts.received,
+                    "over_rate": counts.over_rate,
+                    "unreadable": counts.unreadable,
+                    "unexpected": counts.unexpected,
+                    "silent": counts.silent,
+                }),
+            );
+        let own = format!(
+            "{}, of which {} nobody else has yet; {shared} files are shared",
+            status.own_values, status.unpublished
+        );
+        let foreign = format!(
+            "{} of other nodes, {} of at most {}",
+            status.foreign_values,
+            bytes(status.foreign_bytes),
+            bytes(status.capacity)
+        );
+        let traffic = format!(
+            "{} datagrams out, {} in; {} questions were not answered",
+            counts.sent, counts.received, counts.silent
+        );
+        let store = match (&self.store, unsaved) {
+            (Some(path), Some(problem)) => format!("{}: {problem}", path.display()),
+            (Some(path), None) => {
+                format!("{}, {}", path.display(), bytes(store_bytes.unwrap_or_default()))
+            }
+            (None, _) => "none: values live in memory".to_owned(),
+        };
+        let mut output = output
+            .line(row("node", id))
+            .line(row("listening", format!("on {listen}")))
+            .line(row("knows", nodes(status.contacts)));
+        let mut version = format!("kad {PROTOCOL_VERSION}");
+        if let Some((node, theirs)) = others.first() {
+            version += &format!(
+                "; transfers are slower with {} of another version, such as {} with {theirs}",
+                nodes(others.len()),
+                node.address
+            );
+        }
+        output = output.line(row("versions", version));
+        if let Some(ip) = status.seen_from {
+            output = output.line(row("address", format!("{ip}, as other nodes see it")));
+        }
+        let isolated = status.isolated_since.map(|since| {
+            let secs = now.since(since).as_secs();
+            format!("isolated for {secs} s: no other node answers, and this node goes on trying")
+        });
+        let duplicate = status.same_id.map(|address| {
+            format!("another node runs under this node's id at {address}: was its store copied?")
+        });
+        for problem in isolated.into_iter().chain(duplicate).chain(problems) {
+            output = output.line([(Style::Bad, "problem   ".into()), (Style::Plain, problem)]);
+        }
+        Ok(output
+            .line(row("publishes", own))
+            .line(row("values", foreign))
+            .line(row("moving", format!("{} out, {} in", status.uploads, status.downloads)))
+            .line(row("traffic", traffic))
+            .line(row("store", store)))
+    }
+
+    pub(super) fn known_addresses(&self) -> Vec<String> {
+        let known = self.node.table().unwrap_or_default();
+        known.iter().flatten().map(|node| node.address.to_string()).collect()
+    }
+}
+
+async fn address(word: &str) -> Result<std::net::SocketAddr, Error> {
+    let failed = |error| Error::failed(format!("{word}: {error}"));
+    let found = rs2p_base::net::resolve(&dial_address(word).map_err(Error::failed)?)
+        .await
+        .map_err(failed)?;
+    let ipv4 = found.iter().find(|address| address.is_ipv4());
+    ipv4.or(found.first()).copied().ok_or_else(|| failed(io::ErrorKind::NotFound.into()))
+}
+
+fn to_json(node: &Contact) -> Json {
+    json!({ "id": node.id.to_string(), "addr": node.address.to_string() })
+}
+
+fn line(node: &Contact) -> [Span; 2] {
+    [(Style::Name, node.id.to_string()), (Style::Plain, format!("  {}", node.address))]
+}
+
+fn nobody() -> Span {
+    (Style::Faint, "no node is known: `join HOST:PORT` joins a network".to_owned())
+}
+
+pub(super) fn nodes(count: usize) -> String {
+    if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") }
+}
+
+/// What is said of a failed operation, in words that help at the command line.
+pub(super) fn explained(error: DhtError) -> Error {
+    match error {
+        DhtError::Get(rs2p_bytestag::GetError::Alone) => {
+            Error::new(ErrorKind::NoPeers, "no node is known: `join HOST:PORT` joins a network")
+        }
+        error => Error::from(error),
+    }
+}

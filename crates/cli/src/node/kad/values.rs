@@ -1,0 +1,202 @@
+//! Values: put, get and what is known of them.
+
+use std::io::Read as _;
+
+use bytes::Bytes;
+use rs2p_bytestag::{Copies, DhtError, Key, MAX_VALUE, PutError, ValueId};
+use serde_json::{Value as Json, json};
+
+use super::nodes::{explained, nodes};
+use super::{KadNode, parse_key};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Answer, Output, Style};
+use crate::node::dictionary::bytes;
+
+impl KadNode {
+    pub(super) async fn put(&self, words: &[String]) -> Answer {
+        let value = value_of(&words[0]).await?;
+        if value.len() > MAX_VALUE {
+            let length = value.len();
+            let text = format!(
+                "a value of {length} bytes, where {MAX_VALUE} are the most: `share` it as a file"
+            );
+            return Err(Error::new(ErrorKind::TooLarge, text));
+        }
+        let id = ValueId::of(&value);
+        let copies = match self.node.put(value).await {
+            Ok((_, copies)) => copies,
+            // It is kept and tried again: nothing is lost, and nothing is to be done.
+            Err(DhtError::Put(PutError::Nowhere { refused, silent })) => {
+                Copies { refused, silent, ..Copies::default() }
+            }
+            Err(error) => return Err(Error::from(error)),
+        };
+        let count = copies.stored + copies.had;
+        let reason = self.node.why_unpublished(id)?.filter(|_| count == 0);
+        let text = match count {
+            0 => {
+                let why = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+                format!("  is kept here, and published as soon as a node takes it{why}")
+            }
+            count => format!("  is at {}", nodes(count)),
+        };
+        let output = Output::reply("put")
+            .field("key", id.key.to_string())
+            .field("index", id.index.to_string())
+            .field("stored", copies.stored)
+            .field("had", copies.had);
+        let output = match reason {
+            Some(reason) => output.field("reason", reason.to_string()),
+            None => output,
+        };
+        Ok(output.line([(Style::Bold, id.key.to_string()), (Style::Plain, text)]))
+    }
+
+    pub(super) async fn get(&self, words: &[String]) -> Answer {
+        let (key, index) = parse_id(words)?;
+        let got = self.node.get(key, index).await.map_err(explained)?;
+        let output = Output::reply("get")
+            .field("key", got.id.key.to_string())
+            .field("index", got.id.index.to_string())
+            .field("size", got.value.len())
+            .field("value", json!({ "bin": hex::encode(&got.value) }));
+        Ok(shown(output, &got.value))
+    }
+
+    pub(super) async fn values(&self, words: &[String]) -> Answer {
+        let Some(word) = words.first() else { return self.values_here() };
+        let key = parse_key(word)?;
+        let found = self.node.find_value(key, None).await.map_err(explained)?;
+        let list: Json = found
+            .values
+            .iter()
+            .map(|(entry, count)| {
+                json!({ "index": entry.id.index.to_string(), "size": entry.size, "nodes": count })
+            })
+            .collect();
+        let output = Output::reply("values").field("key", key.to_string()).field("values", list);
+        if found.values.is_empty() {
+            let text = format!("none: {} were asked", nodes(found.asked));
+            return Ok(output.line([(Style::Faint, text)]));
+        }
+        Ok(found.values.iter().fold(output, |output, (entry, count)| {
+            let size = entry.size.and_then(|size| u64::try_from(size).ok());
+            let size = size.map_or("of unknown size".to_owned(), bytes);
+            let text = format!("  {size}, at {}", nodes(*count));
+            output.line([(Style::Bold, entry.id.index.to_string()), (Style::Plain, text)])
+        }))
+    }
+
+    fn values_here(&self) -> Answer {
+        let here = |dht: &mut rs2p_bytestag::Dht, _| {
+            let mut all = dht.values();
+            let some: Vec<_> = all.by_ref().take(LISTED).collect();
+            (some, all.count())
+        };
+        let (values, more) = self.node.machine().call(here)?;
+        let list: Json = values
+            .iter()
+            .map(|id| json!({ "key": id.key.to_string(), "index": id.index.to_string() }))
+            .collect();
+        let mut output = Output::reply("values").field("values", list).field("more", more);
+        for id in &values {
+            let index = if id.key == id.index { String::new() } else { format!("  {}", id.index) };
+            output = output.line([(Style::Bold, id.key.to_string()), (Style::Plain, index)]);
+        }
+        Ok(match (values.is_empty(), more) {
+            (true, _) => output.line([(Style::Faint, "there are none here".to_owned())]),
+            (false, 0) => output,
+            (false, more) => output.incomplete(&format!("{more} more values are not listed")),
+        })
+    }
+
+    pub(super) fn withdraw(&self, words: &[String]) -> Answer {
+        let (key, index) = parse_id(words)?;
+        let id = ValueId { key, index: index.unwrap_or(key) };
+        if !self.node.withdraw(id)? {
+            let text = format!("no value of {key} with the index {} is here", id.index);
+            return Err(Error::new(ErrorKind::NotFound, text));
+        }
+        let text = "kept here no longer; other nodes keep it until it expires, a day at the most";
+        Ok(Output::reply("withdraw")
+            .field("key", id.key.to_string())
+            .field("index", id.index.to_string())
+            .line([(Style::Faint, text.to_owned())]))
+    }
+
+    /// Keys of values that are here, to be completed to.
+    pub(super) fn known_keys(&self, begun: &str) -> Vec<String> {
+        let begun = begun.to_owned();
+        let keys = move |dht: &mut rs2p_bytestag::Dht, _| {
+            let keys = dht.values().map(|id| id.key.to_string());
+            keys.filter(|key| key.starts_with(&begun)).take(256).collect()
+        };
+        self.node.machine().call(keys).unwrap_or_default()
+    }
+}
+
+fn parse_id(words: &[String]) -> Result<(Key, Option<Key>), Error> {
+    let index = words.get(1).map(|word| parse_key(word)).transpose()?;
+    Ok((parse_key(&words[0])?, index))
+}
+
+/// What `put` is to store: text, the contents of `@FILE`, or with `@@` text that begins with an `@`.
+async fn value_of(word: &str) -> Result<Bytes, Error> {
+    let Some(path) = word.strip_prefix('@') else { return Ok(word.to_owned().into()) };
+    if path.starts_with('@') {
+        return Ok(path.to_owned().into());
+    }
+    let path = path.to_owned();
+    let read = tokio::task::spawn_blocking(move || {
+        let failed = |reason: String| Error::failed(format!("{path}: {reason}"));
+        let metadata = std::fs::metadata(&path).map_err(|error| failed(error.to_string()))?;
+        if !metadata.is_file() {
+            return Err(failed("is no file; `share` takes directories".to_owned()));
+        }
+        if metadata.len() > MAX_VALUE as u64 {
+            let length = metadata.len();
+            return Err(Error::new(
+                ErrorKind::TooLarge,
+                format!(
+                    "{path}: has {length} bytes, where {MAX_VALUE} are the most of a value: `share {path}` \
+                 shares it as a file"
+                ),
+            ));
+        }
+        let mut value = Vec::new();
+        let file = std::fs::File::open(&path).map_err(|error| failed(error.to_string()))?;
+        // It may have grown meanwhile.
+        let mut file = file.take(MAX_VALUE as u64 + 1);
+        file.read_to_end(&mut value).map_err(|error| failed(error.to_string()))?;
+        Ok(Bytes::from(value))
+    });
+    read.await.map_err(Error::failed)?
+}
+
+/// A value for people: text as such, the beginning of anything else.
+fn shown(output: Output, value: &[u8]) -> Output {
+    match str::from_utf8(value) {
+        Ok(text) if text.len() <= TEXT => {
+            text.lines().fold(output, |output, line| output.line([(Style::Plain, line.to_owned())]))
+        }
+        _ => {
+            let start = &value[..value.len().min(BEGINNING)];
+            let dots = if start.len() < value.len() { "…" } else { "" };
+            output
+                .line([
+                    (Style::Plain, format!("{}{dots}", hex::encode(start))),
+                    (Style::Faint, format!("  ({})", bytes(value.len() as u64))),
+                ])
+                .line([(Style::Faint, "`fetch KEY FILE` writes it to a file".to_owned())])
+        }
+    }
+}
+
+/// Values that are listed, at most.
+const LISTED: usize = 1_000;
+
+/// Bytes of a text that is shown as such.
+const TEXT: usize = 16 << 10;
+
+/// Bytes that are shown of what is no text.
+const BEGINNING: usize = 64;

@@ -1,0 +1,112 @@
+//! `rs2p mesh`: a mesh node in a session.
+
+mod errors;
+mod monitor;
+mod part;
+mod render;
+mod start;
+mod status;
+mod store_errors;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rs2p_base::net::NetProblem;
+use rs2p_mesh::MeshSocket;
+use rs2p_store::StoreError;
+use tokio::sync::watch;
+
+use crate::config::options::MeshOptions;
+use crate::model::error::Error;
+use crate::model::output::{Answer, Output};
+use crate::model::spec::{CommandSpec, Completes};
+use crate::node::layer::{Call, Layer};
+use part::COMMANDS;
+
+pub(crate) use part::MeshPart;
+pub(crate) use start::{listen_failure, mesh_builder, start_failure};
+pub(crate) use store_errors::store_failure;
+
+/// A node that is nothing but a mesh.
+pub(crate) struct PlainMesh(MeshPart, MeshSocket);
+
+impl PlainMesh {
+    pub(crate) async fn start(
+        options: &MeshOptions,
+        store: Option<PathBuf>,
+    ) -> Result<Self, Error> {
+        let mut builder = mesh_builder(options).await?.adopt_store(options.adopt_store);
+        if let Some(path) = store {
+            builder = builder.store(path);
+        }
+        let socket = builder.start().await.map_err(|error| start_failure(&error))?;
+        Ok(Self(MeshPart::new("mesh", options, socket.clone(), "--subnet", |_| 0)?, socket))
+    }
+}
+
+/// All commands of such a node.
+pub(crate) fn commands() -> Vec<&'static CommandSpec> {
+    COMMANDS.iter().chain(crate::node::files::COMMANDS).collect()
+}
+
+#[async_trait]
+impl Layer for PlainMesh {
+    fn name(&self) -> &'static str {
+        "mesh"
+    }
+
+    fn entry(&self) -> &'static str {
+        "connect"
+    }
+
+    fn note(&self) -> &'static str {
+        "TEXT is one or more words, or with a leading json: any JSON value."
+    }
+
+    fn commands(&self) -> Vec<&'static CommandSpec> {
+        commands()
+    }
+
+    fn ready(&self) -> Output {
+        self.0.ready()
+    }
+
+    fn invitation(&self) -> String {
+        self.0.invitation()
+    }
+
+    fn peer_count(&self) -> usize {
+        self.0.peer_count()
+    }
+
+    async fn caught_up(&self) {}
+
+    async fn run(&self, call: Call<'_>) -> Answer {
+        self.0.run(call).await
+    }
+
+    fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
+        self.0.network_problems()
+    }
+
+    fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
+        self.1.store_problems()
+    }
+
+    async fn next_event(&self) -> Option<Output> {
+        self.0.next_event(|_| None).await
+    }
+
+    fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {
+        self.0.candidates(of, begun)
+    }
+
+    async fn stopped(&self) {
+        self.0.stopped().await;
+    }
+
+    async fn close(&self) -> Result<(), Error> {
+        self.0.close().await
+    }
+}

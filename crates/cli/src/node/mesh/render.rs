@@ -1,0 +1,38 @@
+//! What people and programs are output of a mesh.
+
+use rs2p_mesh::{PeerInfo, Receipt, Received};
+use rs2p_wire::{MainFlag, Value};
+
+use crate::model::json;
+use crate::model::output::{Output, Style, name};
+
+pub(super) fn sent(command: &str, Receipt { id, peers, skipped }: Receipt) -> Output {
+    let peers = if peers == 1 { "1 peer".to_owned() } else { format!("{peers} peers") };
+    let output = Output::reply(command).field("id", id.to_string());
+    if skipped > 0 {
+        return output
+            .incomplete(&format!("sent to {peers}, not to {skipped} that read too slowly"));
+    }
+    output.line([(Style::Faint, format!("sent to {peers}"))])
+}
+
+pub(super) fn message(received: &Received) -> Output {
+    let packets = received.packets();
+    let sender = String::from_utf8_lossy(received.sender()).into_owned();
+    let output = Output::event("message")
+        .field("sender", &*sender)
+        .field("time", received.time())
+        .field("packets", json::from_values(&packets));
+    let text = |packet: &Value| match packet {
+        Value::String(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
+        other => json::from_value(other).to_string(),
+    };
+    let packets = packets.iter().map(text).collect::<Vec<_>>().join(" ");
+    let how = if received.kind() == MainFlag::Whisper { " (whisper)" } else { "" };
+    output.line([name(&sender), (Style::Faint, format!("{how}: ")), (Style::Plain, packets)])
+}
+
+pub(super) fn place(peer: &PeerInfo) -> String {
+    let direction = if peer.outgoing { "dialled" } else { "has dialled" };
+    format!("{} ({direction})", peer.address)
+}

@@ -1,0 +1,84 @@
+//! How a node with a mesh starts, whatever its layer, and why it does not.
+
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use rs2p_base::net::{ListenError, NetConfig};
+use rs2p_files::Files;
+use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError, Survey};
+
+use super::store_errors::store_failure;
+use crate::config::key_file::{Exposure, exposure, read_key};
+use crate::config::network;
+use crate::config::options::{MeshOptions, default_listen};
+use crate::model::error::Error;
+
+/// The options that all nodes over a mesh have. Nodes to begin with are not among them: those are dialled once
+/// somebody listens to what comes of it.
+pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, Error> {
+    let mut listen = options.node.listen.clone();
+    if options.lan && listen == default_listen() {
+        listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into();
+    }
+    network::check_listening(options, &listen).await?;
+    let builder = limited(options).listen(listen).subnet(&*options.subnet);
+    let builder = builder.protocol(Survey::default());
+    let mut builder = builder.transport(network::transport(options)?).lan(options.lan);
+    if let Some(address) = &options.websocket {
+        builder = builder.listen_over(network::websocket(options), address.clone());
+    }
+    if let Some(path) = &options.key {
+        builder = builder.key(read_key(path)?).protocol(Files::default());
+        if let Some(Exposure { problem, remedy }) = exposure(path) {
+            tracing::warn!("{problem}: {remedy}");
+        }
+    }
+    if let Some(address) = &options.advertise {
+        builder = builder.advertise(address.clone());
+    }
+    Ok(builder)
+}
+
+/// A builder with the limits of the options.
+fn limited(options: &MeshOptions) -> MeshBuilder {
+    let (mut mesh, mut net) = (MeshConfig::default(), NetConfig::default());
+    if let Some(peers) = options.max_peers {
+        mesh.max_peers = peers.get();
+        // A node that has all its peers needs further links, to refer newcomers to others.
+        net.max_links = net.max_links.max(peers.get().saturating_mul(2));
+    }
+    if let Some(links) = options.max_links_per_address {
+        net.max_links_per_address = links.get();
+    }
+    MeshSocket::builder().mesh_config(mesh).net_config(net)
+}
+
+/// Why a node does not start, and what can be done.
+pub(crate) fn start_failure(error: &StartError) -> Error {
+    match error {
+        StartError::Listen(listen) => listen_failure(listen, "--advertise"),
+        StartError::Store(error) => store_failure(error),
+        error => Error::failed(error),
+    }
+}
+
+/// Why there is nothing to listen on. `elsewhere` is where the address goes that others are to use.
+pub(crate) fn listen_failure(listen: &ListenError, elsewhere: &str) -> Error {
+    let address = &listen.address;
+    Error::failed(match listen.source.kind() {
+        ErrorKind::AddrInUse => format!(
+            "cannot listen on {address}: the port is in use. Choose another with --listen, or port \
+             0 for a free one"
+        ),
+        ErrorKind::AddrNotAvailable => format!(
+            "cannot listen on {address}: that is no address of this machine. Use 127.0.0.1 for \
+             this machine alone, 0.0.0.0 for all its addresses; what peers shall dial instead goes \
+             into {elsewhere}"
+        ),
+        ErrorKind::PermissionDenied => format!(
+            "cannot listen on {address}: not permitted. Ports below 1024 are often kept for the \
+             administrator; choose a higher one"
+        ),
+        _ => listen.to_string(),
+    })
+}

@@ -1,0 +1,81 @@
+//! The reply of `members`, for every kind of network.
+
+use rs2p_mesh::{Member, MemberRole, Members};
+use serde_json::{Value as Json, json};
+
+use crate::model::output::{Output, Style, name};
+
+pub(crate) fn to_output(listing: &Members) -> Output {
+    let output = Output::reply("members")
+        .field("members", listing.members.iter().map(to_json).collect::<Json>())
+        .field("links", json!(listing.links));
+    let rows: Vec<_> = listing.members.iter().map(cells).collect();
+    let titles = ["id", "address", "version", "state", "share", "records"].map(str::to_owned);
+    let widths: [usize; 6] = std::array::from_fn(|column| {
+        rows.iter().chain([&titles]).map(|row| row[column].chars().count()).max().unwrap_or(0)
+    });
+    let line = |cells: &[String; 6], styles: [Style; 6]| -> [_; 6] {
+        std::array::from_fn(|column| {
+            let (cell, width) = (&cells[column], widths[column]);
+            let text = match column {
+                0..4 => format!("{cell:width$}  "),
+                4 => format!("{cell:>width$}  "),
+                _ => format!("{cell:>width$}"),
+            };
+            (styles[column], text)
+        })
+    };
+    let mut output = output.line(line(&titles, [Style::Bold; 6]));
+    for (member, cells) in listing.members.iter().zip(&rows) {
+        let mut styles = [Style::Plain; 6];
+        styles[0] = Style::Name;
+        styles[3] = match &*member.description.state {
+            "ready" | "reachable" => Style::Good,
+            "unknown" => Style::Plain,
+            _ => Style::Bad,
+        };
+        let own = member.is_self.then(|| (Style::Plain, "  this node".to_owned()));
+        output = output.line(line(cells, styles).into_iter().chain(own));
+    }
+    if !listing.is_truncated {
+        return output;
+    }
+    let (most, seconds) = (Members::MAX, Members::SEARCH_TIME.as_secs());
+    output.incomplete(&format!(
+        "the network may have more members: the search ends at {most}, or after {seconds} s"
+    ))
+}
+
+fn to_json(member: &Member) -> Json {
+    let it = &member.description;
+    json!({
+        "id": member.id,
+        "addr": it.addr,
+        "self": member.is_self,
+        "peer": member.is_peer,
+        "role": it.role,
+        "version": it.version,
+        "protocols": it.protocols,
+        "state": it.state,
+        "share": it.share,
+        "records": it.records,
+        "bytes": it.bytes,
+        "lease": it.lease,
+        "replicas": it.replicas,
+    })
+}
+
+fn cells(member: &Member) -> [String; 6] {
+    let it = &member.description;
+    let share = match it.role {
+        Some(MemberRole::Client) => Some("client".to_owned()),
+        _ => it.share.map(|share| format!("{:.1} %", share * 100.0)),
+    };
+    let (id, records) = (name(&member.id).1, it.records.map(|count| count.to_string()));
+    // One member must not widen the whole table.
+    let short = |text: String| text.chars().take(MAX_CELL).collect();
+    [Some(id), it.addr.clone(), it.version.clone(), Some(it.state.clone()), share, records]
+        .map(|cell| cell.map_or_else(|| "-".to_owned(), short))
+}
+
+const MAX_CELL: usize = 100;

@@ -1,0 +1,64 @@
+//! What operators see of a node: its [`health`], the [`members`] of its network, and [`metrics`].
+//!
+//! Each layer implements [`Monitored`]. [`mesh`] has what all layers over a mesh share,
+//! and `systemd` reports health to the service manager.
+
+mod health;
+pub(crate) mod members;
+pub(crate) mod mesh;
+pub(crate) mod metrics;
+
+#[cfg(unix)]
+pub(crate) mod systemd;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rs2p_mesh::{MemberInfo, Members, MeshSocket};
+
+use crate::model::error::Error;
+use crate::model::spec::{CommandSpec, Completes};
+
+pub(crate) use health::{Health, State};
+
+/// The part of a [`Layer`](crate::node::layer::Layer) that reports its state.
+#[async_trait]
+pub(crate) trait Monitored: Sync {
+    /// The mesh that the node runs on, if any.
+    fn mesh(&self) -> Option<&MeshSocket>;
+
+    /// Whether the protocol can serve now. It neither waits nor sends. `is_cut_off`: the node was
+    /// given others to connect to, and has reached none.
+    fn health(&self, is_cut_off: bool) -> Health;
+
+    /// Checks the nodes on which [`health`](Self::health) depends, so that it is up to date.
+    async fn probe(&self) {}
+
+    /// What `members` shows of this node, except its state and its version.
+    fn describe(&self) -> MemberInfo;
+
+    /// The members of the network. `own` describes this node.
+    async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
+        let mesh = self.mesh().ok_or_else(|| Error::failed("this node cannot list members"))?;
+        Ok(mesh.members(own).await?)
+    }
+
+    /// Sets the metrics of the protocol to their current values.
+    fn measure(&self);
+}
+
+pub(crate) const HEALTH: CommandSpec = CommandSpec::new(
+    "health",
+    "health",
+    "show whether the node can serve now",
+    (0, Some(0)),
+    Completes::Nothing,
+);
+
+pub(crate) const MEMBERS: CommandSpec = CommandSpec::new(
+    "members",
+    "members",
+    "list the nodes of the network, with their state and share of the data",
+    (0, Some(0)),
+    Completes::Nothing,
+);

@@ -1,0 +1,67 @@
+//! Joins what a layer reports with the state of its session.
+
+use std::sync::Arc;
+
+use metrics::gauge;
+use rs2p_mesh::MemberInfo;
+
+use super::host::Host;
+use crate::node::monitor::metrics::set;
+use crate::node::monitor::{self, Health, State};
+
+impl Host {
+    /// Whether the node can serve now. It neither waits nor sends.
+    pub(crate) fn health(&self) -> Health {
+        if self.is_ending() {
+            return Health::stopping();
+        }
+        let mut health = self.layer.health(self.is_cut_off());
+        if let Some(mesh) = self.layer.mesh() {
+            health = monitor::mesh::health(mesh, health);
+        }
+        if let Some(problem) = &*self.layer.store_problems().borrow() {
+            let remedy = "make room on the disk, or repair it; the node keeps trying to save";
+            // The store knows more about it than the layer.
+            health.forget(State::DiskFailing);
+            health.fail(State::DiskFailing, format!("data is not saved: {problem}"), remedy);
+        }
+        self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));
+        health
+    }
+
+    /// Starts to report the node's state to other nodes, and to the service manager.
+    pub(crate) fn start_reports(self: &Arc<Self>) {
+        #[cfg(unix)]
+        monitor::systemd::start(self);
+        let host = self.clone();
+        tokio::spawn(async move {
+            // It ends with the node.
+            host.layer.mesh()?.answer_surveys(|| host.describe()).await.ok()
+        });
+    }
+
+    /// Sets the metrics that show a state to their current values.
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP exports metrics"))]
+    pub(crate) fn measure(&self) {
+        let health = self.health();
+        set("rs2p_ready", u8::from(health.is_ready()).into());
+        for state in State::ALL {
+            gauge!("rs2p_health_state", "state" => state.name())
+                .set(u8::from(state == health.state()));
+        }
+        set("rs2p_health_warnings", health.warnings().len() as f64);
+        set("rs2p_store_failing", u8::from(self.layer.store_problems().borrow().is_some()).into());
+        set("rs2p_network_problems", self.layer.network_problems().borrow().len() as f64);
+        if let Some(mesh) = self.layer.mesh() {
+            monitor::mesh::measure(mesh);
+        }
+        self.layer.measure();
+    }
+
+    pub(super) fn describe(&self) -> MemberInfo {
+        let mut info = self.layer.describe();
+        info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
+        info.state = self.health().state().name().into();
+        info
+    }
+}

@@ -1,0 +1,322 @@
+//! The commands of a replicated dictionary.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use rs2p_base::Time;
+use rs2p_sync::{Gap, SyncError, WriteError, WriteOptions};
+use rs2p_wire::Value;
+use serde_json::{Value as Json, json};
+
+use super::render::{seconds, time};
+use super::{SyncNode, replicas};
+use crate::model::command::{Command, Write};
+use crate::model::condition::Condition;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Answer, Output, row};
+use crate::model::spec::CommandSpec;
+use crate::model::values::Lease;
+use crate::model::{json, key};
+use crate::node::dictionary::{
+    self, Conditional, Dictionary, Item, Replicas, Reply, duration, no_such_key, on, on_key,
+    remark, value_text,
+};
+
+/// Commands that other dictionaries do not have.
+pub(super) const COMMANDS: &[CommandSpec] = &[
+    on_key(
+        "set",
+        "set KEY VALUE [LEASE] [--expire=TIME] [--force]",
+        "set a key, and lock it for other nodes",
+        (2, Some(5)),
+    ),
+    on_key("del", "del KEY [--force]", "delete a key (also: delete)", (1, Some(2))),
+    on_key("entry", "entry KEY", "show a key's value, owner, age and lease", (1, Some(1))),
+    on_key("renew", "renew KEY [LEASE]", "start the lease of a key anew", (1, Some(2))),
+    on_key("release", "release KEY", "let other nodes write a key", (1, Some(1))),
+    crate::node::dictionary::withheld::COMMAND,
+];
+
+impl SyncNode {
+    fn options(&self, Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
+        let mut options = WriteOptions::new();
+        if let Some(Lease(lease)) = lease {
+            self.lease.ok_or_else(|| Error::failed(NO_LEASES))?;
+            options = options.lease(lease);
+        }
+        if let Some(expiry) = expiry {
+            options = options.expire_after(expiry);
+        }
+        Ok(if force { options.force() } else { options })
+    }
+
+    fn entry(&self, key: &[u8]) -> Answer {
+        let entry = self.socket.entry(key)?;
+        let (value, meta) = entry.map(|entry| (entry.value, entry.meta)).unzip();
+        let lease_end = meta.as_ref().and_then(|meta| meta.lease_end);
+        let output = on("entry", key)
+            .field("value", value.as_ref().map_or(Json::Null, json::from_value))
+            .field("owner", meta.as_ref().map(|meta| meta.owner.to_string()))
+            .field("timestamp", meta.as_ref().map(|meta| meta.timestamp))
+            .field("lease_end", lease_end.map(Time::as_secs))
+            .field("expiry", meta.as_ref().and_then(|meta| meta.expiry).map(Time::as_secs));
+        let (Some(value), Some(meta)) = (value, meta) else {
+            return Ok(output.line([no_such_key()]).fails(ErrorKind::NotFound));
+        };
+        let now = self.network_time()?;
+        let mine = if meta.owner.node_id() == Some(self.socket.id()) { " (this node)" } else { "" };
+        let ago = now.whole_secs().since(Time::from_secs(meta.timestamp));
+        let leased = match lease_end {
+            None => "never: this network has no leases".to_owned(),
+            Some(end) if end <= now => format!("no longer, since {}", time(end)),
+            Some(end) => {
+                format!("for another {}, until {}", duration(seconds(end, now)), time(end))
+            }
+        };
+        let written =
+            format!("{} ago, at {}", duration(ago), time(Time::from_secs(meta.timestamp)));
+        let output = output
+            .line(row("value", value_text(&value)))
+            .line(row("owner", format!("{}{mine}", meta.owner)))
+            .line(row("written", written))
+            .line(row("leased", leased));
+        let Some(end) = meta.expiry else { return Ok(output) };
+        let expires = format!("in {}, at {}", duration(seconds(end, now)), time(end));
+        Ok(output.line(row("expires", expires)))
+    }
+
+    pub(super) async fn status(&self) -> Answer {
+        let unsaved = self.socket.store_problems().borrow().as_ref().map(ToString::to_string);
+        let status = self.socket.status()?;
+        let now = self.network_time()?;
+        let counts = status.counts;
+        let json = json!({
+            "keys": status.keys,
+            "bytes": status.bytes,
+            "tombstones": status.tombstones,
+            "lease": self.lease.map(|Lease(lease)| lease.as_secs()),
+            "store": self.store.as_ref().map(|path| path.to_string_lossy()),
+            "store_bytes": self.socket.store_size(),
+            "store_problem": unsaved,
+            "handing_over": status.handing_over,
+            "exchanging": status.exchanging,
+            "same_as_peer": status.same_as_peer.map(Time::as_secs),
+            "withheld": status.withheld,
+            "differences": replicas::to_json(&status.differences),
+            "counts": {
+                "written": counts.written,
+                "taken": counts.taken,
+                "lost": counts.lost,
+                "no_room": counts.no_room,
+                "ahead": counts.ahead,
+                "forgotten": counts.forgotten,
+                "malformed": counts.malformed,
+                "repaired": counts.repaired,
+                "unsigned": counts.unsigned,
+                // Nodes never drop a key because their peers lack it. Scripts may check that.
+                "given_up": 0,
+                "same": counts.same,
+                "different": counts.different,
+            },
+        });
+        let keys = format!(
+            "{} ({} B), {} deletions remembered",
+            status.keys, status.bytes, status.tombstones
+        );
+        let refused = counts.no_room + counts.ahead + counts.forgotten;
+        let writes = format!(
+            "{} by this node, {} by others; {} more lost against newer ones, {refused} refused",
+            counts.written, counts.taken, counts.lost
+        );
+        let leases = match self.lease {
+            Some(Lease(lease)) => format!("{} for what this node writes", duration(lease)),
+            None => "none in this network".to_owned(),
+        };
+        let compared = match status.same_as_peer {
+            Some(then) => format!("the same as a peer {} ago", duration(now.since(then))),
+            None => "not compared with a peer yet".to_owned(),
+        };
+        let store = match &self.store {
+            Some(path) => {
+                dictionary::store_text(path, self.socket.store_size(), unsaved.as_deref())
+            }
+            None => "none: the dictionary lives in memory".to_owned(),
+        };
+        self.mesh.status(|output| {
+            let output = output
+                .field("sync", json)
+                .line(row("keys", keys))
+                .line(row("writes", writes))
+                .line(row("leases", leases))
+                .line(row("replica", compared));
+            Ok(replicas::with_lines(output, &status).line(row("store", store)))
+        })
+    }
+
+    /// Whether the node has caught up, or does so soon: each new peer interrupts that for a moment.
+    pub(super) async fn catches_up(&self) -> bool {
+        tokio::time::timeout(CATCHING_UP, self.socket.caught_up()).await.is_ok()
+    }
+
+    /// What was done, and how long others cannot undo it.
+    fn leased(&self, done: &str, lease: Option<Lease>) -> String {
+        match lease.or(self.lease).filter(|_| self.lease.is_some()) {
+            Some(Lease(lease)) => format!("{done}, locked for other nodes for {}", duration(lease)),
+            None => done.to_owned(),
+        }
+    }
+
+    fn network_time(&self) -> Result<Time, Error> {
+        Ok(self.socket.network_time()?)
+    }
+
+    /// Why a write was refused, in terms of clocks and command lines.
+    pub(super) fn refused(&self, error: SyncError) -> Error {
+        self.explain(error, "wait, or run the command on that node")
+    }
+
+    /// The same for a command that has `--force`.
+    pub(super) fn refused_without_force(&self, error: SyncError) -> Error {
+        self.explain(error, "wait, or override it with --force")
+    }
+
+    fn explain(&self, error: SyncError, remedy: &str) -> Error {
+        match &error {
+            SyncError::Write(WriteError::Leased { key, owner, until }) => {
+                let left = self.network_time().map(|now| seconds(*until, now)).unwrap_or_default();
+                let text = format!(
+                    "{} is leased to {owner} for another {}, until {}: {remedy}",
+                    key::to_word(key),
+                    duration(left),
+                    time(*until)
+                );
+                Error::new(ErrorKind::Conflict, text)
+            }
+            _ => Error::from(error),
+        }
+    }
+}
+
+#[async_trait]
+impl Dictionary for SyncNode {
+    async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        Ok(self.socket.get(key)?)
+    }
+
+    async fn write(
+        &self,
+        reply: Output,
+        key: &[u8],
+        value: Option<Value>,
+        options: Write,
+    ) -> Result<Reply, Error> {
+        let value = value.unwrap_or(Value::Nil);
+        let mut done =
+            if value.is_nil() { "deleted".to_owned() } else { self.leased("set", options.lease) };
+        if let Some(expiry) = options.expiry {
+            done += &format!(", and deleted after {}", duration(expiry));
+        }
+        let saved = self.socket.set_later(key, value, self.options(options)?).await;
+        let saved = saved.map_err(|error| self.refused_without_force(error))?;
+        Ok(Reply::Saving(reply.line([remark(done)]), async { Ok(saved.wait().await?) }.boxed()))
+    }
+
+    async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer {
+        match command {
+            Command::Entry(key) => self.entry(&key),
+            Command::Entries(prefix) => self.entries(&prefix, is_cut_off).await,
+            Command::Renew(key, lease) => {
+                let lease = lease.unwrap_or(self.lease.ok_or_else(|| Error::failed(NO_LEASES))?);
+                self.socket.renew(&key, lease.0).await.map_err(|error| self.refused(error))?;
+                Ok(on("renew", &key).line([remark(self.leased("renewed", Some(lease)))]))
+            }
+            Command::Release(key) => {
+                self.socket.release(&key).await.map_err(|error| self.refused(error))?;
+                Ok(on("release", &key).line([remark("other nodes can write it".to_owned())]))
+            }
+            _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p chord`")),
+        }
+    }
+
+    async fn set_if(
+        &self,
+        key: &[u8],
+        condition: &Condition,
+        value: Value,
+        options: Write,
+    ) -> Result<Conditional, Error> {
+        let (options, mut rejected) = (self.options(options)?, None);
+        let check = |held: Option<&Value>| {
+            let holds = condition.holds(held);
+            rejected = held.filter(|_| !holds).cloned();
+            holds
+        };
+        let written = self.socket.set_if(key, value, options, check).await;
+        let is_written = written.map_err(|error| self.refused_without_force(error))?;
+        Ok(if is_written { Conditional::Written(None) } else { Conditional::Rejected(rejected) })
+    }
+
+    async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, Error> {
+        self.socket.update(items).await.map(|()| None).map_err(|error| self.refused(error))
+    }
+
+    async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {
+        let popped = self.socket.pop(key).await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
+    }
+
+    async fn popitem(&self) -> Result<Option<(Item, Replicas)>, Error> {
+        let popped = self.socket.popitem().await.map_err(|error| self.refused(error))?;
+        Ok(popped.map(|it| (it, None)))
+    }
+
+    async fn merge(
+        &self,
+        key: &[u8],
+        delta: Vec<(Value, Value)>,
+    ) -> Result<(Value, Replicas), Error> {
+        Ok((self.socket.apply_delta(key, delta).await.map_err(|error| self.refused(error))?, None))
+    }
+
+    async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, Error> {
+        Ok(self.socket.keys_from(prefix, None, usize::MAX)?)
+    }
+
+    async fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Error> {
+        Ok(self.socket.keys_from(prefix, after, limit)?)
+    }
+
+    async fn count(&self) -> Result<usize, Error> {
+        Ok(self.socket.len()?)
+    }
+
+    async fn items(&self) -> Result<Vec<Item>, Error> {
+        Ok(self.socket.items()?)
+    }
+
+    async fn gap(&self) -> Result<Option<String>, Error> {
+        let is_caught_up = self.catches_up().await;
+        Ok(match self.socket.gap()? {
+            Some(Gap::NotCaughtUp) if is_caught_up => None,
+            Some(gap @ Gap::OverLimit) => {
+                Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
+            }
+            gap => gap.map(|gap| gap.to_string()),
+        })
+    }
+
+    fn remark(&self, done: &str) -> String {
+        self.leased(done, None)
+    }
+}
+
+const CATCHING_UP: Duration = Duration::from_secs(5);
+
+const NO_LEASES: &str = "this network has no leases (--no-leasing): every node may write every key";

@@ -1,0 +1,31 @@
+//! The command `entries` of a replicated dictionary.
+
+use rs2p_base::Time;
+use serde_json::json;
+
+use super::SyncNode;
+use super::render::seconds;
+use crate::model::output::{Answer, name};
+use crate::node::dictionary::{self, duration};
+use crate::node::entries::{Listing, MAX_KEYS};
+
+impl SyncNode {
+    pub(super) async fn entries(&self, prefix: &[u8], is_cut_off: bool) -> Answer {
+        let gap = dictionary::gap(self, is_cut_off).await?;
+        let now = self.socket.network_time()?;
+        let mut listing = Listing::new(now);
+        for key in self.socket.keys_from(prefix, None, MAX_KEYS + 1)? {
+            if !listing.has_room() {
+                break;
+            }
+            let Some(entry) = self.socket.entry(&key)? else { continue };
+            let (owner, end) = (entry.meta.owner.to_string(), entry.meta.lease_end);
+            let lease = end.filter(|end| *end > now).map(|end| {
+                format!("leased to {} for {}", name(&owner).1, duration(seconds(end, now)))
+            });
+            let fields = json!({ "owner": owner, "lease_end": end.map(Time::as_secs) });
+            listing.push(key, &entry.value, entry.meta.expiry, fields, lease);
+        }
+        Ok(listing.finish(gap))
+    }
+}

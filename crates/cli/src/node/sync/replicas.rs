@@ -1,0 +1,58 @@
+//! Replicas that keep differing, and the operator's decision about withheld records.
+
+use rs2p_sync::{Difference, SyncStatus};
+use serde_json::{Value as Json, json};
+
+use super::SyncNode;
+use crate::model::output::{Answer, Output, row};
+use crate::node::dictionary::withheld::{self, Decision};
+
+impl SyncNode {
+    /// `withheld [drop|offer]`
+    pub(super) async fn withheld(&self, words: &[String]) -> Answer {
+        let Some(decision) = Decision::parse(words)? else {
+            return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
+        };
+        let result = match decision {
+            Decision::Drop => self.socket.drop_withheld().await,
+            Decision::Offer => self.socket.offer_withheld().await,
+        };
+        Ok(decision.done(result.map_err(|error| self.refused(error))?))
+    }
+}
+
+/// The field `differences` of `status`.
+pub(super) fn to_json(differences: &[Difference]) -> Json {
+    let one = |it: &Difference| {
+        json!({
+            "peer": it.peer.to_string(),
+            "cause": it.cause.name(),
+            "local": it.is_local,
+            "what": it.to_string(),
+            "remedy": it.cause.remedy(),
+        })
+    };
+    differences.iter().map(one).collect()
+}
+
+/// Adds the lines of `status` about withheld records and differences.
+pub(super) fn with_lines(mut output: Output, status: &SyncStatus) -> Output {
+    if status.withheld > 0 {
+        let (what, remedy) = withheld::problem(status.withheld as u64);
+        output = output.line(row("withheld", format!("{what}; {remedy}")));
+    }
+    // Records that this node withholds make it differ from every peer.
+    for it in status.differences.iter().filter(|it| status.withheld == 0 || !it.is_local) {
+        output = output.line(row("differs", format!("{it}; {}", it.cause.remedy())));
+    }
+    output
+}
+
+/// What `doctor` finds in the field `sync` of `status`, with the remedies.
+pub(crate) fn problems(sync: &Json) -> Vec<(String, String)> {
+    let withheld = sync["withheld"].as_u64().filter(|count| *count > 0);
+    let differences = sync["differences"].as_array().into_iter().flatten();
+    let differences = differences.filter(|it| withheld.is_none() || it["local"] != true);
+    let texts = |it: &Json| Some((it["what"].as_str()?.into(), it["remedy"].as_str()?.into()));
+    withheld.map(withheld::problem).into_iter().chain(differences.filter_map(texts)).collect()
+}

@@ -1,0 +1,136 @@
+//! The node's side of `rs2p export`, `rs2p import` and `rs2p backup`.
+//!
+//! The client asks for one page, or sends one batch, at a time. The node keeps nothing between them.
+
+use std::path::Path;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::model::command::Flags;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::export::{Line, Record};
+use crate::model::key;
+use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
+use crate::model::output::{Answer, Output};
+use crate::model::replies::{ExportPage, ImportCounts};
+use crate::model::spec::{CommandSpec, Completes};
+use crate::node::dictionary::{self, Dictionary, remark};
+
+/// A dictionary that can be copied to files, and filled from them.
+#[async_trait]
+pub(crate) trait Transfer: Sync {
+    /// The records that follow a key, in an order of the layer's choice.
+    async fn page(&self, after: Option<&[u8]>) -> Result<Page, Error>;
+
+    /// Writes records up to the first that is refused, and waits until they are stored. Returns the
+    /// outcomes in the order of the records; those that were not tried have none.
+    async fn import(
+        &self,
+        records: &[Record],
+        flags: Flags,
+    ) -> Result<Vec<Result<Outcome, Error>>, Error>;
+
+    /// Copies the node's store to a new file, and returns its size.
+    async fn backup(&self, path: &Path) -> Result<u64, Error>;
+}
+
+/// A part of an export.
+pub(crate) struct Page {
+    pub(crate) records: Vec<Record>,
+    /// The key that the next page follows; `None` after the last page.
+    pub(crate) next: Option<Bytes>,
+    /// The number of all keys, if the node knows it.
+    pub(crate) total: Option<usize>,
+}
+
+/// What the import of a record did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Written,
+    Unchanged,
+    Expired,
+}
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    CommandSpec::new(
+        "backup",
+        "backup FILE",
+        "copy this node's store to a new file",
+        (1, Some(1)),
+        Completes::Paths,
+    ),
+    CommandSpec::new(
+        EXPORT_PAGE,
+        "export_page [AFTER] [--force]",
+        "one step of `rs2p export`, for programs",
+        (0, Some(2)),
+        Completes::Nothing,
+    )
+    .needs_network(),
+    CommandSpec::new(
+        IMPORT_LINES,
+        "import_lines LINE ...",
+        "one step of `rs2p import`, for programs",
+        (0, None),
+        Completes::Nothing,
+    )
+    .needs_network(),
+];
+
+pub(super) async fn backup(node: &dyn Transfer, path: &Path) -> Answer {
+    let path = std::path::absolute(path)?;
+    let size = node.backup(&path).await?;
+    let text = format!("copied the store to {} ({})", path.display(), dictionary::bytes(size));
+    let output = Output::reply("backup").field("path", path.to_string_lossy()).field("size", size);
+    Ok(output.line([remark(text)]))
+}
+
+pub(super) async fn export(
+    node: &dyn Dictionary,
+    after: Option<Vec<u8>>,
+    flags: Flags,
+    is_cut_off: bool,
+) -> Answer {
+    let Page { records, next, total } = node.page(after.as_deref()).await?;
+    // Before the first record is written, and before the export counts as complete.
+    if (after.is_none() || next.is_none())
+        && !flags.force
+        && let Some(gap) = dictionary::gap(node, is_cut_off).await?
+    {
+        let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
+        return Err(Error::new(ErrorKind::Incomplete, text));
+    }
+    let text = format!("{}; `rs2p export` prints all", dictionary::count_of_keys(records.len()));
+    let lines = records.into_iter().map(|record| Line::Record(record).to_text()).collect();
+    let page = ExportPage {
+        lines,
+        total: total.map(|it| it as u64),
+        next: next.map(|key| key::to_hex(&key)),
+    };
+    Ok(Output::reply(EXPORT_PAGE).with(page).line([remark(text)]))
+}
+
+pub(super) async fn import(
+    node: &dyn Dictionary,
+    records: &[Record],
+    flags: Flags,
+    is_cut_off: bool,
+) -> Answer {
+    if is_cut_off && !flags.force {
+        return Err(Error::failed(format!(
+            "{}. Wait, or import with {FORCE}",
+            dictionary::CUT_OFF
+        )));
+    }
+    let outcomes = node.import(records, flags).await?;
+    let count = |outcome| outcomes.iter().flatten().filter(|it| **it == outcome).count() as u64;
+    let [written, unchanged, expired] =
+        [Outcome::Written, Outcome::Unchanged, Outcome::Expired].map(count);
+    let index = outcomes.iter().position(Result::is_err);
+    let output = match outcomes.into_iter().find_map(Result::err) {
+        Some(error) => error.to_output(IMPORT_LINES),
+        None => Output::reply(IMPORT_LINES).line([remark("imported".to_owned())]),
+    };
+    Ok(output.with(ImportCounts { index, written, unchanged, expired }))
+}

@@ -1,0 +1,245 @@
+//! A node from its start to its end: [`layers`] starts it, and [`entry`] connects it to its network.
+
+mod entry;
+pub(crate) mod layers;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use rs2p_base::{Endpoint, NetworkKey};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
+
+use crate::config::home::{Home, Keep, Request, Start};
+use crate::config::options::NodeOptions;
+use crate::http;
+use crate::model::error::Error;
+use crate::node::host::{Entry, Host};
+use crate::node::layer::Layer;
+use crate::serve::LAST_WORDS;
+use crate::serve::server::serve;
+use crate::serve::session::{Client, End, Kind};
+use crate::term::editor::{Editor, Terminal};
+use crate::term::input::{is_interactive, read_input};
+use crate::term::logs;
+use crate::term::printer::{Format, Printer, shows_colours};
+use crate::term::signals::Signals;
+
+/// What a session needs to know beside its node.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings<'a> {
+    pub(crate) node: &'a NodeOptions,
+    /// Nodes to connect to at the start.
+    pub(crate) connect: &'a [Endpoint],
+    /// Seeds of the bootstrap network.
+    pub(crate) bootstrap: &'a [Endpoint],
+    /// The network's name.
+    pub(crate) network: &'a str,
+    /// The network's key.
+    pub(crate) key: Option<NetworkKey>,
+    /// Whether the node accepts a store that was used with another key.
+    pub(crate) adopts: bool,
+    /// The kind of data that the node keeps: no kind opens the file of another.
+    pub(crate) kind: &'a str,
+    /// The file that was chosen for it.
+    pub(crate) store: Option<&'a Path>,
+}
+
+impl Settings<'_> {
+    fn request(&self) -> Request<'_> {
+        let Self { node, connect, bootstrap, network, ref key, adopts, kind, store } = *self;
+        let keep = match store {
+            Some(path) => Keep::File(path.to_owned()),
+            None if node.memory => Keep::Nothing,
+            None => Keep::Folder,
+        };
+        // Folders record this text, so its form has to stay.
+        let addresses = format!("{} {connect:?} {bootstrap:?}", node.listen);
+        let arguments =
+            std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
+        let start = Start { network, key: key.as_ref(), adopts, kind, addresses, arguments };
+        Request { name: node.name.as_deref(), start, keep }
+    }
+}
+
+/// Runs a node from its start to its end. `start` makes it, within the runtime, with the file that
+/// keeps its identity and data.
+pub(crate) fn run<L, F>(
+    settings: &Settings<'_>,
+    start: impl FnOnce(Option<PathBuf>) -> F,
+) -> Result<(), Error>
+where
+    L: Layer,
+    F: Future<Output = Result<L, Error>>,
+{
+    let boxed = |layer| -> Box<dyn Layer> { Box::new(layer) };
+    run_boxed(settings, Box::new(move |store| start(store).map_ok(boxed).boxed_local()))
+}
+
+type StartLayer<'a> =
+    Box<dyn FnOnce(Option<PathBuf>) -> LocalBoxFuture<'a, Result<Box<dyn Layer>, Error>> + 'a>;
+
+fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error> {
+    let options = settings.node;
+    let runtime = runtime(settings.kind).map_err(Error::failed)?;
+    let result = runtime.block_on(async {
+        // Before the editor, which hangs its own handler in front of ours while it reads.
+        let signals = Signals::new().map_err(Error::failed)?;
+        let interactive = !options.json && is_interactive();
+        let (editor, above) = if interactive { Editor::open() } else { None }.unzip();
+        let editor = editor.map(|editor| editor.saving_history(!options.memory));
+        let format = match (options.json, is_terminal()) {
+            (true, _) => Format::Json,
+            (false, true) => Format::Terminal { coloured: shows_colours(&std::io::stdout()) },
+            (false, false) => Format::Data { events: !options.quiet },
+        };
+        let printer = Printer::start(format, above);
+        logs::start(options.log(), editor.is_some().then(|| printer.clone()));
+        let request = settings.request();
+        let mut home = Home::open(&request)?;
+        let listener = http::Listener::bind(&options.http, &home).await?;
+        let layer = start(home.store.clone()).await?;
+        home.record(&request.start);
+        let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
+        let access = listener.as_ref().map(http::Listener::access);
+        let host = Arc::new(Host::new(layer, home.name.clone(), access));
+        // Before the first request, which has to wait for the network.
+        if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
+            host.set_entry(Entry::First);
+        }
+        let http = listener.map(|listener| listener.serve(host.clone()));
+        host.start_reports();
+        // A node without one runs all the same.
+        let control = home.presence.take().map(|presence| serve(presence, host.clone()));
+        let session = Session { host, printer, settings, http: http.as_ref() };
+        let result = session.run(signals, editor).await;
+        if let Some(http) = http {
+            http.stop().await;
+        }
+        // The name last: `rs2p stop` waits for it, and a restart needs the folder.
+        drop(home);
+        drop(control);
+        result
+    });
+    // Look-ups of names that are still under way would hold up the end.
+    runtime.shutdown_background();
+    result
+}
+
+/// Nearly all work of a `chord` node needs the lock of its state machine, and its disk has other
+/// threads. Further workers would only wake each other, and send their messages one by one.
+fn runtime(kind: &str) -> std::io::Result<Runtime> {
+    let is_serial = kind == "chord" && std::env::var_os("TOKIO_WORKER_THREADS").is_none();
+    let mut builder =
+        if is_serial { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    builder.enable_all().build()
+}
+
+struct Session<'a> {
+    host: Arc<Host>,
+    printer: Printer,
+    settings: &'a Settings<'a>,
+    http: Option<&'a http::Server>,
+}
+
+impl Session<'_> {
+    async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Error> {
+        let ready = self.host.with_http(self.host.layer.ready().field("name", &*self.host.name));
+        self.printer.print(ready.line(entry::invitation(&self.host))).await;
+        let events = {
+            let (host, printer) = (self.host.clone(), self.printer.clone());
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = host.forward_events(&printer) => {}
+                    // The events end with the node.
+                    () = async {
+                        tokio::join!(host.report_store(&printer), host.report_network(&printer));
+                        std::future::pending().await
+                    } => {}
+                }
+            })
+        };
+        // Kept to the end: it restores the terminal.
+        let _terminal = editor.as_ref().map(|_| Terminal::remember());
+        let kind = if editor.is_some() { Kind::Terminal(signals) } else { Kind::Pipe(signals) };
+        let mut inputs = match editor {
+            Some(editor) => {
+                let host = self.host.clone();
+                editor
+                    .read(host.layer.commands(), move |of, begun| host.layer.candidates(of, begun))
+            }
+            None => read_input(),
+        };
+        let mut client = Client::new(self.host.clone(), self.printer.clone(), kind);
+        let end = tokio::select! {
+            // It ends only if the node has to.
+            Err(failure) = entry::enter(&self.host, &self.printer, self.settings) => Err(failure),
+            end = client.serve(&mut inputs) => Ok(end),
+        };
+        // People see errors, and programs get them as objects. A script has only the exit status.
+        let is_script =
+            !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
+        let failed = self.printer.failure().filter(|_| is_script && matches!(end, Ok(End::Quit)));
+        let limit = match end {
+            Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),
+            Ok(End::Quit) => None,
+            _ => Some(LAST_WORDS),
+        };
+        let result = match end {
+            Ok(End::Quit | End::Stop | End::NoInput) => {
+                match self.host.never_entered().or(failed) {
+                    Some(failure) => Err(failure),
+                    None => Ok(()),
+                }
+            }
+            Ok(End::Interrupt) => Err(Error::interrupted("")),
+            Ok(End::Signal(signal)) => signal.into_result(),
+            // The printer knows the reason.
+            Ok(End::Unread) => Ok(()),
+            Ok(End::Failed) => Err(Error::failed(rs2p_mesh::Stopped)),
+            Err(failure) => Err(failure),
+        };
+        let ended = self.end(client, events, limit).await;
+        result.and(ended)
+    }
+
+    /// Disconnects from all peers, and prints what is left to print. A second signal ends it all at
+    /// once.
+    async fn end(
+        self,
+        mut client: Client,
+        events: tokio::task::JoinHandle<()>,
+        limit: Option<Duration>,
+    ) -> Result<(), Error> {
+        let orderly = async {
+            self.host.announce_end();
+            if let Some(http) = self.http {
+                http.drain().await;
+            }
+            let closed = self.host.close().await;
+            if let Some(reason) = closed.as_ref().err().and_then(Error::text) {
+                // The node's own exit status reports it, too.
+                let _ = timeout(LAST_WORDS, self.host.report_failed_stop(reason)).await;
+            }
+            // The events end with the node; only a reader that does not read can hold them up.
+            let _ = timeout(LAST_WORDS, events).await;
+            closed.and(self.printer.finish(limit).await)
+        };
+        tokio::select! {
+            closed = orderly => closed,
+            // A script that is still printing has lost the rest.
+            () = client.signalled() => limit.map(drop).ok_or(Error::interrupted("")),
+        }
+    }
+}
+
+/// Whether a person reads standard output.
+fn is_terminal() -> bool {
+    std::io::IsTerminal::is_terminal(&std::io::stdout())
+}
+
+/// How long a program may take to read the output after its `quit`.
+const LAST_ANSWERS: Duration = Duration::from_secs(30);

@@ -1,0 +1,183 @@
+//! The command `hold`: the node holds a lock of the library for a control connection.
+//!
+//! Only `unlock` releases it. When the connection or the node ends, the holder may still be at work,
+//! so the lease has to run out.
+
+use std::ops::ControlFlow;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rs2p_mesh::LockGuard;
+use tokio::sync::OwnedRwLockReadGuard;
+use tokio::time::{Instant, timeout};
+
+use crate::model::error::{Error, ErrorKind};
+use crate::model::key::{self, parse_key};
+use crate::model::names::{HOLD, LOCK_LOST, LOCK_RENEWED, UNLOCK};
+use crate::model::output::Output;
+use crate::model::replies::{Grant, LockDeadline};
+use crate::model::values::Lease;
+use crate::model::words;
+use crate::node::host::Host;
+use crate::term::input::{Input, Inputs};
+use crate::term::printer::Printer;
+
+/// Answers `hold`, and all commands up to `unlock`. Breaks if the connection has to end.
+pub(crate) async fn serve(
+    host: &Host,
+    printer: &Printer,
+    inputs: &mut Inputs,
+    words: &[String],
+    line: &str,
+) -> ControlFlow<()> {
+    let failed = |error: Error| error.to_output(line);
+    let answer = tokio::select! {
+        biased;
+        () = ending(host) => return ControlFlow::Break(()),
+        typed = inputs.recv() => {
+            let answer = refusal(typed.input)?;
+            printer.print(failed(Error::failed("another command has ended the wait for the lock"))).await;
+            answer.unwrap_or_else(|| Output::reply(UNLOCK))
+        }
+        taken = take(host, words) => match taken {
+            Ok(held) => held.serve(host, printer, inputs).await?,
+            Err(error) => failed(error),
+        },
+    };
+    printer.print(answer).await;
+    ControlFlow::Continue(())
+}
+
+/// A lock in use. Dropping it lets the lease run out.
+struct Held {
+    guard: Option<LockGuard>,
+    /// Why the node may not know of other holders.
+    warning: Option<String>,
+    _local: OwnedRwLockReadGuard<()>,
+}
+
+async fn take(host: &Host, words: &[String]) -> Result<Held, Error> {
+    let usage = Error::usage;
+    let ([name, lease] | [name, lease, _]) = words else {
+        return Err(usage(format!("usage: {HOLD} KEY LEASE [WAIT]")));
+    };
+    let (key, Lease(lease)) = (parse_key(name)?, lease.parse().map_err(usage)?);
+    let wait = words.get(2).map(|word| {
+        humantime::parse_duration(word)
+            .map_err(|_| usage(format!("`{word}` is not a duration such as 0s, 500ms or 2m")))
+    });
+    let wait = wait.transpose()?;
+    let not_free = || {
+        let text = match wait.filter(|wait| !wait.is_zero()).map(humantime::format_duration) {
+            Some(wait) => format!("the lock `{name}` was not free within {wait}"),
+            None => format!("the lock `{name}` is not free"),
+        };
+        Error::new(ErrorKind::Conflict, text)
+    };
+    let warning = host.ready_for_commands().await;
+    let begun = Instant::now();
+    let local = timeout(wait.unwrap_or(Duration::MAX), host.local_lock(&key).read_owned());
+    let local = local.await.map_err(|_| not_free())?;
+    let wait = wait.map(|wait| wait.saturating_sub(begun.elapsed()));
+    let guard = host.layer.lock(&key, lease, wait).await?.ok_or_else(not_free)?;
+    Ok(Held { guard: Some(guard), warning, _local: local })
+}
+
+impl Held {
+    /// Reports on the lock until it is released. Returns the answer to `unlock`.
+    async fn serve(
+        mut self,
+        host: &Host,
+        printer: &Printer,
+        inputs: &mut Inputs,
+    ) -> ControlFlow<(), Output> {
+        if let Some(guard) = &self.guard {
+            report(guard, self.warning.take(), host, printer, inputs).await?;
+        }
+        if let Some(guard) = self.guard.take() {
+            guard.release().await;
+        }
+        ControlFlow::Continue(Output::reply(UNLOCK))
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        if let Some(guard) = self.guard.take() {
+            guard.abandon();
+        }
+    }
+}
+
+/// Sends the reply to `hold`, and then events until `unlock` comes.
+async fn report(
+    guard: &LockGuard,
+    warning: Option<String>,
+    host: &Host,
+    printer: &Printer,
+    inputs: &mut Inputs,
+) -> ControlFlow<()> {
+    let key = key::to_json(guard.key());
+
+    let reply = Output::reply(HOLD).field("key", key.clone());
+    let reply = reply.with(Grant { token: guard.token().to_string(), warning });
+    let first = guard.deadline().unwrap_or_else(|| Instant::now().into_std());
+    let (mut output, mut deadline) = (with_deadline(reply, first), Some(first));
+    loop {
+        // A client that has closed its end may have sent `unlock` before.
+        printer.print(output).await;
+        output = tokio::select! {
+            biased;
+            typed = inputs.recv() => match refusal(typed.input)? {
+                Some(refusal) => refusal,
+                None if deadline.is_some() && !guard.is_held() && !host.is_closing() => {
+                    printer.print(Output::event(LOCK_LOST).field("key", key)).await;
+                    return ControlFlow::Continue(());
+                }
+                None => return ControlFlow::Continue(()),
+            },
+            () = ending(host) => return ControlFlow::Break(()),
+            Some(changed) = async { Some(guard.deadline_changed(deadline?).await) } => {
+                deadline = changed;
+                match changed {
+                    Some(at) => with_deadline(Output::event(LOCK_RENEWED).field("key", key.clone()), at),
+                    // The lease stays until its deadline, and the holder can use that time to end.
+                    None if host.is_closing() => return ControlFlow::Break(()),
+                    None => Output::event(LOCK_LOST).field("key", key.clone()),
+                }
+            }
+        };
+    }
+}
+
+/// Adds a deadline by both clocks, because the reader cannot know how long the line was on its way.
+fn with_deadline(output: Output, deadline: std::time::Instant) -> Output {
+    // In this order, a pause between the two makes the deadline earlier.
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let left = Instant::from_std(deadline).saturating_duration_since(Instant::now());
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    output.with(LockDeadline { left_ms: millis(left), until_ms: millis(now + left) })
+}
+
+/// The error that answers an input; nothing for `unlock`. Breaks at the end of the input.
+fn refusal(input: Input) -> ControlFlow<(), Option<Output>> {
+    let (text, line) = match input {
+        Input::Line(line) if is_unlock(&line) => {
+            return ControlFlow::Continue(None);
+        }
+        Input::Line(line) => (format!("after `{HOLD}`, a connection takes only `{UNLOCK}`"), line),
+        Input::Wrong(reason) => (reason, String::new()),
+        Input::Interrupt | Input::End => return ControlFlow::Break(()),
+    };
+    ControlFlow::Continue(Some(Output::error(&text, ErrorKind::Usage, &line)))
+}
+
+fn is_unlock(line: &str) -> bool {
+    words::of_line(line, false, &[]).is_ok_and(|words| words == [UNLOCK])
+}
+
+async fn ending(host: &Host) {
+    tokio::select! {
+        () = host.stopping() => {}
+        () = host.layer.stopped() => {}
+    }
+}

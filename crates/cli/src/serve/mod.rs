@@ -1,0 +1,44 @@
+//! Lines of commands for a node: from its own standard input, and from its control socket.
+//!
+//! A [`session`] answers commands in their order. Long ones run in the [`background`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use tokio::time::timeout;
+
+use crate::node::host::Host;
+use crate::serve::session::{Client, End, Kind};
+use crate::term::input::Inputs;
+use crate::term::printer::{Format, Printer};
+
+pub(crate) mod background;
+pub(crate) mod heartbeat;
+pub(crate) mod hold;
+pub(crate) mod server;
+pub(crate) mod session;
+pub(crate) mod socket;
+
+/// Answers the commands of another process until it has no more.
+pub(crate) async fn serve_process(
+    host: Arc<Host>,
+    mut inputs: Inputs,
+    writer: impl tokio::io::AsyncWrite + Send + Unpin + 'static,
+) {
+    let printer = Printer::to_process(writer, Format::Json);
+    let mut client = Client::new(host.clone(), printer.clone(), Kind::Process);
+    let end = client.serve(&mut inputs).await;
+    if end == End::Stop && host.stopping().now_or_never().is_none() {
+        // The node ends after this answer, whether the client reads it or not.
+        let _ = timeout(LAST_WORDS, printer.flush()).await;
+        host.stop(printer);
+        // The connection, with its heartbeats, lasts as long as the process.
+        return std::future::pending().await;
+    }
+    // The client notices an answer that is missing.
+    let _ = printer.finish(Some(LAST_WORDS)).await;
+}
+
+/// How long the last output may take.
+pub(crate) const LAST_WORDS: Duration = Duration::from_secs(2);

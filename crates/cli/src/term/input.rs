@@ -1,0 +1,98 @@
+//! Lines of standard input.
+
+use std::io::{self, IsTerminal as _};
+use std::sync::mpsc as blocking;
+
+use tokio::sync::mpsc;
+
+use crate::term::text::{Lines, TextError};
+
+/// Something that was typed.
+pub(crate) struct Typed {
+    pub(crate) input: Input,
+    /// Dropped once it has been dealt with; the editor waits for that before it reads on.
+    pub(crate) done: Option<blocking::Sender<()>>,
+}
+
+pub(crate) enum Input {
+    /// A line, without its end.
+    Line(String),
+    /// A line that is none.
+    Wrong(String),
+    /// Ctrl-C on an empty line of the editor.
+    Interrupt,
+    /// There is no more.
+    End,
+}
+
+/// What is typed, as it comes. After the end nothing comes, ever.
+pub(crate) struct Inputs(mpsc::Receiver<Typed>);
+
+impl Inputs {
+    pub(crate) fn new(typed: mpsc::Receiver<Typed>) -> Self {
+        Self(typed)
+    }
+
+    /// Cancel safe.
+    pub(crate) async fn recv(&mut self) -> Typed {
+        match self.0.recv().await {
+            Some(typed) => typed,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+/// Whether a person sits at both ends.
+pub(crate) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stdout().is_terminal()
+}
+
+/// Reads standard input in a thread of its own, which ends with the program.
+pub(crate) fn read_input() -> Inputs {
+    let (queue, typed) = mpsc::channel(QUEUE);
+    std::thread::spawn(move || {
+        let mut lines = Lines::of_script(io::stdin().lock(), MAX_LINE);
+        loop {
+            let (input, goes_on) = match lines.next() {
+                Ok(Some(line)) => (Input::Line(line), true),
+                Ok(None) => (Input::End, false),
+                Err(TextError::Io(error)) => {
+                    (Input::Wrong(format!("standard input cannot be read: {error}")), false)
+                }
+                Err(TextError::Encoding(at)) => {
+                    let reason = format!(
+                        "the line is not UTF-8 from byte {at} on: save the script as UTF-8, and \
+                         write binary as json:{{\"bin\":\"<hex>\"}}"
+                    );
+                    (Input::Wrong(reason), true)
+                }
+                Err(error) => (Input::Wrong(error.to_string()), true),
+            };
+            if !pass_on(&queue, input) || !goes_on {
+                return;
+            }
+        }
+    });
+    Inputs(typed)
+}
+
+/// Queues a line; `false` if nobody takes any more. It waits until a long one has been dealt with,
+/// so that there is only one of them in memory.
+fn pass_on(queue: &mpsc::Sender<Typed>, input: Input) -> bool {
+    let is_long = matches!(&input, Input::Line(line) if line.len() > LONG_LINE);
+    let (done, wait) = is_long.then(blocking::channel).unzip();
+    let is_taken = queue.blocking_send(Typed { input, done }).is_ok();
+    if let Some(wait) = wait {
+        // It ends with an error when the sender is dropped.
+        let _ = wait.recv();
+    }
+    is_taken
+}
+
+/// Lines that may wait to be dealt with.
+const QUEUE: usize = 16;
+
+const LONG_LINE: usize = 1 << 20;
+
+/// Bytes of a line: a message of 16 MiB in hexadecimal, with room to spare.
+pub(crate) const MAX_LINE: usize = 34 << 20;

@@ -1,0 +1,342 @@
+//! Where output goes: standard output, the terminal above the editor's line, or the connection of
+//! another process.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::editor::Above;
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::Output;
+
+/// A handle to the one who writes; clones are cheap.
+///
+/// The queue to it is bounded: a sender that is faster than the reader has to wait, and so, in the
+/// end, have the peers.
+#[derive(Clone)]
+pub(crate) struct Printer {
+    queue: Arc<Mutex<Option<mpsc::Sender<Line>>>>,
+    /// True once nothing is written any more.
+    ended: watch::Receiver<bool>,
+    format: Format,
+    /// Of a progress bar, where there is an editor to draw it above.
+    columns: Option<u16>,
+    /// The first answer that reported a failure.
+    failure: Arc<OnceLock<Error>>,
+    /// Why standard output has failed.
+    write_error: Arc<OnceLock<io::Error>>,
+}
+
+/// How output is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// One JSON object on each line.
+    Json,
+    /// The same, with the text for people beside it.
+    Records,
+    /// Text for people, at a terminal.
+    Terminal { coloured: bool },
+    /// Bare data on standard output, all else on standard error.
+    Data { events: bool },
+}
+
+/// What is written.
+enum Line {
+    Text(String),
+    /// For a pipe: data, and what goes to standard error.
+    Data(Vec<u8>, String),
+    /// A bar that stays above the line that is edited until it is taken away.
+    Bar(u64, Option<String>),
+    /// A line was typed: what stood above it does so no longer.
+    Typed,
+    /// Dropped when all earlier lines are written.
+    Mark {
+        _done: oneshot::Sender<()>,
+    },
+}
+
+/// The bars directly above the line that is edited, each on a row.
+#[derive(Default)]
+struct Bars {
+    bars: BTreeMap<u64, String>,
+    /// Rows that are drawn.
+    rows: usize,
+}
+
+impl Bars {
+    /// What has to be written for a line; nothing if it changes nothing.
+    fn take(&mut self, line: Line) -> Option<String> {
+        let text = match line {
+            Line::Text(text) => text,
+            Line::Data(..) | Line::Mark { .. } => return None,
+            Line::Bar(number, Some(bar)) => {
+                self.bars.insert(number, bar);
+                String::new()
+            }
+            Line::Bar(number, None) => {
+                self.bars.remove(&number)?;
+                String::new()
+            }
+            Line::Typed => {
+                self.rows = 0;
+                return None;
+            }
+        };
+        let mut drawn = String::new();
+        if self.rows > 0 {
+            // Up to the first of them, and away with all below.
+            drawn = format!("\x1b[{}A\x1b[J", self.rows);
+        }
+        drawn += &text;
+        for bar in self.bars.values() {
+            drawn += bar;
+            drawn.push('\n');
+        }
+        self.rows = self.bars.len();
+        Some(drawn).filter(|drawn| !drawn.is_empty())
+    }
+}
+
+impl Printer {
+    /// Writes to the terminal above the editor's line, where there is an editor, or to standard
+    /// output.
+    pub(crate) fn start(format: Format, mut above: Option<Above>) -> Self {
+        let columns = above.as_ref().map(Above::columns);
+        let (printer, mut lines, end) = Self::new(format, columns);
+        let write_error = printer.write_error.clone();
+        std::thread::spawn(move || {
+            let mut out = io::BufWriter::new(io::stdout());
+            let mut bars = Bars::default();
+            while let Some(line) = lines.blocking_recv() {
+                let written = match (&mut above, line) {
+                    (Some(above), line) => bars.take(line).map_or(Ok(()), |it| above.print(it)),
+                    (None, Line::Text(line)) => write(&mut out, line.as_bytes(), lines.is_empty()),
+                    (None, Line::Data(data, remarks)) => {
+                        if !remarks.is_empty() {
+                            // Nobody may read remarks.
+                            let _ = io::stderr().write_all(remarks.as_bytes());
+                        }
+                        write(&mut out, &data, lines.is_empty())
+                    }
+                    (None, _) => Ok(()),
+                };
+                if let Err(error) = written {
+                    write_error.get_or_init(|| error);
+                    break;
+                }
+            }
+            if let Err(error) = out.flush() {
+                write_error.get_or_init(|| error);
+            }
+            // There may be no receiver left.
+            let _ = end.send(true);
+        });
+        printer
+    }
+
+    /// Writes records to another process.
+    pub(crate) fn to_process(
+        mut writer: impl AsyncWrite + Send + Unpin + 'static,
+        format: Format,
+    ) -> Self {
+        let (printer, mut lines, end) = Self::new(format, None);
+        tokio::spawn(async move {
+            while let Some(line) = lines.recv().await {
+                if let Line::Text(text) = line
+                    && writer.write_all(text.as_bytes()).await.is_err()
+                {
+                    break;
+                }
+            }
+            let _ = writer.shutdown().await;
+            let _ = end.send(true);
+        });
+        printer
+    }
+
+    fn new(
+        format: Format,
+        columns: Option<u16>,
+    ) -> (Self, mpsc::Receiver<Line>, watch::Sender<bool>) {
+        let (queue, lines) = mpsc::channel(QUEUE);
+        let (end, ended) = watch::channel(false);
+        let queue = Arc::new(Mutex::new(Some(queue)));
+        let (failure, write_error) = (Arc::default(), Arc::default());
+        (Self { queue, ended, format, columns, failure, write_error }, lines, end)
+    }
+
+    /// The same place, in another format.
+    pub(crate) fn with_format(&self, format: Format) -> Self {
+        Self { format, ..self.clone() }
+    }
+
+    /// Queues output; `false` when nobody reads any more.
+    pub(crate) async fn print(&self, output: Output) -> bool {
+        // Reading an absent key is no failure of a script.
+        let incomplete = output.get("incomplete").and_then(|it| it.as_str());
+        if let Some(kind) = output.kind()
+            && (output.get("error").is_some() || incomplete.is_some())
+        {
+            self.failure.get_or_init(|| Error::new(kind, incomplete.unwrap_or_default()));
+        }
+        if output.get("event").is_some_and(|event| event == "missed")
+            && self.format != (Format::Data { events: false })
+        {
+            let text = "events were dropped: they came faster than they were read";
+            self.failure.get_or_init(|| Error::new(ErrorKind::Incomplete, text));
+        }
+        let Some(queue) = self.queue() else { return false };
+        match self.line(&output) {
+            Some(line) => queue.send(line).await.is_ok(),
+            None => true,
+        }
+    }
+
+    /// Queues an event for another process; `false` when nobody reads any more. The larger it is, the
+    /// shorter the queue has to be first, so that a slow reader costs a few megabytes.
+    pub(crate) async fn print_paced(&self, event: &Output) -> bool {
+        let Some(queue) = self.queue() else { return false };
+        let Some(Line::Text(text)) = self.line(event) else { return true };
+        let ahead = (PACED_BYTES / text.len().max(1)).min(QUEUE / 2);
+        let Ok(mut permits) = queue.reserve_many(QUEUE - ahead).await else { return false };
+        permits.next().map(|permit| permit.send(Line::Text(text))).is_some()
+    }
+
+    /// The first command that has failed, or the first gap in the events.
+    pub(crate) fn failure(&self) -> Option<Error> {
+        self.failure.get().cloned()
+    }
+
+    /// Queues progress for programs, or drops it when too much waits.
+    pub(crate) fn try_print(&self, output: &Output) {
+        if matches!(self.format, Format::Json | Format::Records)
+            && let (Some(queue), Some(line)) = (self.queue(), self.line(output))
+        {
+            let _ = queue.try_send(line);
+        }
+    }
+
+    fn line(&self, output: &Output) -> Option<Line> {
+        let text = match self.format {
+            Format::Json => output.to_json(),
+            Format::Records => output.to_record(),
+            Format::Terminal { coloured } => output.to_text(coloured),
+            Format::Data { events } => {
+                if output.is_event() && !events {
+                    return None;
+                }
+                let (data, remarks) = output.to_data();
+                return Some(Line::Data(data, remarks));
+            }
+        };
+        Some(Line::Text(text)).filter(|line| !matches!(line, Line::Text(text) if text.is_empty()))
+    }
+
+    /// Columns of a progress bar, where bars are shown.
+    pub(crate) const fn columns(&self) -> Option<u16> {
+        self.columns
+    }
+
+    /// Draws a bar, or leaves it as it is when too much waits.
+    pub(crate) fn draw(&self, number: u64, bar: String) {
+        if let (Some(queue), Some(_)) = (self.queue(), self.columns) {
+            let _ = queue.try_send(Line::Bar(number, Some(bar)));
+        }
+    }
+
+    /// Takes a bar away.
+    pub(crate) async fn take_away(&self, number: u64) {
+        self.to_editor(Line::Bar(number, None)).await;
+    }
+
+    /// A line was typed.
+    pub(crate) async fn typed(&self) {
+        self.to_editor(Line::Typed).await;
+    }
+
+    async fn to_editor(&self, line: Line) {
+        if let (Some(queue), Some(_)) = (self.queue(), self.columns) {
+            // The session notices by itself that nothing is written any more.
+            let _ = queue.send(line).await;
+        }
+    }
+
+    /// Queues a line of the log, or drops it when too much waits.
+    pub(crate) fn log(&self, line: &str) {
+        if let Some(queue) = self.queue() {
+            let _ = queue.try_send(Line::Text(line.to_owned()));
+        }
+    }
+
+    /// Completes when nothing can be written any more.
+    pub(crate) async fn closed(&self) {
+        // An error means the same: the writer is gone.
+        let _ = self.ended.clone().wait_for(|ended| *ended).await;
+    }
+
+    /// Waits until all that is queued has been written to another process.
+    pub(crate) async fn flush(&self) {
+        let (_done, written) = oneshot::channel();
+        if let Some(queue) = self.queue() {
+            // The mark is dropped in either case.
+            let _ = queue.send(Line::Mark { _done }).await;
+            let _ = written.await;
+        }
+    }
+
+    /// Takes nothing more, and waits until all is written. Fails if output is lost.
+    pub(crate) async fn finish(&self, limit: Option<Duration>) -> Result<(), Error> {
+        drop(self.queue.lock().unwrap_or_else(PoisonError::into_inner).take());
+        if tokio::time::timeout(limit.unwrap_or(Duration::MAX), self.closed()).await.is_err() {
+            let text = "the last output is lost, because standard output was not read in time";
+            return Err(Error::new(ErrorKind::Output, text));
+        }
+        self.write_error.get().map_or(Ok(()), |error| Err(crate::term::stdout::lost(error)))
+    }
+
+    fn queue(&self) -> Option<mpsc::Sender<Line>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+fn write(out: &mut impl Write, data: &[u8], is_last: bool) -> io::Result<()> {
+    out.write_all(data)?;
+    if is_last { out.flush() } else { Ok(()) }
+}
+
+/// Whether colours are wanted there (<https://no-color.org>).
+pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
+    let says_no = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+    stream.is_terminal() && !says_no("NO_COLOR") && !is_dumb
+}
+
+/// Bytes that may wait before a paced event, if all lines are as long as it is.
+const PACED_BYTES: usize = 256 << 10;
+
+/// Lines that may wait to be written.
+const QUEUE: usize = 1_024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bars_stay_above_the_line_and_texts_above_them() {
+        let mut bars = Bars::default();
+        let bar = |number, text: &str| Line::Bar(number, Some(text.to_owned()));
+        let text = |text: &str| Line::Text(text.to_owned());
+        assert_eq!(bars.take(text("a\n")).unwrap(), "a\n");
+        assert_eq!(bars.take(bar(1, "one")).unwrap(), "one\n");
+        assert_eq!(bars.take(bar(2, "two")).unwrap(), "\x1b[1A\x1b[Jone\ntwo\n");
+        assert_eq!(bars.take(text("b\n")).unwrap(), "\x1b[2A\x1b[Jb\none\ntwo\n");
+        assert!(bars.take(Line::Typed).is_none());
+        assert_eq!(bars.take(bar(2, "2")).unwrap(), "one\n2\n", "what was typed stays");
+        assert_eq!(bars.take(Line::Bar(1, None)).unwrap(), "\x1b[2A\x1b[J2\n");
+        assert!(bars.take(Line::Bar(1, None)).is_none());
+    }
+}

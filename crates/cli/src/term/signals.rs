@@ -1,0 +1,92 @@
+//! The signals by which a node is asked to end.
+
+use std::io;
+
+use crate::model::error::Error;
+
+/// A wish that the node end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Signal {
+    /// SIGINT: somebody at the keyboard.
+    Interrupt,
+    /// SIGTERM, the ordinary way of a service manager; or SIGHUP, the end of the terminal.
+    Terminate,
+}
+
+impl Signal {
+    /// Both end the node in an orderly way; shells want to know of the first.
+    pub(crate) fn into_result(self) -> Result<(), Error> {
+        match self {
+            Self::Interrupt => Err(Error::interrupted("")),
+            Self::Terminate => Ok(()),
+        }
+    }
+}
+
+#[cfg(unix)]
+pub(crate) struct Signals {
+    interrupt: tokio::signal::unix::Signal,
+    terminate: tokio::signal::unix::Signal,
+    /// Nothing if the program is to outlive its terminal.
+    hang_up: Option<tokio::signal::unix::Signal>,
+}
+
+#[cfg(unix)]
+impl Signals {
+    pub(crate) fn new() -> io::Result<Self> {
+        use tokio::signal::unix::{SignalKind, signal};
+        let interrupt = signal(SignalKind::interrupt())?;
+        let terminate = signal(SignalKind::terminate())?;
+        let ends = !ignores_hang_up();
+        let hang_up = if ends { Some(signal(SignalKind::hangup())?) } else { None };
+        Ok(Self { interrupt, terminate, hang_up })
+    }
+
+    pub(crate) async fn next(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.terminate.recv() => Signal::Terminate,
+            Some(()) = async { self.hang_up.as_mut()?.recv().await } => Signal::Terminate,
+        }
+    }
+}
+
+/// Whether `nohup` or a shell has started the program so that it outlives its terminal. A handler
+/// would undo that. Where the system does not say so, the signal keeps its ordinary effect.
+#[cfg(unix)]
+fn ignores_hang_up() -> bool {
+    // SIGHUP is number 1, which is the lowest bit.
+    ignored_signals().is_none_or(|mask| mask & 1 != 0)
+}
+
+/// The signals that this process ignores, a bit for each; nothing where the system does not say.
+#[cfg(unix)]
+pub(crate) fn ignored_signals() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+}
+
+#[cfg(windows)]
+pub(crate) struct Signals {
+    interrupt: tokio::signal::windows::CtrlC,
+    /// The console window closes. Windows ends the process a few seconds later.
+    close: tokio::signal::windows::CtrlClose,
+    shutdown: tokio::signal::windows::CtrlShutdown,
+}
+
+#[cfg(windows)]
+impl Signals {
+    pub(crate) fn new() -> io::Result<Self> {
+        use tokio::signal::windows::{ctrl_c, ctrl_close, ctrl_shutdown};
+        Ok(Self { interrupt: ctrl_c()?, close: ctrl_close()?, shutdown: ctrl_shutdown()? })
+    }
+
+    pub(crate) async fn next(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.close.recv() => Signal::Terminate,
+            _ = self.shutdown.recv() => Signal::Terminate,
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! `rs2p doctor`: what is wrong on this machine, or on the way to another node.
+
+mod local;
+mod remote;
+
+use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
+
+use rs2p_base::Endpoint;
+use serde_json::json;
+
+use crate::client::verbs::Deadline;
+use crate::config::key_file::{exposure, read_key};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Output, Style};
+use crate::model::values::dial_address;
+use crate::term::printer::shows_colours;
+
+/// What to examine.
+#[derive(clap::Args, Debug)]
+pub(crate) struct Args {
+    /// The address of a node that cannot be reached
+    #[arg(value_name = "HOST:PORT", value_parser = dial_address)]
+    target: Option<Endpoint>,
+
+    /// Name of the network that the node should belong to
+    #[arg(long, value_name = "NAME", env = "RS2P_SUBNET")]
+    subnet: Option<String>,
+
+    /// File with the key of the network
+    #[arg(long, value_name = "FILE", env = "RS2P_KEY")]
+    key: Option<PathBuf>,
+
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    deadline: Deadline,
+}
+
+/// What a check has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    Good,
+    /// It works, but perhaps not as wanted.
+    Doubtful,
+    Wrong,
+}
+
+/// What was found out so far.
+#[derive(Debug, Default)]
+struct Report(Vec<Check>);
+
+#[derive(Debug)]
+struct Check {
+    /// What was looked at, in a word or two.
+    subject: String,
+    finding: Finding,
+    text: String,
+    /// What to do about it.
+    advice: Option<String>,
+}
+
+impl Report {
+    fn good(&mut self, subject: impl Into<String>, text: impl Into<String>) {
+        self.add(subject, Finding::Good, text, None);
+    }
+
+    fn doubtful(
+        &mut self,
+        subject: impl Into<String>,
+        text: impl Into<String>,
+        advice: impl Into<String>,
+    ) {
+        self.add(subject, Finding::Doubtful, text, Some(advice.into()));
+    }
+
+    fn wrong(
+        &mut self,
+        subject: impl Into<String>,
+        text: impl Into<String>,
+        advice: impl Into<String>,
+    ) {
+        self.add(subject, Finding::Wrong, text, Some(advice.into()));
+    }
+
+    fn add(
+        &mut self,
+        subject: impl Into<String>,
+        finding: Finding,
+        text: impl Into<String>,
+        advice: Option<String>,
+    ) {
+        self.0.push(Check { subject: subject.into(), finding, text: text.into(), advice });
+    }
+
+    fn to_output(&self) -> Output {
+        let list: serde_json::Value = self
+            .0
+            .iter()
+            .map(|Check { subject, finding, text, advice }| {
+                json!({
+                    "subject": subject, "finding": finding.name(), "text": text, "advice": advice,
+                })
+            })
+            .collect();
+        self.0.iter().fold(Output::reply("doctor").field("checks", list), |output, check| {
+            let (style, mark) = match check.finding {
+                Finding::Good => (Style::Good, "ok     "),
+                Finding::Doubtful => (Style::Bold, "note   "),
+                Finding::Wrong => (Style::Bad, "wrong  "),
+            };
+            let text = format!("{:10} {}", check.subject, check.text);
+            let output = output.line([(style, mark.to_owned()), (Style::Plain, text)]);
+            match &check.advice {
+                Some(advice) => {
+                    output.line([(Style::Plain, format!("                  {advice}"))])
+                }
+                None => output,
+            }
+        })
+    }
+}
+
+impl Finding {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Doubtful => "doubtful",
+            Self::Wrong => "wrong",
+        }
+    }
+}
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(Error::failed)?;
+    let key = args.key.as_deref().map(read_key).transpose()?;
+    let mut report = Report::default();
+    if let Some(exposure) = args.key.as_deref().and_then(exposure) {
+        report.doubtful("key", exposure.problem, exposure.remedy);
+    }
+    runtime.block_on(async {
+        match &args.target {
+            Some(target) => remote::check(&mut report, target, args.subnet.as_deref(), key).await,
+            None => local::check(&mut report, args.deadline.timeout).await,
+        }
+    });
+    runtime.shutdown_background();
+    let (output, out) = (report.to_output(), io::stdout());
+    let coloured = out.is_terminal() && shows_colours(&out);
+    let text = if args.json { output.to_json() } else { output.to_text(coloured) };
+    crate::term::stdout::write(text)?;
+    let is_wrong = report.0.iter().any(|check| check.finding == Finding::Wrong);
+    if is_wrong { Err(Error::printed(ErrorKind::Failed)) } else { Ok(()) }
+}

@@ -1,0 +1,139 @@
+//! `rs2p inspect`: one thing taken apart, as one JSON object.
+
+use std::io;
+
+use clap::Subcommand;
+use rs2p_base::NetworkId;
+use rs2p_chord::Table;
+use rs2p_wire::{Frame, FrameError, Limits, Message, MessageError};
+use serde_json::{Value as Json, json};
+
+use crate::model::error::Error;
+use crate::model::{json, key};
+
+pub(crate) fn run(what: &Inspect) -> Result<(), Error> {
+    let found = match what {
+        Inspect::Frame { hex } => {
+            let hex = hex.join(" ");
+            frame(&if hex == "-" { read_standard_input()? } else { hex })
+        }
+        Inspect::Protocol { subnet, encryption } => {
+            Ok(json!({ "id": NetworkId::new(subnet, *encryption).protocol_id().to_string() }))
+        }
+        Inspect::Key { key } => key::parse(key).map(|key| json!({ "positions": positions(&key) })),
+    };
+    let found = found.map_err(Error::failed)?;
+    crate::term::stdout::write(format!("{found}\n"))
+}
+
+/// A frame within the limits that a node has by default: what a node would say to it.
+fn frame(hex: &str) -> Result<Json, String> {
+    let bytes = key::from_hex(hex)?;
+    let (size, limits) = (bytes.len(), Limits::default());
+    let frame = Frame::decode(bytes.into(), &limits)
+        .map_err(|error| format!("byte {}: {error}", byte_of_frame(&error, size)))?;
+    let compression = frame.compression();
+    let in_message = |error: MessageError| {
+        let at = byte_of_body(&error);
+        let decompressed = if compression.is_some() { " once it is decompressed" } else { "" };
+        format!("byte {} of the frame{decompressed}, {at} of its body: {error}", HEAD + at)
+    };
+    let message = Message::parse(frame).map_err(in_message)?;
+    let payload = message.payload(&limits).map_err(in_message)?;
+    Ok(json!({
+        "kind": u64::from(message.kind()),
+        "sender": String::from_utf8_lossy(message.sender()),
+        "time": message.time(),
+        "payload": json::from_values(&payload),
+        "id": message.id().to_string(),
+        "compression": compression.map(|method| method.to_string()),
+        "size": size,
+    }))
+}
+
+/// Where in a frame of `size` bytes the reason stands.
+fn byte_of_frame(error: &FrameError, size: usize) -> usize {
+    match error {
+        FrameError::Incomplete { bytes } => *bytes,
+        FrameError::Trailing { bytes } => size - bytes,
+        FrameError::Digest { .. } | FrameError::Decompressed { .. } => LENGTH,
+        // What the length header says.
+        _ => 0,
+    }
+}
+
+fn byte_of_body(error: &MessageError) -> usize {
+    match error {
+        MessageError::Kind { at }
+        | MessageError::Sender { at }
+        | MessageError::Time { at }
+        | MessageError::Truncated { at, .. }
+        | MessageError::ReservedMarker { at }
+        | MessageError::InvalidUtf8 { at }
+        | MessageError::TooDeep { at, .. }
+        | MessageError::TooManyItems { at, .. } => *at,
+        // The head of the array.
+        _ => 0,
+    }
+}
+
+/// A key's places on the ring of 2^384, as tables and messages have them.
+fn positions(key: &[u8]) -> Json {
+    let position = |table: Table| (table.name().to_owned(), table.position(key).to_string().into());
+    Json::Object(Table::ALL.into_iter().map(position).collect())
+}
+
+fn read_standard_input() -> Result<String, Error> {
+    let read = crate::term::text::read(io::stdin(), MAX_INPUT);
+    Ok(read.map_err(|error| Error::failed(format!("standard input: {error}")))?.text)
+}
+
+/// The largest frame, with three characters for each byte.
+const MAX_INPUT: usize = 49 << 20;
+/// Bytes of a frame's length header.
+const LENGTH: usize = 4;
+/// Bytes before a frame's body: length header and digest.
+const HEAD: usize = LENGTH + 32;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Inspect {
+    /// Decode a whole frame, length header included.
+    ///
+    /// What cannot be decoded ends with exit status 1, and the reason and the byte on standard
+    /// error.
+    Frame {
+        /// The frame in hexadecimal; white space is passed over. `-` reads it from standard input.
+        #[arg(required = true)]
+        hex: Vec<String>,
+    },
+    /// The id of a network, which nodes compare when they meet.
+    Protocol {
+        /// Name of the network, for instance `mesh`.
+        subnet: String,
+        /// `Plaintext`, `SSL`, `ws`, `wss`; `tcp` or `tls` for the first two; `noise` with a network key.
+        #[arg(value_name = "ENCRYPTION", value_parser = encryption)]
+        encryption: &'static str,
+    },
+    /// The five positions of a key on the Chord ring.
+    Key {
+        /// The key: text, or bytes as `hex:00ff`.
+        key: String,
+    },
+}
+
+/// The protocol's own name of a transport.
+fn encryption(text: &str) -> Result<&'static str, String> {
+    Ok(match text {
+        "Plaintext" | "tcp" => "Plaintext",
+        "SSL" | "tls" => "SSL",
+        "ws" => "ws",
+        "wss" => "wss",
+        "noise" => "noise",
+        _ => {
+            return Err(format!(
+                "`{text}` is no encryption of the protocol: there are Plaintext (or tcp), SSL (or \
+                 tls), ws, wss, noise"
+            ));
+        }
+    })
+}

@@ -1,0 +1,117 @@
+//! `rs2p network`: creates and changes the key of a network.
+
+mod rotate;
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use clap::Subcommand;
+use rs2p_base::{Identity, NetworkKey, NodeId};
+
+use crate::config::key_file::{KeyFile, admin_path, create, read_admin};
+use crate::model::error::Error;
+use crate::model::words;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NetworkCommand {
+    /// Create a key in a new file that only this user can read.
+    ///
+    /// A second file, with `.admin` at the end of its name, is needed to revoke nodes and to rotate the key.
+    New {
+        /// Where to write the key.
+        file: PathBuf,
+        /// Members sign their writes, so that none can write in the name of another.
+        ///
+        /// This takes more processor time. Without it, the network trusts its members.
+        #[arg(long)]
+        signed: bool,
+    },
+    /// Replace the secret of a running network, in three steps.
+    ///
+    /// Run the steps on one machine. After each, copy the file to all machines and restart all nodes, one
+    /// after the other. A step that is repeated or out of order changes nothing.
+    #[command(after_help = "\
+Example:
+  rs2p network rotate friends.key add       # then copy the file, and restart all nodes
+  rs2p network rotate friends.key switch    # again
+  rs2p network rotate friends.key drop      # again")]
+    Rotate(rotate::RotateArgs),
+    /// Exclude nodes, such as those on a lost machine.
+    ///
+    /// Writes the list into the key file. Restart one node with this file: it tells all others.
+    Revoke {
+        /// The key of the network. The file with `.admin` at the end of its name has to lie beside it.
+        file: PathBuf,
+        /// Ids of the nodes, as `rs2p peers` prints them.
+        #[arg(required = true, value_name = "ID")]
+        nodes: Vec<NodeId>,
+    },
+}
+
+pub(crate) fn run(command: &NetworkCommand) -> Result<(), Error> {
+    let text = match command {
+        NetworkCommand::New { file, signed } => new_network(file, *signed)?,
+        NetworkCommand::Revoke { file, nodes } => revoke(file, nodes)?,
+        NetworkCommand::Rotate(args) => rotate::run(args)?,
+    };
+    crate::term::stdout::write(text)
+}
+
+fn new_network(file: &Path, signs: bool) -> Result<String, Error> {
+    let (key, admin) = (NetworkKey::generate(), Identity::generate());
+    let (key, admin) = (key.map_err(Error::failed)?, admin.map_err(Error::failed)?);
+    let admin_file = admin_path(file);
+    let key = key.with_signatures(signs).with_admin(admin.id());
+    let created = create(file, &key.to_text()).map_err(|error| (file, error));
+    let created = created.and_then(|_| {
+        let text = hex::encode(admin.to_secret()) + "\n";
+        create(&admin_file, &text).map_err(|error| {
+            // Nobody could exclude nodes from a network with this key.
+            let _ = fs::remove_file(file);
+            (&*admin_file, error)
+        })
+    });
+    created.map_err(|(path, error)| {
+        let path = path.display();
+        Error::failed(match error.kind() {
+            io::ErrorKind::AlreadyExists => {
+                format!(
+                    "{path} exists already, and may be the key of a network: choose another name"
+                )
+            }
+            _ => format!("cannot write {path}: {error}"),
+        })
+    })?;
+    let name = words::quote(&file.display().to_string());
+    let members = if signs {
+        "Its members sign their writes."
+    } else {
+        "It trusts its members: with --signed, none could write in the name of another."
+    };
+    Ok(format!(
+        "created the key of a new network: {}\n{members}\nCopy it to all machines of the network, and start nodes with \
+         `rs2p sync --key {name}`. The file gives access to all data of the network.\n{} is only needed to \
+         exclude nodes and to rotate the key: keep it in a safe place, and off the other machines.\n",
+        file.display(),
+        admin_file.display()
+    ))
+}
+
+fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Error> {
+    let mut file = KeyFile::open(path)?;
+    let admin = admin_path(path);
+    let failed = |reason: &dyn std::fmt::Display| {
+        Error::failed(format!("cannot revoke nodes with {}: {reason}", admin.display()))
+    };
+    let admin = read_admin(&admin).map_err(|error| failed(&error))?;
+    file.key.revoke(&admin, nodes.iter().copied()).map_err(|error| failed(&error))?;
+    file.save()?;
+    let count = file.key.revoked().map_or(0, |list| list.nodes().count());
+    let name = path.display().to_string();
+    Ok(format!(
+        "{name} now excludes {count} {}. Restart a node with this file: it tells all others.\nWhoever has \
+         the key can still join as a new node: replace the key soon, with `rs2p network rotate {}`.\n",
+        if count == 1 { "node" } else { "nodes" },
+        words::quote(&name)
+    ))
+}
