@@ -295,3 +295,18 @@ tests:
             exp_annotations:
               summary: "1 % of `set` on bad take over a second"
               description: "Check the disks of the replicas, and the network between them."
+
+  - interval: 1m
+    input_series:
+      - series: rs2p_http_certificate_expiry_seconds{job="rs2p",instance="good"}
+        values: 0x40
+      - series: rs2p_http_certificate_expiry_seconds{job="rs2p",instance="bad"}
+        values: 86400x40
+    alert_rule_test:
+      - alertname: Rs2pCertificateExpires
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: rs2p, instance: bad}
+            exp_annotations:
+              summary: "The certificate of bad expires within a week"
+              description: "Replace the files of --http-cert and --http-key. The node needs no restart."

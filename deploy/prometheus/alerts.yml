@@ -38,6 +38,14 @@ groups:
           summary: "{{ $labels.instance }} cannot save its data"
           description: "Free or replace its disk. Do not restart the node first: it holds the unsaved changes in memory."
 
+      - alert: Rs2pCertificateExpires
+        expr: (rs2p_http_certificate_expiry_seconds > 0) - time() < 7 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within a week"
+          description: "Replace the files of --http-cert and --http-key. The node needs no restart."
+
       - alert: Rs2pRestarting
         expr: resets(rs2p_uptime_seconds[30m]) > 3
         labels:

@@ -57,6 +57,21 @@ const TESTS: &[(&str, &str, &str)] = &[
         "it allows no metric that the release's manual lacks",
     ),
     (
+        "rs2p-cli/cli",
+        "neither_watches_nor_idle_strangers_keep_probes_out",
+        "it expects that a watch takes the place of a request",
+    ),
+    (
+        "rs2p-cli/cli",
+        "the_server_has_exactly_the_methods_and_statuses_of_its_document",
+        "it expects that a watch takes the place of a request, and allows no new route",
+    ),
+    (
+        "rs2p-cli/cli",
+        "a_mistake_gets_its_remedy_and_never_shows_the_token",
+        "it expects that `backup` and `export` fail by URL",
+    ),
+    (
         "rs2p-store/opening",
         "a_file_of_a_later_format_is_left_as_it_is",
         "its later format of a file is today's",

@@ -32,8 +32,8 @@ pub(super) fn grouped(program: Command) -> Command {
 const GROUPS: &[(&str, &str)] = &[
     ("Run a node", "sync chord kad mesh seed demo"),
     ("Read keys", "get ls watch entry len keys values items copy get_signed"),
-    ("Write keys", "set del cas update delta pop popitem set_signed"),
-    ("Locks and leases", "lock renew release"),
+    ("Write keys", "set del clear cas update delta pop popitem set_signed"),
+    ("Locks and leases", "lock lock_acquire lock_renew lock_release lock_holder renew release"),
     ("Files and published values", "share fetch shared unshare put withdraw"),
     ("Messages", "send whisper reply"),
     (

@@ -32,6 +32,8 @@ pub(crate) struct Connection {
     /// Nodes of earlier releases send none.
     has_heartbeat: bool,
     unanswered: usize,
+    /// What opens another connection, if the node is at a URL.
+    access: Option<Access>,
     /// The layer of the node; empty until it has answered.
     pub(crate) layer: String,
     /// The node's name or URL.
@@ -65,7 +67,9 @@ impl Connection {
         limit: Duration,
     ) -> Result<Self, Error> {
         let stream = until(Instant::now() + limit, crate::http::connect(url, access)).await;
-        Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit).await
+        let new =
+            Self::over(stream.ok_or_else(|| silence(url, limit, false))??, url, limit).await?;
+        Ok(Self { access: Some(access.clone()), ..new })
     }
 
     async fn over(
@@ -83,6 +87,7 @@ impl Connection {
             silent_since: Instant::now(),
             has_heartbeat: false,
             unanswered: 0,
+            access: None,
             layer: String::new(),
             node: node.to_owned(),
         };
@@ -200,6 +205,14 @@ impl Connection {
             event(&output);
         }
         Err(self.ended())
+    }
+
+    /// Runs one more command, which at a URL needs a new connection.
+    pub(super) async fn ask_again(&mut self, words: &[&str]) -> Answer {
+        if let Some(access) = &self.access {
+            *self = Self::open_url(&self.node, access, self.limit).await?;
+        }
+        self.ask(words, |_| {}).await
     }
 
     /// Fails unless the node has a command that only dictionaries of this version have.

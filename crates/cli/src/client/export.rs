@@ -63,17 +63,7 @@ impl Export {
         };
         partial.as_file().sync_all().map_err(failed)?;
         partial.persist(&path).map_err(|error| failed(error.error))?;
-        if cfg!(unix) {
-            match File::open(directory).and_then(|it| it.sync_all()) {
-                // Some file systems cannot sync a directory.
-                Err(it)
-                    if matches!(
-                        it.kind(),
-                        io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported
-                    ) => {}
-                synced => synced.map_err(failed)?,
-            }
-        }
+        sync_directory(directory).map_err(failed)?;
         Ok(count)
     }
 
@@ -113,8 +103,20 @@ impl Export {
 
     async fn page(&mut self, after: Option<&str>) -> Result<ExportPage, Error> {
         let words = [Some(EXPORT_PAGE), after, self.force.then_some(FORCE)];
-        let page = self.node.ask(&Vec::from_iter(words.into_iter().flatten()), |_| {}).await?;
+        let page = self.node.ask_again(&Vec::from_iter(words.into_iter().flatten())).await?;
         page.check()?.read()
+    }
+}
+
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, Unsupported};
+    if !cfg!(unix) {
+        return Ok(());
+    }
+    match File::open(directory).and_then(|it| it.sync_all()) {
+        // Some file systems cannot sync a directory.
+        Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => Ok(()),
+        synced => synced,
     }
 }
 

@@ -1,7 +1,7 @@
 //! `rs2p import`: the records of a file, into a running node.
 
 use std::fs::File;
-use std::io::{self, Read, Seek as _};
+use std::io::{self, BufRead as _, Read, Seek as _, Write as _};
 use std::path::Path;
 
 use tokio::sync::mpsc;
@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use super::ask::report;
 use super::batches::{Batch, Batches};
 use super::connection::Connection;
+use super::foreign;
 use super::progress::{Meter, meter};
 use super::verbs::Target;
 use crate::model::command::Flags;
@@ -25,8 +26,7 @@ pub(super) async fn run(target: &Target, path: &Path, flags: Flags) -> Result<()
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
     let mut import = Import { node, flags, counts: ImportCounts::default() };
     let result = async {
-        let (input, size): (Box<dyn Read + Send>, _) =
-            if is_stdin { (Box::new(io::stdin()), None) } else { open(path, !target.quiet)? };
+        let (input, size) = open((!is_stdin).then_some(path), flags, !target.quiet)?;
         import.all(input, size, &meter(!target.quiet, "importing", "bytes")).await
     };
     let result = result.await;
@@ -44,13 +44,36 @@ pub(super) async fn run(target: &Target, path: &Path, flags: Flags) -> Result<()
     report(target, &output, expired > 0 || announced.is_some())
 }
 
-/// Opens a file. If it can be read twice, all lines are checked first, and its size is known.
-fn open(path: &Path, shows_progress: bool) -> Result<(Box<dyn Read + Send>, Option<u64>), Error> {
-    let mut file = File::open(path).map_err(Error::failed)?;
-    let metadata = file.metadata().map_err(Error::failed)?;
-    if !metadata.is_file() {
-        return Ok((Box::new(file), None));
-    }
+/// Opens a file, or standard input. If it can be read twice, all lines are checked first, and its size is known.
+fn open(
+    path: Option<&Path>,
+    flags: Flags,
+    shows_progress: bool,
+) -> Result<(Box<dyn Read + Send>, Option<u64>), Error> {
+    let file = path.map(File::open).transpose()?;
+    let input: Box<dyn Read + Send> = match &file {
+        Some(file) => Box::new(file.try_clone()?),
+        None => Box::new(io::stdin()),
+    };
+    let mut input = io::BufReader::new(input);
+    let is_foreign = foreign::is_foreign(input.fill_buf()?);
+    let mut file = match file {
+        _ if is_foreign => {
+            let (file, dropped) = foreign::convert(input, flags.drop_expiry)?;
+            if dropped > 0 {
+                // Nobody may read remarks.
+                let _ = writeln!(
+                    io::stderr(),
+                    "warning: keys that lose their flags of Consul: {dropped}"
+                );
+            }
+            file
+        }
+        Some(file) if file.metadata()?.is_file() => file,
+        _ => return Ok((Box::new(input), None)),
+    };
+    file.rewind()?;
+    let metadata = file.metadata()?;
     let bar = meter(shows_progress, "checking", "bytes");
     for batch in Batches::new(&file) {
         bar.show(batch.map_err(Error::failed)?.position, Some(metadata.len()));
@@ -96,7 +119,7 @@ impl Import {
         let head = [Some(IMPORT_LINES), force.then_some(FORCE), drop_expiry.then_some(DROP_EXPIRY)];
         let lines = batch.records.iter().map(|(_, line)| line.as_str());
         let words: Vec<_> = head.into_iter().flatten().chain(lines).collect();
-        let answer = self.node.ask(&words, |_| {}).await.map_err(|it| it.map_text(unconfirmed))?;
+        let answer = self.node.ask_again(&words).await.map_err(|it| it.map_text(unconfirmed))?;
         let counts: ImportCounts = answer.read()?;
         self.counts.written += counts.written;
         self.counts.unchanged += counts.unchanged;

@@ -8,10 +8,12 @@
 
 mod ask;
 mod attach;
+mod backup;
 mod batches;
 pub(crate) mod connection;
 mod export;
 mod files;
+mod foreign;
 mod health;
 mod import;
 mod lock;

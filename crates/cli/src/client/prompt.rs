@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subco
 use super::value::value_word;
 use super::verbs::{Target, path_word};
 use crate::model::error::Error;
-use crate::model::names::{CANCEL, EXPORT_PAGE, IMPORT_LINES, LS_PAGE, SET_IF, WAIT};
+use crate::model::names::{CANCEL, EXPORT_PAGE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF, WAIT};
 use crate::model::spec::CommandSpec;
 use crate::node::{LAYERS, commands_of};
 
@@ -177,6 +177,7 @@ const PROMPT_ONLY: &[(&str, &str)] = &[
     (EXPORT_PAGE, "a step of `rs2p export`"),
     (IMPORT_LINES, "a step of `rs2p import`"),
     (LS_PAGE, "`rs2p ls` lists all pages"),
+    (ITEMS_PAGE, "`rs2p items` lists all pages"),
     (SET_IF, "only the HTTP interface shows entity tags"),
 ];
 

@@ -62,7 +62,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{json, words};
+    use crate::model::{json, words};
 
     proptest! {
         #[test]

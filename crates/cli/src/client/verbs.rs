@@ -9,7 +9,7 @@ use super::connection::Connection;
 use super::prompt::Prompted;
 use super::value::value_word;
 use super::{ask, attach, export, files, health, import, lock, watch};
-use crate::config::url::{Access, BY_URL, is_url, local_only, name_or_url};
+use crate::config::url::{Access, is_url, local_only, name_or_url, works_by_url};
 use crate::model::command::Flags;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::values::{Lease, expiry, timeout};
@@ -195,7 +195,8 @@ Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
     /// Set the keys of a file that `rs2p export` wrote (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
 Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
-import stops at the first error, and can be repeated.
+import stops at the first error, and can be repeated. The output of `etcdctl get --prefix -w json` and
+of `consul kv export` is read as well.
 
 Examples:
   rs2p import data.jsonl
@@ -223,7 +224,7 @@ its store (`rs2p status` shows the path), and start the node.
 Example:
   rs2p backup node.backup")]
     Backup {
-        /// The file to create; it must not exist
+        /// The file to create; it must not exist. - for standard output
         file: PathBuf,
         #[command(flatten)]
         target: Target,
@@ -387,11 +388,14 @@ impl Verb {
             | Self::Set { .. }
             | Self::Del { .. }
             | Self::Ls { .. }
+            | Self::Export { .. }
+            | Self::Import { .. }
+            | Self::Backup { .. }
             | Self::Watch { .. }
             | Self::Peers { .. }
             | Self::Status { .. }
             | Self::Health { .. } => true,
-            Self::Prompted(command) => BY_URL.contains(&&*command.name),
+            Self::Prompted(command) => works_by_url(&command.name),
             _ => false,
         }
     }
@@ -452,7 +456,7 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Import { file, force, drop_expiry, target } => {
             return import::run(&target, &file, Flags { force, drop_expiry }).await;
         }
-        Verb::Backup { file, target } => (target, vec!["backup".to_owned(), path_word(&file)?]),
+        Verb::Backup { file, target } => return super::backup::run(&target, &file).await,
         Verb::Watch { prefix, options, target } => {
             return watch::run(&target, &prefix, options).await;
         }

@@ -12,7 +12,7 @@ use super::connection::Connection;
 use super::verbs::Target;
 use crate::config::url::is_url;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{CURRENT, WATCH};
+use crate::model::names::{CURRENT, RESUMED, STALE, WATCH};
 use crate::model::output::Output;
 use crate::model::{json, key};
 use crate::node::watch::deleted;
@@ -72,6 +72,14 @@ async fn follow(
             None => node.next().await?.ok_or_else(|| node.ended())?,
         };
         let gap = gap(&event);
+        if matches!(text(&event, "event"), Some(STALE | RESUMED))
+            && !target.json
+            && !target.quiet
+            && !io::stdout().is_terminal()
+        {
+            // Nobody may read remarks.
+            let _ = io::stderr().write_all(event.to_text(false).as_bytes());
+        }
         for output in view.apply(event) {
             if !print(target, &output)? {
                 return Ok(());

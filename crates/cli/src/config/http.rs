@@ -23,7 +23,8 @@ pub(crate) struct HttpOptions {
     )]
     pub(crate) http: Option<Endpoint>,
 
-    /// Require the bearer token in this file for /v1 [default: a token that the node creates]
+    /// Require one of the bearer tokens in this file for /v1: one on each line, which ` read-only`
+    /// may follow [default: a token that the node creates]
     #[arg(long, env = "RS2P_HTTP_TOKEN", value_name = "FILE", help_heading = HEADING)]
     pub(crate) http_token: Option<PathBuf>,
 
@@ -51,7 +52,7 @@ pub(crate) struct HttpOptions {
     )]
     pub(crate) http_host: Vec<String>,
 
-    /// Largest number of connections that use /v1; each watch takes one
+    /// Largest number of connections that use /v1; watchers have four times as many of their own
     #[arg(
         long,
         env = "RS2P_HTTP_MAX_CONNECTIONS",

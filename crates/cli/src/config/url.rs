@@ -4,11 +4,35 @@ use std::path::PathBuf;
 
 use clap::{Args, Command};
 
+use crate::model::names::{BACKUP_STREAM, EXPORT_PAGE, IMPORT_LINES};
 use crate::model::values::node_name;
 
-/// The commands that work by URL. None of them names a file of the node's machine, or ends the node.
-pub(crate) const BY_URL: [&str; 9] =
-    ["get", "set", "del", "ls", "watch", "health", "members", "peers", "status"];
+/// The commands that work by URL, each with the command that it sends, and whether a read-only token permits that.
+/// None of those names a file of the node's machine, or ends the node.
+pub(crate) const BY_URL: &[(&str, &str, bool)] = &[
+    ("get", "get", true),
+    ("set", "set", false),
+    ("del", "del", false),
+    ("ls", "ls", true),
+    ("items", "items", true),
+    ("clear", "clear", false),
+    ("watch", "watch", true),
+    ("health", "health", true),
+    ("members", "members", true),
+    ("peers", "peers", true),
+    ("status", "status", true),
+    ("export", EXPORT_PAGE, true),
+    ("import", IMPORT_LINES, false),
+    ("backup", BACKUP_STREAM, false),
+    ("lock_acquire", "lock_acquire", false),
+    ("lock_renew", "lock_renew", false),
+    ("lock_release", "lock_release", false),
+    ("lock_holder", "lock_holder", true),
+];
+
+pub(crate) fn works_by_url(command: &str) -> bool {
+    BY_URL.iter().any(|it| it.0 == command)
+}
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Clone, Debug)]
@@ -28,7 +52,7 @@ pub(crate) struct Access {
 
 /// Removes the options for URLs from the help of a command that does not work by URL.
 pub(crate) fn hide_unusable(command: Command) -> Command {
-    if BY_URL.contains(&command.get_name()) {
+    if works_by_url(command.get_name()) {
         return command;
     }
     command.mut_args(|arg| match arg.get_help_heading() {
@@ -57,7 +81,7 @@ pub(crate) fn local_only() -> String {
     format!(
         "this command does not work by URL: run it on the node's machine, with -n NAME. By URL, a node \
          takes {}",
-        BY_URL.join(", ")
+        Vec::from_iter(BY_URL.iter().map(|it| it.0)).join(", ")
     )
 }
 

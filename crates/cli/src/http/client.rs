@@ -24,6 +24,7 @@ use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use super::token;
 use super::tunnel::{PATH, PROTOCOL};
 use crate::config::url::Access;
+use crate::http::trust::Trust;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::printable;
 
@@ -182,7 +183,7 @@ impl Url {
 
 fn read_token(access: &Access) -> Result<String, Error> {
     if let Some(path) = &access.token_file {
-        return token::read(path);
+        return Ok(token::read(path)?.swap_remove(0).0);
     }
     let token = std::env::var(TOKEN).unwrap_or_default().trim().to_owned();
     if token.is_empty() {
@@ -195,13 +196,15 @@ fn read_token(access: &Access) -> Result<String, Error> {
 }
 
 fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Error> {
-    let mut roots = RootCertStore::empty();
+    let (mut roots, mut given) = (RootCertStore::empty(), Vec::new());
     if let Some(path) = authorities {
         let wrong = |reason: &dyn std::fmt::Display| {
             Error::usage(format!("cannot use --ca {}: {reason}", path.display()))
         };
         for certificate in CertificateDer::pem_file_iter(path).map_err(|it| wrong(&it))? {
-            roots.add(certificate.map_err(|it| wrong(&it))?).map_err(|it| wrong(&it))?;
+            let certificate = certificate.map_err(|it| wrong(&it))?;
+            given.push(certificate.clone());
+            roots.add(certificate).map_err(|it| wrong(&it))?;
         }
         if roots.is_empty() {
             return Err(wrong(&"it contains no certificate in PEM format"));
@@ -209,10 +212,18 @@ fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Error> {
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     }
+    let usual = rustls::client::WebPkiServerVerifier::builder_with_provider(
+        roots.into(),
+        super::tls::provider(),
+    );
+    let usual = usual.build().map_err(|_| {
+        Error::failed("this system trusts no certificate authority: give one with --ca FILE")
+    })?;
     let config = ClientConfig::builder_with_provider(super::tls::provider())
         .with_safe_default_protocol_versions()
         .map_err(Error::failed)?
-        .with_root_certificates(roots)
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Trust { usual, given }))
         .with_no_client_auth();
     Ok(Arc::new(config).into())
 }

@@ -19,13 +19,14 @@ use metrics::{Counter, Histogram};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
-use tokio_rustls::TlsAcceptor;
 
 use super::guard::{Access, Guard};
 use super::limit::Limit;
 use super::places::Place;
 use super::reply::{self, Problem};
 use super::{Api, routes};
+use crate::http::events::Watching;
+use crate::http::tls::Certificate;
 use stall::StallLimit;
 
 /// What all connections share.
@@ -33,7 +34,7 @@ pub(super) struct Service {
     api: Api,
     router: TowerToHyperService<Router>,
     guard: Guard,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Arc<Certificate>>,
     timeout: Duration,
     /// By the first digit of the status, from 1.
     responses: [Counter; 5],
@@ -45,7 +46,12 @@ trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 impl Service {
-    pub(super) fn new(api: Api, guard: Guard, tls: Option<TlsAcceptor>, timeout: Duration) -> Self {
+    pub(super) fn new(
+        api: Api,
+        guard: Guard,
+        tls: Option<Arc<Certificate>>,
+        timeout: Duration,
+    ) -> Self {
         metrics::describe_counter!(RESPONSES, "HTTP responses, by the class of their status.");
         metrics::describe_histogram!(DURATIONS, "Time from an HTTP request to its response.");
         let counter = |class: &'static str| metrics::counter!(RESPONSES, "class" => class);
@@ -82,6 +88,10 @@ impl Service {
     /// Completes the TLS handshake, if the node has a certificate.
     async fn open(&self, stream: TcpStream) -> Option<Box<dyn Transport>> {
         stream.set_nodelay(true).ok()?;
+        // Heartbeats to a client that has vanished never fill the buffer, but stay unacknowledged.
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&stream)
+            .set_tcp_user_timeout(Some(self.timeout.max(Duration::from_secs(30))));
         let Some(tls) = &self.tls else {
             return Some(Box::new(StallLimit::new(stream, self.timeout)));
         };
@@ -94,7 +104,7 @@ impl Service {
             self.close(Box::new(stream), Some(problem)).await;
             return None;
         }
-        let accepted = tls.accept(StallLimit::new(stream, self.timeout)).await;
+        let accepted = tls.acceptor().accept(StallLimit::new(stream, self.timeout)).await;
         let stream = accepted.inspect_err(|error| {
             tracing::debug!(%error, "a TLS handshake failed");
             Limit::TLS.count();
@@ -112,6 +122,9 @@ impl Service {
         let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(self.timeout)
+            // A client may close its side after the request. So does one that has left, whose request
+            // then runs to its end, and counts with its outcome.
+            .half_close(true)
             .max_header_size(MAX_HEAD)
             .serve_connection(TokioIo::new(transport), respond)
             .with_upgrades();
@@ -141,11 +154,14 @@ impl Service {
         self.close(parts.io.into_inner(), problem).await;
     }
 
-    async fn respond(&self, request: Request<Incoming>, place: &Place) -> Response {
+    async fn respond(&self, mut request: Request<Incoming>, place: &Place) -> Response {
         let start = Instant::now();
         let admitted = self.guard.check(&request).and_then(|access| match access {
             Access::Public => Ok(None),
-            Access::Data => place.authorize().and_then(|()| self.api.begin_request().map(Some)),
+            _ => {
+                request.extensions_mut().insert(access);
+                place.authorize().and_then(|()| self.api.begin_request().map(Some))
+            }
         });
         let mut response = match admitted {
             Ok(_running) => self.router.call(request).await.into_response(),
@@ -153,6 +169,9 @@ impl Service {
                 ([(CONNECTION, HeaderValue::from_static("close"))], problem).into_response()
             }
         };
+        if response.extensions().get::<Watching>().is_some() {
+            place.leave();
+        }
         reply::protect(response.headers_mut());
         let class = usize::from(response.status().as_u16() / 100);
         if let Some(counter) = self.responses.get(class - 1) {

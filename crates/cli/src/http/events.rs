@@ -16,8 +16,6 @@ use futures_util::{StreamExt as _, stream};
 use super::query::Query;
 use super::reply::Problem;
 use super::{Api, Routes};
-use crate::model::key;
-use crate::model::names::CURRENT;
 use crate::model::output::Output;
 use crate::node::watch::Subscription;
 
@@ -31,32 +29,40 @@ async fn changes(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let query = Query::parse(&uri, &["prefix", "current"])?;
-    let mut words = vec![key::to_hex(query.bytes("prefix").unwrap_or_default())];
-    words.extend(query.switch("current")?.then(|| CURRENT.to_owned()));
-    subscribe(api, &words, &headers).await
+    let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
+    let outputs = api.host.watch_keys(prefix, query.switch("current")?).await?;
+    Ok(respond(&api, outputs, &headers))
 }
 
 async fn events(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
     Query::parse(&uri, &[])?;
-    subscribe(api, &[], &headers).await
+    Ok(respond(&api, api.host.watch_events()?, &headers))
 }
 
-async fn subscribe(api: Api, words: &[String], headers: &HeaderMap) -> Result<Response, Problem> {
-    let outputs = Subscription::open(&api.host, words).await?.into_stream(api.host.clone());
+/// Marks a response whose connection serves nothing else.
+#[derive(Clone)]
+pub(super) struct Watching;
+
+fn respond(api: &Api, outputs: Subscription, headers: &HeaderMap) -> Response {
     // A client that has seen an id sends it when it reconnects, which reveals the gap.
     let mut first = vec![event(&Output::event("watching")).id("0")];
     if headers.contains_key("last-event-id") {
         let reason = "the node does not keep the events between two connections";
         first.push(event(&Output::event("missed").field("count", 0).field("reason", reason)));
     }
-    let last = event(&Output::event("end").field("reason", "the node stops"));
+    let host = api.host.clone();
+    let last = async move {
+        let reason = if host.is_ending() { "the node stops" } else { "the watch has ended" };
+        event(&Output::event("end").field("reason", reason))
+    };
     let events = stream::iter(first)
         .chain(outputs.take_until(api.draining()).map(|output| event(&output)))
-        .chain(stream::iter([last]));
+        .chain(stream::once(last));
     let keep_alive = KeepAlive::new().interval(HEARTBEAT);
     let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive);
     // nginx would otherwise delay events until its buffer is full.
-    Ok(([("x-accel-buffering", "no")], events).into_response())
+    ([("x-accel-buffering", "no"), ("connection", "close")], axum::Extension(Watching), events)
+        .into_response()
 }
 
 /// Names are this program's own, and JSON has no line breaks, so no value can forge an event.

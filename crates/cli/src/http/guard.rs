@@ -1,6 +1,7 @@
 //! Decides which requests reach the router: by host, origin, encryption and token.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
@@ -11,7 +12,7 @@ use super::reply::Problem;
 use super::token::Token;
 
 pub(super) struct Guard {
-    pub(super) token: Token,
+    pub(super) token: Arc<Token>,
     /// Accepted names besides `localhost`, in lower case. A leading `*` stands for any text.
     pub(super) hosts: Vec<String>,
     /// Whether only this machine can connect.
@@ -24,8 +25,9 @@ pub(super) struct Guard {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Public,
-    /// It has the token.
-    Data,
+    /// It has a read-only token.
+    Read,
+    Write,
 }
 
 impl Guard {
@@ -41,7 +43,9 @@ impl Guard {
             let text = format!("this node does not serve the host `{host:.256}`: see --http-host");
             return Err(Limit::HOST.refuse(text));
         }
+        // Browsers send an origin for the scripts of the page, and a proxy may have changed the host.
         if let Some(origin) = headers.get(ORIGIN)
+            && !path.starts_with("/dashboard/")
             && !is_same_origin(origin.to_str().unwrap_or_default(), host)
         {
             return Err(Limit::ORIGIN.refuse("pages of other origins cannot use this node"));
@@ -55,9 +59,14 @@ impl Guard {
                  and --http-key, or with --http-insecure",
             ));
         }
-        match bearer(headers) {
-            Some(token) if self.token.matches(token) => Ok(Access::Data),
-            Some(_) => Err(Limit::TOKEN.refuse("the token is wrong: `rs2p status` names its file")),
+        match bearer(headers).map(|token| self.token.access(token)) {
+            Some(Some(Access::Read)) if !request.method().is_safe() => {
+                Err(Limit::READ_ONLY.refuse(READ_ONLY))
+            }
+            Some(Some(access)) => Ok(access),
+            Some(None) => {
+                Err(Limit::TOKEN.refuse("the token is wrong: `rs2p status` names its file"))
+            }
             None => Err(Limit::TOKEN.refuse(
                 "/v1 needs the header `Authorization: Bearer TOKEN`: `rs2p status` names the file \
                  of the token",
@@ -90,6 +99,8 @@ fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
     let (scheme, token) = headers.get(AUTHORIZATION)?.as_bytes().split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }
+
+pub(super) const READ_ONLY: &str = "this token is read-only: use one that may write";
 
 #[cfg(test)]
 mod tests {

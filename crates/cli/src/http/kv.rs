@@ -1,4 +1,4 @@
-//! `/v1/kv`: the commands `get`, `set`, `del`, `set_if` and `ls_page`.
+//! `/v1/kv`: single keys, and those of a prefix.
 
 mod precondition;
 mod value;
@@ -17,11 +17,15 @@ use super::reply::{self, Problem};
 use super::{Api, Routes};
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::{Condition, etag};
+use crate::model::error::{Error, ErrorKind};
 use crate::model::values::expiry;
 use crate::node::dictionary::{Reply, absent};
 
 pub(super) fn routes() -> Routes {
-    vec![("/v1/kv", get(list)), ("/v1/kv/{*key}", get(on_key).put(on_key).delete(on_key))]
+    vec![
+        ("/v1/kv", get(list).delete(clear)),
+        ("/v1/kv/{*key}", get(on_key).put(on_key).delete(on_key)),
+    ]
 }
 
 async fn on_key(State(api): State<Api>, request: Request) -> Response {
@@ -41,7 +45,7 @@ async fn on_key(State(api): State<Api>, request: Request) -> Response {
 }
 
 async fn read(api: &Api, key: &[u8], head: &Parts) -> Result<Response, Problem> {
-    Query::parse(&head.uri, &[])?;
+    let is_verbatim = Query::parse(&head.uri, &["verbatim"])?.switch("verbatim")?;
     let condition = precondition::parse(&head.headers)?;
     let Reply::Value(_, Some(value)) = api.execute(Command::Get(key.to_vec())).await? else {
         return Err(absent(key).into());
@@ -49,7 +53,7 @@ async fn read(api: &Api, key: &[u8], head: &Parts) -> Result<Response, Problem> 
     let tag = etag(&value);
     let response = match condition.filter(|word| !Condition(word.clone()).holds_for_tag(Some(&tag)))
     {
-        None => value::encode(value, &head.headers),
+        None => value::encode(value, &head.headers, is_verbatim),
         Some(word) if word.starts_with('!') => StatusCode::NOT_MODIFIED.into_response(),
         Some(_) => return Err(precondition::failed("the key has another value", tag.into())),
     };
@@ -57,9 +61,10 @@ async fn read(api: &Api, key: &[u8], head: &Parts) -> Result<Response, Problem> 
 }
 
 async fn put(api: &Api, key: &[u8], head: &Parts, body: Body) -> Result<Response, Problem> {
-    let options = options(&Query::parse(&head.uri, &["expire", "lease", "force"])?)?;
+    let query = Query::parse(&head.uri, &["expire", "lease", "force", "verbatim"])?;
+    let (options, is_verbatim) = (options(&query)?, query.switch("verbatim")?);
     let (bytes, _reservation) = api.bodies().read(body).await?;
-    write(api, key, head, value::decode(bytes, &head.headers)?, options).await
+    write(api, key, head, value::decode(bytes, &head.headers, is_verbatim)?, options).await
 }
 
 /// Sets a key, or deletes it if the value is null.
@@ -70,13 +75,14 @@ async fn write(
     value: Value,
     options: Write,
 ) -> Result<Response, Problem> {
-    let (key, tag) = (key.to_vec(), (!value.is_nil()).then(|| etag(&value)));
+    let node = api.host.dictionary()?;
+    let (key, tag) = (key.to_vec(), (!value.is_nil()).then(|| node.etag(&value)));
     let command = match precondition::parse(&head.headers)? {
         Some(tags) => Command::SetIf(key, Condition(tags), value, options),
         None if value.is_nil() => Command::Del(key, options),
         None => Command::Set(key, value, options),
     };
-    let response = match api.execute(command).await? {
+    let response = match api.execute(command).await.map_err(|error| name_force(api, error))? {
         Reply::Rejected(text, held) => return Err(precondition::failed(&text, held.into())),
         reply => reply::json(StatusCode::OK, &reply.finish().await?),
     };
@@ -94,21 +100,41 @@ fn options(query: &Query) -> Result<Write, Problem> {
     })
 }
 
+/// On a `sync` node, a conflict is a lease, whose error names the flag of the command line.
+fn name_force(api: &Api, error: Error) -> Error {
+    match (error.kind, api.host.layer.name()) {
+        (ErrorKind::Conflict, "sync") => error.map_text(|it| format!("{it} (here: force=true)")),
+        _ => error,
+    }
+}
+
 fn with_etag(response: Response, tag: &str) -> Response {
     ([(ETAG, format!("\"{tag}\""))], response).into_response()
 }
 
 async fn list(State(api): State<Api>, uri: Uri) -> Response {
     let handler = async {
-        let query = Query::parse(&uri, &["prefix", "limit", "after"])?;
+        let query = Query::parse(&uri, &["prefix", "limit", "after", "values"])?;
         let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
         let range =
             Range::parse(prefix, query.text("limit")?.unwrap_or(PAGE), query.text("after")?)?;
-        let output = api.execute(Command::KeyPage(range)).await?.finish().await?;
+        let page = if query.switch("values")? { Command::ItemPage } else { Command::KeyPage };
+        let output = api.execute(page(range)).await?.finish().await?;
         Ok(match output.get("incomplete").cloned() {
             Some(gap) => reply::json(StatusCode::SERVICE_UNAVAILABLE, &output.field("error", gap)),
             None => reply::json(StatusCode::OK, &output),
         })
+    };
+    api.on_dictionary(handler).await
+}
+
+async fn clear(State(api): State<Api>, uri: Uri) -> Response {
+    let handler = async {
+        let query = Query::parse(&uri, &["prefix", "all", "force"])?;
+        let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
+        let command = Command::clear(prefix, query.switch("all")?, query.switch("force")?)?;
+        let reply = api.execute(command).await.map_err(|error| name_force(&api, error))?;
+        Ok(reply::json(StatusCode::OK, &reply.finish().await?))
     };
     api.on_dictionary(handler).await
 }

@@ -15,6 +15,8 @@ pub(super) struct Limit {
 
 impl Limit {
     pub(super) const TOKEN: Self = Self::new("token", StatusCode::UNAUTHORIZED, ErrorKind::Usage);
+    pub(super) const READ_ONLY: Self =
+        Self::new("read_only", StatusCode::FORBIDDEN, ErrorKind::Usage);
     pub(super) const HOST: Self = Self::new("host", StatusCode::FORBIDDEN, ErrorKind::Usage);
     pub(super) const ORIGIN: Self = Self::new("origin", StatusCode::FORBIDDEN, ErrorKind::Usage);
     pub(super) const TLS: Self = Self::new("tls", StatusCode::FORBIDDEN, ErrorKind::Usage);
@@ -28,7 +30,8 @@ impl Limit {
     pub(super) const SLOW_REQUEST: Self = Self::slow("slow_request");
     pub(super) const SLOW_READER: Self = Self::slow("slow_reader");
 
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
+        Self::READ_ONLY,
         Self::TOKEN,
         Self::HOST,
         Self::ORIGIN,

@@ -9,16 +9,16 @@ use rs2p_base::Endpoint;
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 
 use super::connection::Service;
 use super::guard::Guard;
 use super::limit::Limit;
 use super::places::Places;
 use super::token::Token;
-use super::{Api, metrics, tls};
+use super::{Api, metrics};
 use crate::config::home::Home;
 use crate::config::http::HttpOptions;
+use crate::http::tls::Certificate;
 use crate::model::error::Error;
 use crate::node::execute::HttpAccess;
 use crate::node::host::Host;
@@ -29,7 +29,7 @@ pub(crate) struct Listener {
     socket: TcpListener,
     url: String,
     guard: Guard,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Arc<Certificate>>,
     max_connections: usize,
     timeout: Duration,
 }
@@ -44,8 +44,8 @@ impl Listener {
     /// `None` without `--http`.
     pub(crate) async fn bind(options: &HttpOptions, home: &Home) -> Result<Option<Self>, Error> {
         let Some(endpoint) = &options.http else { return Ok(None) };
-        let tls = tls::acceptor(options)?;
-        let token = Token::open(options.http_token.as_deref(), home)?;
+        let tls = Certificate::open(options)?.map(Arc::new);
+        let token = Token::open(options.http_token.as_deref(), home)?.into();
         let (socket, address) = bind(endpoint).await.map_err(|error| {
             Error::failed(format!("cannot serve HTTP on {endpoint}: {error}. Change --http"))
         })?;
@@ -72,6 +72,7 @@ impl Listener {
 
     pub(crate) fn serve(self, host: Arc<Host>) -> Server {
         Limit::register();
+        let reload = super::reload::run(host.clone(), self.guard.token.clone(), self.tls.clone());
         let api = Api::new(host, self.timeout);
         let stopped = api.stopped();
         let service = Arc::new(Service::new(api.clone(), self.guard, self.tls, self.timeout));
@@ -80,6 +81,7 @@ impl Listener {
             let mut connections = JoinSet::new();
             tokio::select! {
                 () = accept(self.socket, &service, &places, &mut connections) => {}
+                () = reload => {}
                 () = stopped => {}
             }
             let finished = async { while connections.join_next().await.is_some() {} };

@@ -74,7 +74,7 @@ fn register(host: &Host) {
     labelled(
         "rs2p_command_errors_total",
         "kind",
-        "failed timeout no_peers full too_large not_saved incomplete unreachable conflict",
+        "failed timeout no_peers full too_large not_saved incomplete unreachable conflict abandoned",
     );
     if host.layer.mesh().is_none() {
         return plain(

@@ -16,14 +16,17 @@ mod guard;
 mod kv;
 mod limit;
 mod listener;
+mod locks;
 mod metrics;
 mod places;
 mod probes;
 mod query;
+mod reload;
 mod reply;
 mod routes;
 mod tls;
 mod token;
+mod trust;
 mod tunnel;
 
 use api::Api;

@@ -82,6 +82,11 @@ impl Place {
         }
     }
 
+    /// Frees the place of a connection that the node counts as a watcher.
+    pub(super) fn leave(&self) {
+        self.places.table().authorized.remove(&self.number);
+    }
+
     /// Completes when a newer connection has taken this place.
     pub(super) async fn evicted(&self) {
         self.evicted.notified().await;

@@ -8,7 +8,7 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 
 use super::reply::{self, Problem};
-use super::{Api, dashboard, events, kv, metrics, probes, tunnel};
+use super::{Api, dashboard, events, kv, locks, metrics, probes, tunnel};
 use crate::model::error::ErrorKind;
 
 /// Paths with their handlers. Those below `/v1` need the token.
@@ -26,6 +26,7 @@ fn all() -> Routes {
         own,
         tunnel::routes(),
         kv::routes(),
+        locks::routes(),
         events::routes(),
         probes::routes(),
         metrics::routes(),

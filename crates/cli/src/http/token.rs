@@ -1,18 +1,20 @@
-//! The bearer token of `/v1`: read from a file, or created by the node.
+//! The bearer tokens of `/v1`: read from a file, or created by the node.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use subtle::ConstantTimeEq as _;
+use tokio::sync::watch;
 
+use super::guard::Access;
 use crate::config::home::Home;
 use crate::config::key_file::{Exposure, exposure};
 use crate::model::error::Error;
 use crate::term::text;
 
-/// The token of a running node.
+/// The tokens of a running node.
 pub(super) struct Token {
-    secret: String,
+    secrets: watch::Sender<Vec<(String, Access)>>,
     pub(super) file: PathBuf,
     /// Whether the file ends with the node.
     is_temporary: bool,
@@ -37,16 +39,25 @@ impl Token {
                 Error::failed(format!("cannot create {file}: {error}. Give --http-token FILE"))
             })?;
         }
-        let secret = read(&file)?;
+        let secrets = watch::Sender::new(read(&file)?);
         if let Some(Exposure { problem, remedy }) = exposure(&file) {
             tracing::warn!("{problem}: {remedy}");
         }
-        Ok(Self { secret, file: std::path::absolute(&file).unwrap_or(file), is_temporary })
+        Ok(Self { secrets, file: std::path::absolute(&file).unwrap_or(file), is_temporary })
     }
 
     /// Takes the same time wherever a candidate differs.
-    pub(super) fn matches(&self, candidate: &[u8]) -> bool {
-        self.secret.as_bytes().ct_eq(candidate).into()
+    pub(super) fn access(&self, candidate: &[u8]) -> Option<Access> {
+        let secrets = self.secrets.borrow();
+        secrets.iter().find(|it| it.0.as_bytes().ct_eq(candidate).into()).map(|it| it.1)
+    }
+
+    pub(super) fn reload(&self) -> Result<(), Error> {
+        // The system may clean up the directory of a temporary file.
+        if !self.is_temporary {
+            self.secrets.send_replace(read(&self.file)?);
+        }
+        Ok(())
     }
 }
 
@@ -59,22 +70,28 @@ impl Drop for Token {
     }
 }
 
-/// Reads the token in a file.
-pub(crate) fn read(path: &Path) -> Result<String, Error> {
+/// Reads the tokens in a file, of which there is at least one.
+pub(super) fn read(path: &Path) -> Result<Vec<(String, Access)>, Error> {
     let failed = |reason: String| {
         Error::usage(format!("cannot use the token file {}: {reason}", path.display()))
     };
     let text = text::read_file(path, 1 << 20).map_err(|error| failed(error.to_string()))?.text;
-    let token = text.trim();
-    if !(SHORTEST..=LONGEST).contains(&token.len())
-        || !token.bytes().all(|it| it.is_ascii_graphic())
-    {
-        return Err(failed(format!(
+    let token = |line: &str| {
+        let (token, access) = line
+            .strip_suffix(" read-only")
+            .map_or((line, Access::Write), |it| (it.trim_end(), Access::Read));
+        let is_valid = (SHORTEST..=LONGEST).contains(&token.len())
+            && token.bytes().all(|it| it.is_ascii_graphic());
+        is_valid.then(|| (token.to_owned(), access))
+    };
+    let tokens: Option<Vec<_>> =
+        text.lines().map(str::trim).filter(|it| !it.is_empty()).map(token).collect();
+    tokens.filter(|all| !all.is_empty()).ok_or_else(|| {
+        failed(format!(
             "a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, such as the \
-             output of `openssl rand -hex 32`"
-        )));
-    }
-    Ok(token.to_owned())
+             output of `openssl rand -hex 32`, which ` read-only` may follow"
+        ))
+    })
 }
 
 /// A new random token.

@@ -17,6 +17,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
+use super::guard::{Access, READ_ONLY};
 use super::limit::Limit;
 use super::reply::Problem;
 use super::{Api, Routes};
@@ -24,8 +25,8 @@ use crate::config::url::{BY_URL, local_only};
 use crate::model::error::ErrorKind;
 use crate::model::names::{RECORDS, WATCH};
 use crate::model::words;
-use crate::serve::serve_process;
 use crate::serve::server::read_lines;
+use crate::serve::{Seat, serve_process};
 use crate::term::input::{Input, Inputs, Typed};
 use metered::Metered;
 
@@ -51,14 +52,16 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
         let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
+    let may_write = request.extensions().get() == Some(&Access::Write);
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
+        let seat = Seat::new(place);
         let (reader, writer) =
-            tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), place));
+            tokio::io::split(Metered::new(TokioIo::new(stream), api.clone(), seat.clone()));
         let (queue, admitted) = mpsc::channel(1);
         let mut lines = read_lines(reader);
         let pass_on = async {
-            let line = admit(&mut lines, &queue).await;
+            let line = admit(&mut lines, &queue, may_write).await;
             // A node that stops waits for a command, as for a request.
             let _running = (line == Some(Line::Command)).then(|| api.begin_request());
             if line == Some(Line::Watch) {
@@ -69,7 +72,7 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
             std::future::pending().await
         };
         tokio::select! {
-            () = serve_process(api.host.clone(), Inputs::new(admitted), writer) => {}
+            () = serve_process(api.host.clone(), seat, Inputs::new(admitted), writer) => {}
             () = pass_on => {}
         }
     });
@@ -85,21 +88,30 @@ enum Line {
 }
 
 /// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
-async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>) -> Option<Line> {
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, may_write: bool) -> Option<Line> {
     let mut is_first = true;
     loop {
         let mut typed = timeout(LONGEST_LINE, lines.recv()).await.ok()?;
         let mut line = None;
         if let Input::Line(text) = &typed.input {
+            let mut refusal = None;
             line = match words::of_line(text, false, &[]).as_deref() {
                 Ok([name, ..]) if name == RECORDS && is_first => Some(Line::Records),
                 // Without a prefix, it would send all events.
                 Ok([name, prefix @ ..]) if name == WATCH => prefix.first().map(|_| Line::Watch),
-                Ok([name, ..]) if BY_URL.contains(&&**name) => Some(Line::Command),
+                Ok([name, ..]) if name == "help" => Some(Line::Command),
+                Ok([name, ..]) => match BY_URL.iter().find(|it| it.1 == name) {
+                    Some((.., false)) if !may_write => {
+                        Limit::READ_ONLY.count();
+                        refusal = Some(READ_ONLY.to_owned());
+                        None
+                    }
+                    found => found.map(|_| Line::Command),
+                },
                 _ => None,
             };
             if line.is_none() {
-                typed.input = Input::Wrong(local_only());
+                typed.input = Input::Wrong(refusal.unwrap_or_else(local_only));
             }
         }
         queue.send(typed).await.ok()?;

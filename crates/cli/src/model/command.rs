@@ -8,8 +8,10 @@ use crate::model::condition::Condition;
 use crate::model::error::Error;
 use crate::model::export::{Line, Record};
 use crate::model::key::parse_key;
-use crate::model::names::{DROP_EXPIRY, EXPORT_PAGE, FORCE, IMPORT_LINES, LS_PAGE, SET_IF};
-use crate::model::values::{Lease, expiry};
+use crate::model::names::{
+    DROP_EXPIRY, EXPORT_PAGE, FORCE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF,
+};
+use crate::model::values::{Lease, expiry, lock_token, lock_wait};
 use crate::model::words;
 
 type Key = Vec<u8>;
@@ -32,7 +34,7 @@ pub(crate) enum Command {
     Pop(Key),
     PopItem,
     /// Deletes the keys with a prefix.
-    Clear(Key),
+    Clear(Key, Write),
     Entry(Key),
     Entries(Key),
     Renew(Key, Option<Lease>),
@@ -40,10 +42,22 @@ pub(crate) enum Command {
     /// `ls`, `keys`, `len`, `values`, `items` or `copy`, and a prefix.
     List(&'static str, Key),
     KeyPage(Range),
+    ItemPage(Range),
+    Lock(Key, LockStep),
     Export(Option<Key>, Flags),
     Import(Vec<Record>, Flags),
     /// A command that only arrives as words, which its layer reads.
     Other(&'static str, Vec<String>),
+}
+
+/// What a client without a lasting connection does with a lock. The numbers are fencing tokens.
+#[derive(Clone, Copy)]
+pub(crate) enum LockStep {
+    /// With the longest wait.
+    Acquire(Lease, Duration),
+    Renew(u64),
+    Release(u64),
+    Holder,
 }
 
 /// The options of a write.
@@ -93,12 +107,40 @@ impl Command {
             ("delta", [_, delta]) => Self::Delta(key()?, words::entries(delta)?),
             ("pop", _) => Self::Pop(key()?),
             ("popitem", _) => Self::PopItem,
-            ("clear", [all]) if all == "--all" => Self::Clear(Key::new()),
-            // An unset variable of a script must not delete everything.
-            ("clear", _) if key()?.is_empty() => {
-                return Err(Error::usage("the prefix is empty: `clear --all` deletes all keys"));
+            ("clear", _) => {
+                let has = |flag| words.iter().any(|word| word == flag);
+                let mut prefixes =
+                    words.iter().filter(|word| !["--all", FORCE].contains(&word.as_str()));
+                let (prefix, None) = (prefixes.next(), prefixes.next()) else {
+                    return Err(Error::usage("`clear` takes one prefix"));
+                };
+                Self::clear(
+                    parse_key(prefix.map_or("", String::as_str))?,
+                    has("--all"),
+                    has(FORCE),
+                )?
             }
-            ("clear", _) => Self::Clear(key()?),
+            ("lock_acquire", [_, lease, rest @ ..]) => {
+                let wait =
+                    rest.first().map(|it| lock_wait(it)).transpose().map_err(Error::usage)?;
+                Self::Lock(
+                    key()?,
+                    LockStep::Acquire(
+                        lease.parse().map_err(Error::usage)?,
+                        wait.unwrap_or_default(),
+                    ),
+                )
+            }
+            ("lock_renew", [_, word]) => {
+                Self::Lock(key()?, LockStep::Renew(lock_token(word).map_err(Error::usage)?))
+            }
+            ("lock_release", [_, word]) => {
+                Self::Lock(key()?, LockStep::Release(lock_token(word).map_err(Error::usage)?))
+            }
+            ("lock_holder", _) => Self::Lock(key()?, LockStep::Holder),
+            (ITEMS_PAGE, [_, limit, after @ ..]) => {
+                Self::ItemPage(Range::parse(key()?, limit, after.first().map(String::as_str))?)
+            }
             ("entry", _) => Self::Entry(key()?),
             ("entries", _) => Self::Entries(key()?),
             ("renew", _) => Self::Renew(key()?, words.get(1).map(|it| lease(it)).transpose()?),
@@ -123,6 +165,17 @@ impl Command {
         })
     }
 
+    /// An unset variable of a script must not delete everything, so that needs `all`.
+    pub(crate) fn clear(prefix: Key, all: bool, force: bool) -> Result<Self, Error> {
+        match (prefix.is_empty(), all) {
+            (true, false) => Err(Error::usage(
+                "the prefix is empty: `clear --all`, or all=true, deletes all keys",
+            )),
+            (false, true) => Err(Error::usage("delete either a prefix or all keys")),
+            _ => Ok(Self::Clear(prefix, Write { force, ..Write::default() })),
+        }
+    }
+
     /// Its label in metrics.
     pub(crate) fn class(&self) -> &'static str {
         match self {
@@ -135,7 +188,9 @@ impl Command {
             | Self::Delta(..)
             | Self::Other("set_signed" | "put", _) => "set",
             Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
-            Self::List(..) | Self::KeyPage(_) | Self::Other("values", _) => "list",
+            Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) | Self::Other("values", _) => {
+                "list"
+            }
             _ => "other",
         }
     }

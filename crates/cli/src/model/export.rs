@@ -55,6 +55,9 @@ impl Line {
         if let Some(key) = take(&mut fields, "key") {
             return record(&key, fields).map(Self::Record);
         }
+        if take(&mut fields, "kvs").is_some() {
+            return Err("this is an export of etcd: import it unchanged, in UTF-8".to_owned());
+        }
         let export = take(&mut fields, "export");
         // Some tools write every number as a float.
         let mut number =

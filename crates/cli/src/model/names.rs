@@ -42,3 +42,14 @@ pub(crate) const EXPORT_PAGE: &str = "export_page";
 pub(crate) const IMPORT_LINES: &str = "import_lines";
 pub(crate) const FORCE: &str = "--force";
 pub(crate) const DROP_EXPIRY: &str = "--drop-expiry";
+
+/// The event of a watch that has lost its source.
+pub(crate) const STALE: &str = "stale";
+
+/// The event of a watch that has its source again.
+pub(crate) const RESUMED: &str = "resumed";
+
+pub(crate) const ITEMS_PAGE: &str = "items_page";
+
+/// Sends a copy of the store, as events of this name.
+pub(crate) const BACKUP_STREAM: &str = "backup_stream";

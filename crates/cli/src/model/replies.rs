@@ -36,3 +36,15 @@ pub(crate) struct LockDeadline {
     pub(crate) left_ms: u64,
     pub(crate) until_ms: u64,
 }
+
+/// Of the events of `backup_stream`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct BackupPart {
+    pub(crate) base64: String,
+}
+
+/// Of `backup_stream` and `backup`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct BackupSize {
+    pub(crate) size: u64,
+}

@@ -135,6 +135,16 @@ pub(crate) fn node_id(text: &str) -> Result<Key, String> {
     text.parse().map_err(|error| format!("`{text}` is {error}"))
 }
 
+/// How long a request waits for a lock.
+pub(crate) fn lock_wait(text: &str) -> Result<Duration, String> {
+    let wait = humantime::parse_duration(text).ok().filter(|it| *it <= Duration::from_secs(60));
+    wait.ok_or_else(|| format!("`{text:.64}` is not a wait from 0s to 1m"))
+}
+
+pub(crate) fn lock_token(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("`{text:.64}` is not the fencing token of a lock"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

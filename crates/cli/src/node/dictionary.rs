@@ -1,5 +1,6 @@
 //! The commands on keys and values, the same for each layer that holds a dictionary.
 
+mod table;
 pub(crate) mod withheld;
 
 use std::path::Path;
@@ -11,14 +12,15 @@ use futures_util::future::BoxFuture;
 use rs2p_wire::Value;
 use serde_json::{Map, Value as Json, json};
 
-use crate::model::command::{Command, Range, Write};
+use crate::model::command::{Command, LockStep, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{LS_PAGE, SET_IF};
-use crate::model::output::{Answer, Output, Style};
-use crate::model::spec::{CommandSpec, Completes};
+use crate::model::names::{ITEMS_PAGE, LS_PAGE, SET_IF};
+use crate::model::output::{Answer, Output, Style, row};
 use crate::model::{json, key};
 use crate::node::transfer::{self, Transfer};
+
+pub(crate) use table::{COMMANDS, on_key};
 
 /// A key with its value.
 pub(crate) type Item = (Bytes, Value);
@@ -108,6 +110,15 @@ pub(crate) trait Dictionary: Transfer + Sync {
         limit: usize,
     ) -> Done<Vec<Bytes>>;
 
+    /// Some keys with their values in byte order, and the key that the next page follows.
+    async fn item_page(&self, range: &Range) -> Done<(Vec<Item>, Option<Bytes>)>;
+
+    /// Deletes the keys with a prefix, and returns their number.
+    async fn clear(&self, prefix: &[u8], options: Write) -> Done<usize>;
+
+    /// The node and the fencing token of a lock that is held, as far as they are known.
+    async fn holder(&self, key: &[u8]) -> Done<Option<(Option<String>, Option<u64>)>>;
+
     /// The number of keys.
     async fn count(&self) -> Done<usize>;
 
@@ -115,7 +126,18 @@ pub(crate) trait Dictionary: Transfer + Sync {
     async fn items(&self) -> Done<Vec<Item>>;
 
     /// Why the node may lack records of its network, and what to do about it.
+    fn lack(&self) -> Done<Option<String>>;
+
+    /// The same for a listing, which can afford to wait for the latest peers.
     async fn gap(&self) -> Done<Option<String>>;
+
+    /// Why changes of other nodes do not reach this one at the moment.
+    fn outage(&self) -> Option<String>;
+
+    /// The entity tag that a value has once it is stored.
+    fn etag(&self, value: &Value) -> String {
+        etag(value)
+    }
 
     /// What to say of a write, such as `set`.
     fn remark(&self, done: &str) -> String {
@@ -123,51 +145,39 @@ pub(crate) trait Dictionary: Transfer + Sync {
     }
 }
 
-/// Commands of every dictionary.
-pub(crate) const COMMANDS: &[CommandSpec] = &[
-    on_key("get", "get KEY", "print the value of a key", (1, Some(1))),
-    on_key("del", "del KEY", "delete a key (also: delete)", (1, Some(1))),
-    on_key("pop", "pop KEY", "delete a key and print its value", (1, Some(1))),
-    plain("popitem", "delete some key and print it with its value"),
-    on_key("ls", "ls [PREFIX]", "list keys, or those that begin with PREFIX", (0, Some(1))),
-    plain("keys", "list all keys"),
-    plain("values", "list all values, in the order of their keys"),
-    plain("items", "list all keys and values"),
-    crate::node::entries::COMMAND,
-    plain("copy", "print the whole dictionary as one object"),
-    plain("len", "print the number of keys"),
-    on_key("update", "update KEY VALUE ...", "set many keys", (2, None)),
-    on_key(
-        "delta",
-        "delta KEY JSON",
-        "merge an object into the object that is the value",
-        (2, Some(2)),
-    ),
-    on_key(
-        SET_IF,
-        "set_if KEY ETAGS VALUE [OPTION ...]",
-        "a conditional write, for programs",
-        (3, Some(6)),
-    ),
-    on_key(LS_PAGE, "ls_page PREFIX COUNT [AFTER]", "a page of keys, for programs", (2, Some(3))),
-];
-
-/// A command without arguments.
-pub(crate) const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
-    CommandSpec::new(name, name, help, (0, Some(0)), Completes::Nothing).needs_network()
-}
-
-/// A command whose first argument is a key.
-pub(crate) const fn on_key(
-    name: &'static str,
-    usage: &'static str,
-    help: &'static str,
-    arity: (usize, Option<usize>),
-) -> CommandSpec {
-    CommandSpec::new(name, usage, help, arity, Completes::Keys).needs_network()
-}
-
+/// Runs a command. A key that the node may lack is an error, and never absent.
 pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
+    let certain = || {
+        let gap = if is_cut_off { Some(CUT_OFF.to_owned()) } else { node.lack()? };
+        gap.map_or(Ok(()), |gap| {
+            let text = format!("keys may be missing: {gap}. Use another node, or try again later");
+            Err(Error::new(ErrorKind::Incomplete, text))
+        })
+    };
+    match &command {
+        Command::Clear(..) => certain()?,
+        Command::SetIf(key, ..) | Command::Cas { key, .. } | Command::SetDefault(key, _) => {
+            if let Err(error) = certain()
+                && (node.get(key).await?.is_none() || is_cut_off)
+            {
+                return Err(error);
+            }
+        }
+        _ => {}
+    }
+    let result = apply(node, command, is_cut_off).await;
+    let is_absent = match &result {
+        Ok(Reply::Done(output)) => output.kind() == Some(ErrorKind::NotFound),
+        Ok(reply) => matches!(reply, Reply::Value(_, None)),
+        Err(error) => error.kind == ErrorKind::NotFound,
+    };
+    if is_absent {
+        certain()?;
+    }
+    result
+}
+
+async fn apply(node: &dyn Dictionary, command: Command, is_cut_off: bool) -> Done<Reply> {
     Ok(Reply::Done(match command {
         Command::Get(key) => return node.get(&key).await.map(|value| Reply::Value(key, value)),
         Command::Set(key, value, options) => {
@@ -177,7 +187,7 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
             return node.write(on("del", &key), &key, None, options).await;
         }
         Command::SetIf(key, condition, value, options) => {
-            let tag = (!value.is_nil()).then(|| etag(&value));
+            let tag = (!value.is_nil()).then(|| node.etag(&value));
             let done = if value.is_nil() { "deleted" } else { "set" };
             match node.set_if(&key, &condition, value, options).await? {
                 Conditional::Written(replicas) => {
@@ -211,6 +221,35 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
         }
         Command::List(name, prefix) => listing(node, is_cut_off, list(node, name, &prefix)).await?,
         Command::KeyPage(range) => listing(node, is_cut_off, page(node, range)).await?,
+        Command::ItemPage(range) => {
+            let page = async {
+                let (items, next) = node.item_page(&range).await?;
+                Ok(item_list(ITEMS_PAGE, &items).field("next", next.map(|key| key::to_hex(&key))))
+            };
+            listing(node, is_cut_off, page).await?
+        }
+        Command::Clear(prefix, options) => {
+            let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
+                ErrorKind::Usage => error,
+                _ => error.map_text(|it| format!("{it} (some of the keys may be deleted)")),
+            })?;
+            let text = format!("{} deleted", count_of_keys(count));
+            Output::reply("clear").field("deleted", count).line([remark(text)])
+        }
+        Command::Lock(key, LockStep::Holder) => {
+            let (id, token) = node.holder(&key).await?.ok_or_else(|| {
+                Error::new(
+                    ErrorKind::NotFound,
+                    format!("nobody holds the lock {}", key::to_word(&key)),
+                )
+            })?;
+            let token = token.map(|it| it.to_string());
+            let shown = |it: &Option<String>| it.as_deref().unwrap_or("unknown").to_owned();
+            let output = on("lock_holder", &key)
+                .line(row("node", shown(&id)))
+                .line(row("token", shown(&token)));
+            output.field("node", id).field("token", token)
+        }
         Command::Export(after, flags) => transfer::export(node, after, flags, is_cut_off).await?,
         Command::Import(records, flags) => {
             transfer::import(node, &records, flags, is_cut_off).await?
@@ -243,7 +282,17 @@ async fn list(node: &dyn Dictionary, name: &str, prefix: &[u8]) -> Answer {
             let count = node.count().await?;
             Ok(Output::reply(name).field(name, count).line([plain_line(count.to_string())]))
         }
-        _ => items(node, name).await,
+        _ if prefix.is_empty() => items(node, name).await,
+        _ => {
+            let (mut range, mut all) =
+                (Range { prefix: prefix.to_vec(), after: None, limit: 4_096 }, Vec::new());
+            loop {
+                let (items, next) = node.item_page(&range).await?;
+                all.extend(items);
+                let Some(next) = next else { return Ok(item_list(name, &all)) };
+                range.after = Some(next.into());
+            }
+        }
     }
 }
 
@@ -285,12 +334,7 @@ async fn items(dictionary: &dyn Dictionary, name: &str) -> Answer {
             let line = |(_, value): &Item| [plain_line(value_text(value))];
             lines(Output::reply("values").field("values", list), &items, line)
         }
-        "items" => {
-            let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
-            let list: Json = items.iter().map(item).collect();
-            let output = Output::reply("items").field("items", list);
-            lines(output, &items, |(key, value)| pair(key, value))
-        }
+        "items" => item_list(name, &items),
         _ => {
             let field = |(key, value): &Item| (key::to_text(key), json::from_value(value));
             let object: Map<String, Json> = items.iter().map(field).collect();
@@ -376,6 +420,12 @@ fn plain_line(text: String) -> (Style, String) {
 /// A key and its value on a line.
 fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
     [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {}", value_text(value)))]
+}
+
+fn item_list(command: &str, items: &[Item]) -> Output {
+    let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
+    let output = Output::reply(command).field("items", items.iter().map(item).collect::<Json>());
+    lines(output, items, |(key, value)| pair(key, value))
 }
 
 fn key_list(command: &str, keys: &[Bytes]) -> Output {

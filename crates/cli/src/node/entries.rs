@@ -84,7 +84,7 @@ impl Listing {
 }
 
 /// The bytes of a value, roughly.
-fn weight(value: &Value) -> usize {
+pub(super) fn weight(value: &Value) -> usize {
     match value {
         Value::String(text) => text.as_bytes().len(),
         Value::Binary(bytes) | Value::Ext(_, bytes) => bytes.len(),

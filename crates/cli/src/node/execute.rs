@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 
 use super::host::Host;
 use super::layer::Call;
-use crate::model::command::Command;
+use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, row};
 use crate::node::dictionary::{self, Dictionary, Reply};
@@ -72,11 +72,21 @@ impl Host {
     }
 
     async fn on_layer(&self, command: Command, progress: &Progress) -> Result<Reply, Error> {
-        let Command::Other(name, words) = &command else {
-            return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await;
+        let (name, words) = match command {
+            Command::Other(name, ref words) => (name, words),
+            Command::Lock(key, LockStep::Acquire(lease, wait)) => {
+                return self.acquire(key, lease, wait).await.map(Reply::Done);
+            }
+            Command::Lock(key, LockStep::Renew(token)) => {
+                return self.grants.renew("lock_renew", &(key, token)).map(Reply::Done);
+            }
+            Command::Lock(key, LockStep::Release(token)) => {
+                return self.grants.release(&(key, token)).await.map(Reply::Done);
+            }
+            _ => return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await,
         };
         let mut output = self.layer.run(Call { name, words, progress }).await?;
-        if *name == "status" {
+        if name == "status" {
             let version = env!("CARGO_PKG_VERSION");
             output = self.with_http(
                 output.field("version", version).line(row("program", format!("rs2p {version}"))),

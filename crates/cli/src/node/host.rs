@@ -1,6 +1,7 @@
 //! What all who command a node share: the node, its events, and how it stands with its network.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -14,6 +15,8 @@ use crate::model::error::Error;
 use crate::model::names::STOP_FAILED;
 use crate::model::output::{Output, Style};
 use crate::node::execute::HttpAccess;
+use crate::node::locks::Grants;
+use crate::node::watch::watchers::Watchers;
 use crate::term::printer::Printer;
 
 /// A running node.
@@ -22,6 +25,12 @@ pub(crate) struct Host {
     /// The name by which other processes find it.
     pub(crate) name: String,
     pub(crate) http: Option<HttpAccess>,
+    pub(super) watchers: Watchers,
+    pub(super) grants: Grants,
+    /// The file of its store. One client at a time copies it.
+    pub(crate) store: tokio::sync::Mutex<Option<PathBuf>>,
+    /// What is wrong with the tokens or the certificate of the HTTP interface.
+    pub(crate) http_warnings: watch::Sender<Vec<String>>,
     events: broadcast::Sender<Arc<Output>>,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
@@ -47,11 +56,21 @@ pub(crate) enum Entry {
 }
 
 impl Host {
-    pub(crate) fn new(layer: Box<dyn Layer>, name: String, http: Option<HttpAccess>) -> Self {
+    pub(crate) fn new(
+        layer: Box<dyn Layer>,
+        name: String,
+        store: Option<PathBuf>,
+        http: Option<HttpAccess>,
+        watchers: Watchers,
+    ) -> Self {
         Self {
             layer,
             name,
             http,
+            watchers,
+            grants: Grants::default(),
+            store: store.into(),
+            http_warnings: watch::Sender::default(),
             events: broadcast::Sender::new(EVENTS),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
@@ -207,6 +226,7 @@ impl Host {
     /// Stops the node in an orderly way.
     pub(crate) async fn close(&self) -> Result<(), Error> {
         self.is_closing.store(true, Ordering::SeqCst);
+        self.grants.abandon();
         self.layer.close().await
     }
 

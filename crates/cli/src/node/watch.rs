@@ -1,102 +1,142 @@
 //! The command `watch` of another process: sends it the changes of some keys, or all events.
 
-use std::future::ready;
+mod feed;
+pub(crate) mod watchers;
+
+use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use rs2p_mesh::{Author, Change, WatchEvent};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::time::{Sleep, sleep};
 
 use super::host::Host;
-use super::layer::{Changes, Interest};
+use super::layer::Changes;
 use crate::model::error::Error;
-use crate::model::json;
-use crate::model::key::{self, parse_key};
-use crate::model::names::CURRENT;
+use crate::model::names::{RESUMED, STALE};
 use crate::model::output::{Output, Style, name};
-use crate::term::printer::Printer;
+use crate::model::{json, key};
 
-/// What a process has asked for.
-pub(crate) enum Subscription {
-    Events(tokio::sync::broadcast::Receiver<Arc<Output>>, Interest),
-    Keys { prefix: Vec<u8>, changes: Changes, lists: bool },
-}
+/// The events that a watcher has asked for, until the node ends. Each gap is an event `missed`.
+pub(crate) type Subscription = BoxStream<'static, Output>;
 
-impl Subscription {
-    /// Begins to collect what the arguments of `watch` ask for.
-    pub(crate) async fn open(host: &Host, words: &[String]) -> Result<Self, Error> {
-        let (prefix, lists) = match words {
-            [] => return Ok(Self::Events(host.events(), host.layer.subscribe())),
-            [prefix] => (prefix, false),
-            [prefix, option] if option == CURRENT => (prefix, true),
-            _ => {
-                let usage = format!("usage: watch [PREFIX [{CURRENT}]]");
-                return Err(Error::usage(usage));
-            }
+impl Host {
+    /// Subscribes to all events of the node.
+    pub(crate) fn watch_events(&self) -> Result<Subscription, Error> {
+        let held = (self.watchers.admit()?, self.layer.subscribe());
+        Ok(Box::pin(stream::unfold((self.events(), held), |(mut events, held)| async move {
+            let output = match events.recv().await {
+                Ok(output) => (*output).clone(),
+                Err(RecvError::Lagged(count)) => Output::missed(count),
+                Err(RecvError::Closed) => return None,
+            };
+            Some((output, (events, held)))
+        })))
+    }
+
+    /// Subscribes to the keys with a prefix; if it `lists`, beginning with their current values.
+    pub(crate) async fn watch_keys(
+        self: &Arc<Self>,
+        prefix: Vec<u8>,
+        lists: bool,
+    ) -> Result<Subscription, Error> {
+        let _place = self.watchers.admit()?;
+        let changes = self.changes(&prefix, lists).await?;
+        let check = Box::pin(sleep(CHECK_EVERY));
+        let watch = KeyWatch {
+            host: self.clone(),
+            changes,
+            check,
+            prefix,
+            lists,
+            gap: None,
+            is_stale: false,
+            _place,
         };
-        let prefix = parse_key(prefix)?;
-        let changes = host.layer.watch(&prefix, lists).await?;
-        Ok(Self::Keys { prefix, changes, lists })
-    }
-
-    /// Prints it, at the pace of the reader, until the reader or the node ends.
-    pub(crate) async fn forward(self, host: Arc<Host>, printer: Printer) {
-        let mut outputs = self.into_stream(host);
-        while let Some(output) = outputs.next().await
-            && printer.print_paced(&output).await
-        {}
-    }
-
-    /// Its events, until the node ends. Each gap is an event `missed`.
-    pub(crate) fn into_stream(self, host: Arc<Host>) -> BoxStream<'static, Output> {
-        match self {
-            Self::Events(events, interest) => {
-                Box::pin(stream::unfold((events, interest), |(mut events, interest)| async move {
-                    let output = match events.recv().await {
-                        Ok(output) => (*output).clone(),
-                        Err(RecvError::Lagged(count)) => Output::missed(count),
-                        Err(RecvError::Closed) => return None,
-                    };
-                    Some((output, (events, interest)))
-                }))
-            }
-            Self::Keys { prefix, changes, mut lists } => {
-                Box::pin(changes.filter_map(move |event| {
-                    // A node that has not reached its network yet is only caught up with itself.
-                    let is_caught_up = matches!(event, WatchEvent::CaughtUp { .. });
-                    if is_caught_up && host.is_cut_off() {
-                        return ready(None);
-                    }
-                    let output = render(event, &prefix, lists);
-                    lists &= !is_caught_up;
-                    ready(output)
-                }))
-            }
-        }
+        Ok(stream::unfold(watch, |mut watch| async { Some((watch.next().await?, watch)) }).boxed())
     }
 }
 
-/// `lists`: whether the reader waits for the current values.
-fn render(event: WatchEvent, prefix: &[u8], lists: bool) -> Option<Output> {
-    Some(match event {
-        WatchEvent::Changed(change, author) => changed(&change, author),
-        WatchEvent::Current(change, author) if lists => {
-            changed(&change, author).field("current", true)
-        }
-        WatchEvent::CaughtUp { gap } if lists => {
-            let output = Output::event("caught_up").field("prefix", key::to_json(prefix));
-            match gap {
-                Some(gap) => output.field("incomplete", format!("keys may be missing: {gap}")),
-                None => output,
+struct KeyWatch {
+    host: Arc<Host>,
+    changes: Changes,
+    check: Pin<Box<Sleep>>,
+    prefix: Vec<u8>,
+    /// Whether the reader waits for the current values.
+    lists: bool,
+    /// What the library has last reported as missing.
+    gap: Option<String>,
+    /// What the reader knows.
+    is_stale: bool,
+    _place: OwnedSemaphorePermit,
+}
+
+impl KeyWatch {
+    async fn next(&mut self) -> Option<Output> {
+        loop {
+            let output = tokio::select! {
+                event = self.changes.next() => self.on_event(event?),
+                () = &mut self.check => self.check_source(),
+            };
+            if output.is_some() {
+                return output;
             }
+            tokio::task::consume_budget().await;
         }
-        WatchEvent::Missed { reason } => Output::event("missed")
-            .field("count", 0)
-            .field("reason", &*reason)
-            .line([(Style::Bad, reason)]),
-        _ => return None,
-    })
+    }
+
+    fn on_event(&mut self, event: WatchEvent) -> Option<Output> {
+        match event {
+            WatchEvent::Changed(change, author) => Some(changed(&change, author)),
+            WatchEvent::Current(change, author) if self.lists => {
+                Some(changed(&change, author).field("current", true))
+            }
+            // A node that has not reached its network yet is only caught up with itself.
+            WatchEvent::CaughtUp { gap: None } if self.host.is_cut_off() => {
+                self.gap = None;
+                None
+            }
+            WatchEvent::CaughtUp { gap } => {
+                self.gap = gap;
+                match &self.gap {
+                    _ if !self.lists => None,
+                    Some(gap) => {
+                        self.is_stale = true;
+                        Some(stale(gap).field("incomplete", format!("keys may be missing: {gap}")))
+                    }
+                    None => {
+                        self.lists = false;
+                        Some(Output::event("caught_up").field("prefix", key::to_json(&self.prefix)))
+                    }
+                }
+            }
+            WatchEvent::Missed { reason } => {
+                let output = Output::event("missed").field("count", 0).field("reason", &*reason);
+                Some(output.line([(Style::Bad, reason)]))
+            }
+            _ => None,
+        }
+    }
+
+    fn check_source(&mut self) -> Option<Output> {
+        self.check.set(sleep(CHECK_EVERY));
+        let reason = self.gap.clone().or_else(|| self.host.outage());
+        if std::mem::replace(&mut self.is_stale, reason.is_some()) == self.is_stale {
+            return None;
+        }
+        let resumed =
+            || Output::event(RESUMED).line([(Style::Good, "changes arrive again".to_owned())]);
+        Some(reason.as_deref().map_or_else(resumed, stale))
+    }
+}
+
+fn stale(reason: &str) -> Output {
+    let text = format!("changes may be delayed: {reason}");
+    Output::event(STALE).field("reason", reason).line([(Style::Bad, text)])
 }
 
 fn changed(change: &Change, author: Option<Author>) -> Output {
@@ -119,3 +159,6 @@ pub(crate) fn deleted(key: &[u8]) -> Output {
         .field("key", key::to_json(key))
         .line([(Style::Bold, key::to_word(key)), (Style::Plain, " deleted".to_owned())])
 }
+
+/// How often a watch checks that changes can reach its node.
+const CHECK_EVERY: Duration = Duration::from_secs(2);

@@ -19,6 +19,7 @@ use crate::http;
 use crate::model::error::Error;
 use crate::node::host::{Entry, Host};
 use crate::node::layer::Layer;
+use crate::node::watch::watchers::Watchers;
 use crate::serve::LAST_WORDS;
 use crate::serve::server::serve;
 use crate::serve::session::{Client, End, Kind};
@@ -98,14 +99,20 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         };
         let printer = Printer::start(format, above);
         logs::start(options.log(), editor.is_some().then(|| printer.clone()));
+        #[cfg(unix)]
+        let opening = crate::node::monitor::systemd::opening();
         let request = settings.request();
         let mut home = Home::open(&request)?;
         let listener = http::Listener::bind(&options.http, &home).await?;
         let layer = start(home.store.clone()).await?;
+        #[cfg(unix)]
+        drop(opening);
         home.record(&request.start);
         let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
-        let host = Arc::new(Host::new(layer, home.name.clone(), access));
+        let watchers = Watchers::new(options.http.http_max_connections.get());
+        let host =
+            Arc::new(Host::new(layer, home.name.clone(), home.store.clone(), access, watchers));
         // Before the first request, which has to wait for the network.
         if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
             host.set_entry(Entry::First);

@@ -7,8 +7,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rs2p_mesh::LockGuard;
-use tokio::sync::OwnedRwLockReadGuard;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key::{self, parse_key};
@@ -18,6 +17,7 @@ use crate::model::replies::{Grant, LockDeadline};
 use crate::model::values::Lease;
 use crate::model::words;
 use crate::node::host::Host;
+use crate::node::locks::Held;
 use crate::term::input::{Input, Inputs};
 use crate::term::printer::Printer;
 
@@ -39,20 +39,18 @@ pub(crate) async fn serve(
             answer.unwrap_or_else(|| Output::reply(UNLOCK))
         }
         taken = take(host, words) => match taken {
-            Ok(held) => held.serve(host, printer, inputs).await?,
+            Ok(held) => {
+                if let Some(guard) = &held.guard {
+                    report(guard, held.warning.clone(), host, printer, inputs).await?;
+                }
+                held.release().await;
+                Output::reply(UNLOCK)
+            }
             Err(error) => failed(error),
         },
     };
     printer.print(answer).await;
     ControlFlow::Continue(())
-}
-
-/// A lock in use. Dropping it lets the lease run out.
-struct Held {
-    guard: Option<LockGuard>,
-    /// Why the node may not know of other holders.
-    warning: Option<String>,
-    _local: OwnedRwLockReadGuard<()>,
 }
 
 async fn take(host: &Host, words: &[String]) -> Result<Held, Error> {
@@ -66,46 +64,7 @@ async fn take(host: &Host, words: &[String]) -> Result<Held, Error> {
             .map_err(|_| usage(format!("`{word}` is not a duration such as 0s, 500ms or 2m")))
     });
     let wait = wait.transpose()?;
-    let not_free = || {
-        let text = match wait.filter(|wait| !wait.is_zero()).map(humantime::format_duration) {
-            Some(wait) => format!("the lock `{name}` was not free within {wait}"),
-            None => format!("the lock `{name}` is not free"),
-        };
-        Error::new(ErrorKind::Conflict, text)
-    };
-    let warning = host.ready_for_commands().await;
-    let begun = Instant::now();
-    let local = timeout(wait.unwrap_or(Duration::MAX), host.local_lock(&key).read_owned());
-    let local = local.await.map_err(|_| not_free())?;
-    let wait = wait.map(|wait| wait.saturating_sub(begun.elapsed()));
-    let guard = host.layer.lock(&key, lease, wait).await?.ok_or_else(not_free)?;
-    Ok(Held { guard: Some(guard), warning, _local: local })
-}
-
-impl Held {
-    /// Reports on the lock until it is released. Returns the answer to `unlock`.
-    async fn serve(
-        mut self,
-        host: &Host,
-        printer: &Printer,
-        inputs: &mut Inputs,
-    ) -> ControlFlow<(), Output> {
-        if let Some(guard) = &self.guard {
-            report(guard, self.warning.take(), host, printer, inputs).await?;
-        }
-        if let Some(guard) = self.guard.take() {
-            guard.release().await;
-        }
-        ControlFlow::Continue(Output::reply(UNLOCK))
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        if let Some(guard) = self.guard.take() {
-            guard.abandon();
-        }
-    }
+    host.take_lock(&key, lease, wait).await
 }
 
 /// Sends the reply to `hold`, and then events until `unlock` comes.

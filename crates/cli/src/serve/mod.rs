@@ -2,10 +2,11 @@
 //!
 //! A [`session`] answers commands in their order. Long ones run in the [`background`].
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use crate::node::host::Host;
@@ -14,20 +15,37 @@ use crate::term::input::Inputs;
 use crate::term::printer::{Format, Printer};
 
 pub(crate) mod background;
+mod backup;
 pub(crate) mod heartbeat;
 pub(crate) mod hold;
 pub(crate) mod server;
 pub(crate) mod session;
 pub(crate) mod socket;
 
+/// The place of a connection among those for commands. A watcher leaves it, because the node counts those apart.
+#[derive(Clone, Default)]
+pub(crate) struct Seat(Arc<Mutex<Option<OwnedSemaphorePermit>>>);
+
+impl Seat {
+    pub(crate) fn new(place: OwnedSemaphorePermit) -> Self {
+        Self(Arc::new(Some(place).into()))
+    }
+
+    fn leave(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
 /// Answers the commands of another process until it has no more.
 pub(crate) async fn serve_process(
     host: Arc<Host>,
+    seat: Seat,
     mut inputs: Inputs,
     writer: impl tokio::io::AsyncWrite + Send + Unpin + 'static,
 ) {
     let printer = Printer::to_process(writer, Format::Json);
     let mut client = Client::new(host.clone(), printer.clone(), Kind::Process);
+    client.seat = seat;
     let end = client.serve(&mut inputs).await;
     if end == End::Stop && host.stopping().now_or_never().is_none() {
         // The node ends after this answer, whether the client reads it or not.

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use super::socket::SocketFile;
 use crate::config::home::Presence;
 use crate::node::host::Host;
-use crate::serve::serve_process;
+use crate::serve::{Seat, serve_process};
 use crate::term::input::{Input, Inputs, MAX_LINE, Typed};
 
 /// Takes commands until it is dropped.
@@ -56,9 +56,8 @@ async fn accept(listener: Option<&Listener>, places: &Arc<Semaphore>, host: &Arc
         };
         let host = host.clone();
         tokio::spawn(async move {
-            let _place = place;
             let (reader, writer) = tokio::io::split(stream);
-            serve_process(host, read_lines(reader), writer).await;
+            serve_process(host, Seat::new(place), read_lines(reader), writer).await;
         });
     }
     std::future::pending().await

@@ -14,14 +14,15 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::background::{Background, LAST_WAIT};
 use super::hold;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{CANCEL, CANDIDATES, HOLD, RECORDS, WAIT, WATCH};
+use crate::model::key::{self, parse_key};
+use crate::model::names::{BACKUP_STREAM, CANCEL, CANDIDATES, CURRENT, HOLD, RECORDS, WAIT, WATCH};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::Completes;
-use crate::model::{key, words};
+use crate::model::words;
 use crate::node::dictionary::Reply;
 use crate::node::help::{self, Built};
 use crate::node::host::Host;
-use crate::node::watch::Subscription;
+use crate::serve::Seat;
 use crate::term::input::{Input, Inputs, Typed};
 use crate::term::printer::{Format, Printer};
 use crate::term::progress::Progress;
@@ -32,6 +33,7 @@ use crate::term::signals::{Signal, Signals};
 pub(crate) struct Client {
     host: Arc<Host>,
     printer: Printer,
+    pub(super) seat: Seat,
     kind: Kind,
     background: Background,
     /// Answers that wait for the disk, and those behind them.
@@ -79,6 +81,7 @@ impl Client {
         Self {
             host,
             printer,
+            seat: Seat::default(),
             kind,
             background: Background::default(),
             answers: FuturesOrdered::new(),
@@ -261,6 +264,10 @@ impl Client {
                 self.finish_answers().await?;
                 return self.watch(words, line).await;
             }
+            (BACKUP_STREAM, []) if matches!(self.kind, Kind::Process) => {
+                let (host, printer) = (self.host.clone(), self.printer.clone());
+                self.attend(super::backup::send(&host, &printer)).await?
+            }
             (LOCK, [key]) => self.lock(key).await?,
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
@@ -332,7 +339,17 @@ impl Client {
     /// Answers `watch`, and then sends another process what it has asked for.
     async fn watch(&mut self, words: &[String], line: &str) -> Flow {
         let host = self.host.clone();
-        let subscription = match self.attend(Subscription::open(&host, words)).await? {
+        let open = async {
+            match words {
+                [] => host.watch_events(),
+                [prefix] => host.watch_keys(parse_key(prefix)?, false).await,
+                [prefix, option] if option == CURRENT => {
+                    host.watch_keys(parse_key(prefix)?, true).await
+                }
+                _ => Err(Error::usage(format!("usage: watch [PREFIX [{CURRENT}]]"))),
+            }
+        };
+        let mut subscription = match self.attend(open).await? {
             Ok(subscription) => subscription,
             Err(error) => {
                 self.reply(error.to_output(line)).await;
@@ -341,7 +358,13 @@ impl Client {
         };
         if matches!(self.kind, Kind::Process) {
             self.reply(Output::reply(WATCH)).await;
-            self.watching.spawn(subscription.forward(host, self.printer.clone()));
+            self.seat.leave();
+            let printer = self.printer.clone();
+            self.watching.spawn(async move {
+                while let Some(output) = subscription.next().await
+                    && printer.print_paced(&output).await
+                {}
+            });
         } else {
             let text = "changes are shown here as they happen".to_owned();
             self.reply(Output::reply(WATCH).line([(Style::Faint, text)])).await;

@@ -316,7 +316,7 @@ pub(crate) fn shows_colours(stream: &impl io::IsTerminal) -> bool {
 }
 
 /// Bytes that may wait before a paced event, if all lines are as long as it is.
-const PACED_BYTES: usize = 256 << 10;
+const PACED_BYTES: usize = 32 << 10;
 
 /// Lines that may wait to be written.
 const QUEUE: usize = 1_024;

@@ -37,6 +37,8 @@ impl Signals {
         use tokio::signal::unix::{SignalKind, signal};
         let interrupt = signal(SignalKind::interrupt())?;
         let terminate = signal(SignalKind::terminate())?;
+        // The handler outlives its stream. A write beyond the limit of file sizes then fails, and kills nothing.
+        drop(signal(SignalKind::from_raw(nix::libc::SIGXFSZ))?);
         let ends = !ignores_hang_up();
         let hang_up = if ends { Some(signal(SignalKind::hangup())?) } else { None };
         Ok(Self { interrupt, terminate, hang_up })

@@ -282,3 +282,12 @@ fn nodes_that_name_each_other_form_a_network_whoever_starts_first() {
         }
     }
 }
+
+#[test]
+#[cfg(unix)]
+fn a_high_exit_status_under_a_lock_is_no_signal() {
+    let node = Node::start_sync(&["--memory"]);
+    let script = "(while kill -0 $$; do sleep 0.1; done; sleep 0.5; echo survived) & exit 255";
+    let (status, output, _) = run(&node, &["lock", "a", "--", "sh", "-c", script]);
+    assert_eq!((status, &*output), (Some(255), "survived\n"));
+}

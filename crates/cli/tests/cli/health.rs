@@ -181,3 +181,19 @@ fn systemd_learns_that_a_node_waits_is_ready_and_stops() {
     node.say("quit");
     assert!((0..10).any(|_| next() == "STOPPING=1\n"));
 }
+
+#[test]
+fn the_last_member_of_a_ring_warns() {
+    let mut ring = Node::chord_ring_with(2, &["--memory"]);
+    ring.pop().unwrap().kill();
+    ring[0].ask_until("set a 1", |it| it["reply"] == "set");
+    ring[0].ask_until("health", |it| it["warnings"].to_string().contains("lost all other members"));
+}
+
+#[test]
+#[cfg(unix)]
+fn the_signal_for_a_file_over_its_limit_ends_no_node() {
+    let node = Node::start_sync(&[]);
+    node.signal("SIGXFSZ");
+    node.quit();
+}

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 
-use rs2p_testkit::{DEADLINE, Process};
+use rs2p_testkit::{DEADLINE, Http, Process, feed, until};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -107,9 +107,7 @@ fn a_mistake_gets_its_remedy_and_never_shows_the_token() {
     assert_fails(&mut get(&format!("{}/#token={TOKEN}", url(&node))), 2, "RS2P_TOKEN");
     assert_fails(&mut get(&url(&node).replace("http://", "")), 2, "http://");
     assert_fails(&mut get(&format!("http://{}", reserved_address())), 3, "--http");
-    for line in
-        ["stop", "attach", "len", "backup copy", "export", "lock a -- true", "share a", "fetch a"]
-    {
+    for line in ["stop", "attach", "len", "lock a -- true", "share a", "fetch a"] {
         assert_fails(&mut by_url(&node, line), 2, "does not work by URL");
     }
     let token = fs::read_to_string(token_file(&node)).unwrap();
@@ -214,4 +212,73 @@ fn an_endless_answer_is_refused_while_it_is_read() {
         });
         assert_fails(&mut at(&directory, &url, "get a"), 1, error);
     }
+}
+
+#[test]
+fn exports_imports_and_backups_pass_through_the_client() {
+    let (mut from, mut to) = (Node::start_sync(&HTTP), Node::start_chord(&HTTP));
+    // Several pages, batches and parts.
+    for key in 0..4 {
+        from.ask(&format!("set {key} {}", "x".repeat(150_000)));
+    }
+    let export = run(&mut by_url(&from, "export")).1;
+    assert!(feed(&mut by_url(&to, "import -"), export).status.success());
+    assert!(from.ask("items") == to.ask("items"));
+    fs::write(from.directory().join("piped"), run(&mut by_url(&from, "backup -")).1).unwrap();
+    assert_eq!(run(&mut by_url(&from, "backup named")).0, Some(0));
+    for file in ["piped", "named"] {
+        let mut restored =
+            Node::start_sync(&["--store", from.directory().join(file).to_str().unwrap()]);
+        assert!(restored.id == from.id && restored.ask("items") == to.ask("items"));
+    }
+}
+
+#[test]
+fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
+    let (mut node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
+    let old = Http::of(&node);
+    let reader = old.clone().with_token(TOKEN);
+    fs::write(token_file(&node), format!("{}\n{TOKEN} read-only\n", old.token)).unwrap();
+    assert_eq!(old.put("/v1/kv/a", "1").status, 200);
+    until("the new token", || reader.get("/v1/kv/a").status == 200);
+    for request in ["PUT /v1/kv/a", "DELETE /v1/kv?all", "POST /v1/locks/a?lease=1s"] {
+        reader.send(request, &[], b"").assert_error(403, "read-only");
+    }
+    for line in ["set a 2", "del a", "clear a", "backup -", "lock_acquire a 1s"] {
+        assert_fails(&mut at(&directory, url(&node), line), 2, "read-only");
+    }
+    assert_eq!(run(&mut at(&directory, url(&node), "items")).1, b"a\t1\n");
+    fs::write(token_file(&node), "short").unwrap();
+    node.ask_until("health", |it| it["warnings"].to_string().contains("token file"));
+    assert_eq!(old.get("/v1/kv/a").status, 200);
+    fs::write(token_file(&node), TOKEN).unwrap();
+    until("the end of the old token", || old.get("/v1/kv/a").status == 401);
+}
+
+#[test]
+fn a_self_signed_certificate_is_checked_reported_and_renewed() {
+    let directory = TempDir::new().unwrap();
+    let [cert, key] = ["cert", "key"].map(|it| directory.path().join(it).display().to_string());
+    let issue = |year, names: &[&str]| {
+        let mut params =
+            rcgen::CertificateParams::new(Vec::from_iter(names.iter().map(|it| it.to_string())))
+                .unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let pair = rcgen::KeyPair::generate().unwrap();
+        fs::write(&key, pem("PRIVATE KEY", &pair.serialize_der())).unwrap();
+        fs::write(&cert, pem("CERTIFICATE", params.self_signed(&pair).unwrap().der())).unwrap();
+    };
+    issue(2001, &[]);
+    let mut node =
+        Node::start_sync(&[&HTTP[..], &["--http-cert", &cert, "--http-key", &key]].concat());
+    node.ask_until("health", |it| it["warnings"].to_string().contains("2001-01-01"));
+    let mut list = by_url(&node, "ls");
+    assert_fails(list.args(["--ca", &cert]), 1, "expired");
+    fs::copy(&cert, node.directory().join("old")).unwrap();
+    issue(2999, &[]);
+    until("the new certificate", || run(&mut list).0 == Some(0));
+    assert_fails(&mut by_url(&node, "ls --ca old"), 1, "certificate");
+    issue(2999, &["other.test"]);
+    until("a wrong name", || run(&mut list).2.contains("other.test"));
 }

@@ -52,7 +52,16 @@ copy                           | ok          | ok          |
 len                            | ok          | ok          |
 len a                          | usage       | usage       |
 popitem a                      | usage       | usage       |
-clear e                        | unsupported | ok          |"#;
+items a                        | ok          | ok          | GET ?prefix=a&values
+lock_holder l                  | not_found   | not_found   |
+lock_acquire l soon            | usage       | usage       |
+lock_renew l 1                 | conflict    | conflict    |
+lock_release l one             | usage       | usage       |
+clear                          | usage       | usage       | DELETE ?prefix=
+clear e --force                | ok          | usage       | DELETE ?prefix=e&force
+clear a                        | ok          | ok          | DELETE ?prefix=a
+clear --all                    | ok          | ok          | DELETE ?all
+popitem                        | not_found   | not_found   |"#;
 
 #[test]
 fn all_ways_into_a_sync_node_agree() {

@@ -105,6 +105,15 @@ for (const kind of /** @type {const} */ (["chord", "sync"])) {
   });
 }
 
+scenario("a laptop shows the whole ring, and the history", new Mock("chord", 15), async (page) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
+  await has(page, "#drawing .lease", 15);
+  for (const selector of ["#drawing", "#history-chart"]) {
+    const box = await page.locator(selector).boundingBox();
+    assert(box && box.y + box.height <= 650, selector);
+  }
+});
+
 for (const kind of /** @type {const} */ (["chord", "mesh", "kad"])) {
   scenario(
     `no labels overlap among 200 members of ${kind}`,

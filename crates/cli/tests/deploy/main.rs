@@ -1,16 +1,18 @@
 //! The files of `deploy/`: validated by their own tools, and run with real processes.
 //!
-//! No test needs a running systemd, a container engine or a cluster. Each plays their part as the
-//! files describe it, in namespaces that have no way out. `cargo xtask ci deploy` runs them.
+//! No test needs a container engine or a cluster. Each plays their part as the files describe it, in
+//! namespaces that have no way out. `cargo xtask ci deploy` runs them.
 
 #![cfg(all(target_os = "linux", feature = "http"))]
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 #![expect(clippy::print_stdout, reason = "a failure shows the steps, and the logs of all nodes")]
 
 mod compose;
+mod etcd;
 mod image;
 mod kubernetes;
 mod machine;
+mod nginx;
 mod prometheus;
 mod sandbox;
 mod systemd;

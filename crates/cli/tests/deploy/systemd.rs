@@ -1,14 +1,13 @@
 //! The systemd unit.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc;
-use std::thread;
+use std::{fs, thread};
 
-use rs2p_testkit::{Http, run};
+use rs2p_testkit::{Http, Process, run, try_run};
 
 use crate::machine::{Mount, Network, Setup, User, set_owner};
 use crate::sandbox::{PROGRAM, ROOT, create_secrets, is_inside, read, until, words};
@@ -76,6 +75,50 @@ fn the_service_reads_its_credentials_notifies_and_keeps_its_data() {
         await_message("WATCHDOG=1");
         service.stop();
         await_message("STOPPING=1");
+    }
+}
+
+#[test]
+#[ignore = "needs other programs: cargo xtask ci deploy runs it"]
+fn under_real_systemd_an_earlier_store_opens_and_a_backup_reaches_its_caller() {
+    let root = tempfile::TempDir::new().unwrap();
+    let Some(group) = Cgroup::create() else {
+        return rs2p_testkit::skip("the unit under systemd: it needs root, and a writable cgroup2");
+    };
+    let script = "systemctl start rs2p; rs2p backup /tmp/copy; systemctl restart rs2p
+        test -s /tmp/copy; rs2p get app/0000";
+    fs::write(root.path().join("test.sh"), script).unwrap();
+    let enter = r#"echo $$ >"$0/cgroup.procs"; exec unshare -Cimnpu --kill-child sh -e "$@""#;
+    let boot = format!("{ROOT}/crates/cli/tests/deploy/boot.sh");
+    let mut command = Command::new("sh");
+    command.args(["-ec", enter]).arg(&group.0).args([&boot, PROGRAM, ROOT]);
+    let systemd = Process::start(command.current_dir(&root).env("PATH", "/usr/sbin:/usr/bin"));
+    until("the value of the store", || {
+        let log = fs::read_to_string(root.path().join("log")).unwrap_or_default();
+        if log.contains("value 0\n") { Ok(()) } else { Err(log + &systemd.errors()) }
+    });
+}
+
+/// A control group below that of the test, for systemd to manage.
+struct Cgroup(PathBuf);
+
+impl Cgroup {
+    fn create() -> Option<Self> {
+        try_run(Command::new("unshare").args(["-Cimnpuf", "true"])).ok()?;
+        let mounts =
+            try_run(Command::new("findmnt").args(["-nlt", "cgroup2", "-o", "TARGET"])).ok()?;
+        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
+        let path = format!("{}{own}/rs2p-test-{}", mounts.lines().next()?, std::process::id());
+        fs::create_dir(&path).ok().map(|()| Self(path.into()))
+    }
+}
+
+impl Drop for Cgroup {
+    fn drop(&mut self) {
+        until("the end of its processes", || {
+            try_run(Command::new("find").arg(&self.0).args(["-type", "d", "-delete"]))
+        });
     }
 }
 

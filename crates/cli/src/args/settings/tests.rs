@@ -269,7 +269,7 @@ fn defaults_are_those_of_the_libraries() {
 
 #[test]
 fn the_example_in_the_documentation_is_a_valid_file_for_every_command() {
-    let page = include_str!("../../../../docs/operations/cli.md");
+    let page = include_str!("../../../../../docs/operations/cli.md");
     let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     for (command, expected) in [
         ("mesh", "subnet: \"friends\""),

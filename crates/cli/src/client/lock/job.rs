@@ -25,7 +25,7 @@ pub(super) struct Job {
     caller: Pid,
     terminal: Terminal,
     wants_terminal: bool,
-    /// Whether it was sent a signal that usually ends a program.
+    /// Whether it was sent a signal that usually ends a program, or has died of one.
     is_interrupted: bool,
     is_terminated: bool,
     /// A process that was running at the last look, which saves a search.
@@ -81,7 +81,7 @@ impl Job {
 
     /// Whether a signal has ended the command, so that the rest of the job has to end as well.
     pub(super) fn is_aborted(&self) -> bool {
-        self.status.is_some_and(|status| status > 128 || self.is_interrupted)
+        self.status.is_some() && self.is_interrupted
     }
 
     pub(super) fn handle(&mut self, request: Request) {
@@ -152,6 +152,7 @@ impl Job {
         self.wants_terminal = false;
         // Ctrl-C was meant for the script that has called `rs2p lock`, too.
         let is_ctrl_c = signal == Some(Signal::SIGINT as i32) && !self.is_interrupted;
+        self.is_interrupted |= signal.is_some();
         if self.terminal.take_back() && is_ctrl_c {
             let _ = killpg(self.caller, Signal::SIGINT);
         }

@@ -1,7 +1,7 @@
 //! Values as bodies, and back. No media type of a client is stored, so none is served as HTML.
 
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_RANGE, CONTENT_TYPE};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use rs2p_wire::Value;
 
@@ -9,9 +9,24 @@ use crate::http::reply::Problem;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::json::{self, Dialect, Reader};
 
-/// The value in a body.
-pub(super) fn decode(body: Vec<u8>, headers: &HeaderMap) -> Result<Value, Problem> {
-    Ok(if names(headers, CONTENT_TYPE, JSON) {
+/// The value in a body. A verbatim JSON document is stored as its text.
+pub(super) fn decode(
+    body: Vec<u8>,
+    headers: &HeaderMap,
+    is_verbatim: bool,
+) -> Result<Value, Problem> {
+    // RFC 9110, 14.5 and 8.4: such a body is not the value.
+    if headers.contains_key(CONTENT_RANGE) {
+        return Err(Problem::usage("a value is written as a whole: send no Content-Range"));
+    }
+    if headers.get_all(CONTENT_ENCODING).iter().any(|it| it != "identity") {
+        let text = "the node decodes no Content-Encoding: send the value as it is to be stored";
+        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, ErrorKind::Usage, text));
+    }
+    Ok(if is_verbatim {
+        let text = String::from_utf8(body).ok().filter(|it| is_json(it.as_bytes()));
+        text.ok_or_else(|| Problem::usage("with `verbatim`, the body has to be JSON"))?.into()
+    } else if names(headers, CONTENT_TYPE, JSON) {
         parse(&body)?
     } else if names(headers, CONTENT_TYPE, BINARY) {
         Value::Binary(body)
@@ -21,14 +36,19 @@ pub(super) fn decode(body: Vec<u8>, headers: &HeaderMap) -> Result<Value, Proble
 }
 
 /// Text and binary values as they are, unless the client asks for JSON. All others as JSON.
-pub(super) fn encode(value: Value, headers: &HeaderMap) -> Response {
+pub(super) fn encode(value: Value, headers: &HeaderMap, is_verbatim: bool) -> Response {
     let is_raw = !names(headers, ACCEPT, JSON);
     let (media_type, body) = match value {
+        Value::String(text) if is_verbatim && is_json(text.as_bytes()) => (JSON, text.into_bytes()),
         Value::String(text) if is_raw => (TEXT, text.into_bytes()),
         Value::Binary(bytes) if is_raw => (BINARY, bytes),
         value => (JSON, json::from_value(&value).to_string().into_bytes()),
     };
     ([(CONTENT_TYPE, HeaderValue::from_static(media_type))], body).into_response()
+}
+
+fn is_json(text: &[u8]) -> bool {
+    serde_json::from_slice::<serde::de::IgnoredAny>(text).is_ok()
 }
 
 fn parse(body: &[u8]) -> Result<Value, Error> {

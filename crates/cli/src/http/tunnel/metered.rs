@@ -5,21 +5,21 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::http::Api;
 use crate::http::body::Reservation;
+use crate::serve::Seat;
 
 /// All that it reads counts as the body of a request.
 pub(super) struct Metered<T> {
     stream: T,
     api: Api,
     reservation: Reservation,
-    _place: OwnedSemaphorePermit,
+    _place: Seat,
 }
 
 impl<T> Metered<T> {
-    pub(super) const fn new(stream: T, api: Api, place: OwnedSemaphorePermit) -> Self {
+    pub(super) const fn new(stream: T, api: Api, place: Seat) -> Self {
         Self { stream, api, reservation: None, _place: place }
     }
 }

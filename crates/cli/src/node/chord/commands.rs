@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rs2p_chord::{ChordError, Membership, Partition, Unavailable, WriteError, WriteOptions};
+use rs2p_chord::{
+    ChordError, ChordStatus, Membership, NotServing, Partition, Unavailable, WriteError,
+    WriteOptions,
+};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
 use super::place::{NO_RING, standing};
 use crate::model::classify::Classify as _;
-use crate::model::command::{Command, Write};
+use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::key::parse_key;
@@ -20,8 +23,7 @@ use crate::model::spec::{CommandSpec, Completes};
 use crate::model::words;
 use crate::node::dictionary::withheld::{self, Decision};
 use crate::node::dictionary::{
-    Conditional, Dictionary, Item, Replicas, Reply, count_of_keys, duration, on, on_key, read,
-    written,
+    Conditional, Dictionary, Item, Replicas, Reply, duration, on, on_key, read, written,
 };
 
 pub(super) const SET: CommandSpec =
@@ -35,12 +37,6 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "setdefault KEY VALUE",
         "set a key unless it has a value, and print its value",
         (2, Some(2)),
-    ),
-    on_key(
-        "clear",
-        "clear PREFIX|--all",
-        "delete the keys that begin with PREFIX, or all keys",
-        (1, Some(1)),
     ),
     on_key(
         "set_signed",
@@ -160,13 +156,6 @@ impl Dictionary for ChordNode {
                 let ack = ack.ok_or_else(|| refused(WriteError::Conflict.into()))?;
                 Ok(written(on("cas", &key), done, Some(ack.replicas)))
             }
-            Command::Clear(prefix) => {
-                let count = self.socket.clear_prefix(prefix).await.map_err(|error| {
-                    refused(error).map_text(|it| format!("{it} (some of the keys may be deleted)"))
-                })?;
-                let text = format!("{} deleted", count_of_keys(count));
-                Ok(Output::reply("clear").field("deleted", count).line([done(&text)]))
-            }
             _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p sync`")),
         }
     }
@@ -235,6 +224,25 @@ impl Dictionary for ChordNode {
         self.socket.keys_from(prefix, after, limit).await.map_err(refused)
     }
 
+    async fn item_page(
+        &self,
+        Range { prefix, after, limit }: &Range,
+    ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
+        let page =
+            self.socket.sorted_page(prefix, after.as_deref(), *limit).await.map_err(refused)?;
+        Ok((page.items, page.next))
+    }
+
+    async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
+        options(write)?;
+        self.socket.clear_prefix(prefix).await.map_err(refused)
+    }
+
+    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
+        let holder = self.socket.lock_holder(key).await.map_err(refused)?;
+        Ok(holder.map(|it| (it.node.map(|id| id.to_string()), Some(it.token))))
+    }
+
     async fn count(&self) -> Result<usize, Error> {
         self.socket.len().await.map_err(refused)
     }
@@ -244,13 +252,27 @@ impl Dictionary for ChordNode {
         Ok(all.into_iter().collect())
     }
 
-    async fn gap(&self) -> Result<Option<String>, Error> {
-        let status = self.socket.status()?;
-        let text = "this node has lost all other members, and has taken over their ranges";
-        // With consistency, an operator has decided that this is all there is.
-        let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
-        Ok((is_alone && status.counts.forced > 0).then(|| text.to_owned()))
+    fn outage(&self) -> Option<String> {
+        let problem = self.socket.status().ok()?.serves.err()?;
+        matches!(problem, NotServing::NoMajority { .. }).then(|| problem.to_string())
     }
+
+    /// The owner of a key answers for it. With availability, that is also the last member of a ring.
+    fn lack(&self) -> Result<Option<String>, Error> {
+        Ok(None)
+    }
+
+    async fn gap(&self) -> Result<Option<String>, Error> {
+        Ok(gap(&self.socket.status()?))
+    }
+}
+
+/// Why a member may lack keys of its ring.
+pub(super) fn gap(status: &ChordStatus) -> Option<String> {
+    let text = "this node has lost all other members, and has taken over their ranges";
+    // With consistency, an operator has decided that this is all there is.
+    let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
+    (is_alone && status.counts.forced > 0).then(|| text.to_owned())
 }
 
 pub(super) fn refused(error: ChordError) -> Error {

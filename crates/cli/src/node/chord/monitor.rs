@@ -37,6 +37,9 @@ impl Monitored for ChordNode {
         } else if is_cut_off {
             health.warn("this node serves alone: none of the nodes to connect to is reachable");
         }
+        if let Some(gap) = super::commands::gap(&status) {
+            health.warn(gap);
+        }
         if status.is_slow && status.serves.is_ok() {
             health.warn("this node's disk takes over 1.5 s for a write, so the others avoid it");
         }

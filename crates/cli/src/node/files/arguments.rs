@@ -34,7 +34,7 @@ pub(crate) fn link(word: &str) -> Result<Link, Error> {
             "a magnet link belongs to the public network: fetch it with a node of `rs2p kad`";
         return Err(Error::new(ErrorKind::Unsupported, text));
     }
-    word.parse::<Link>().map_err(|error| Error::usage(error))
+    word.parse::<Link>().map_err(Error::usage)
 }
 
 /// A path as it was typed: no shell has replaced `~` by the home directory.

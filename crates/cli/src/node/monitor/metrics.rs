@@ -19,24 +19,32 @@ macro_rules! events {
 
 pub(crate) use events;
 
-/// A command in progress.
-#[derive(Clone, Copy)]
+/// A command in progress. It counts when it is dropped, also if nobody has waited for its end.
 pub(crate) struct Timed {
     class: &'static str,
     began: Instant,
+    outcome: Option<Result<(), ErrorKind>>,
 }
 
 impl Timed {
     pub(crate) fn begin(class: &'static str) -> Self {
-        Self { class, began: Instant::now() }
+        Self { class, began: Instant::now(), outcome: None }
     }
 
-    pub(crate) fn end(self, error: Option<ErrorKind>) {
+    pub(crate) fn end(mut self, error: Option<ErrorKind>) {
+        self.outcome = Some(error.map_or(Ok(()), Err));
+    }
+}
+
+impl Drop for Timed {
+    fn drop(&mut self) {
         let seconds = self.began.elapsed().as_secs_f64();
         histogram!("rs2p_command_duration_seconds", "command" => self.class).record(seconds);
-        if let Some(kind) = error {
-            let kind = serde_json::json!(kind).as_str().unwrap_or_default().to_owned();
-            counter!("rs2p_command_errors_total", "kind" => kind).increment(1);
-        }
+        let kind = match self.outcome {
+            Some(Ok(())) => return,
+            Some(Err(kind)) => serde_json::json!(kind).as_str().unwrap_or_default().to_owned(),
+            None => "abandoned".to_owned(),
+        };
+        counter!("rs2p_command_errors_total", "kind" => kind).increment(1);
     }
 }

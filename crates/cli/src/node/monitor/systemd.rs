@@ -1,6 +1,6 @@
 //! Reports a node's health to systemd, for units with `Type=notify`.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use sd_notify::NotifyState;
@@ -14,6 +14,19 @@ pub(crate) fn start(host: &Arc<Host>) {
     if std::env::var_os("NOTIFY_SOCKET").is_some() {
         tokio::spawn(report(host.clone()));
     }
+}
+
+/// Extends the time for the start while the result exists. It has a thread, because opening a store blocks.
+pub(crate) fn opening() -> Option<mpsc::Sender<()>> {
+    std::env::var_os("NOTIFY_SOCKET")?;
+    let (guard, opened) = mpsc::channel();
+    std::thread::spawn(move || {
+        while opened.recv_timeout(EVERY_WHILE_STARTING) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // The later reports log a socket that fails.
+            let _ = sd_notify::notify(&[NotifyState::ExtendTimeoutUsec(EXTENSION_MICROS)]);
+        }
+    });
+    Some(guard)
 }
 
 /// Reports that the node has begun to stop.

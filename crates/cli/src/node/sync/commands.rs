@@ -6,14 +6,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use rs2p_base::Time;
-use rs2p_sync::{Gap, SyncError, WriteError, WriteOptions};
-use rs2p_wire::Value;
+use rs2p_sync::{Gap, Replica, SyncError, WriteError, WriteOptions};
+use rs2p_wire::{Limits, RawValue, Value};
 use serde_json::{Value as Json, json};
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
-use crate::model::command::{Command, Write};
-use crate::model::condition::Condition;
+use crate::model::command::{Command, Range, Write};
+use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, row};
 use crate::model::spec::CommandSpec;
@@ -23,6 +23,7 @@ use crate::node::dictionary::{
     self, Conditional, Dictionary, Item, Replicas, Reply, duration, no_such_key, on, on_key,
     remark, value_text,
 };
+use crate::node::entries::weight;
 
 /// Commands that other dictionaries do not have.
 pub(super) const COMMANDS: &[CommandSpec] = &[
@@ -293,6 +294,40 @@ impl Dictionary for SyncNode {
         Ok(self.socket.keys_from(prefix, after, limit)?)
     }
 
+    async fn item_page(
+        &self,
+        Range { prefix, after, limit }: &Range,
+    ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
+        let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
+        for (index, key) in
+            self.socket.keys_from(prefix, after.as_deref(), limit + 1)?.into_iter().enumerate()
+        {
+            if index == *limit || bytes >= PAGE_BYTES {
+                return Ok((items, last));
+            }
+            last = Some(key.clone());
+            if let Some(value) = self.socket.get(&key)? {
+                bytes += key.len() + weight(&value);
+                items.push((key, value));
+            }
+        }
+        Ok((items, None))
+    }
+
+    async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
+        let socket = if write.force { &self.socket.force() } else { &self.socket };
+        socket.clear_prefix(prefix).await.map_err(|error| self.refused_without_force(error))
+    }
+
+    /// A lock rests on the lease of its key, which every replica knows.
+    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
+        let replica = self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped)?;
+        let (entry, now) = (replica.read(|it| it.entry(key))?, self.network_time()?);
+        Ok(entry
+            .filter(|it| it.meta.lease_end > Some(now))
+            .map(|it| (Some(it.meta.owner.to_string()), None)))
+    }
+
     async fn count(&self) -> Result<usize, Error> {
         Ok(self.socket.len()?)
     }
@@ -301,10 +336,29 @@ impl Dictionary for SyncNode {
         Ok(self.socket.items()?)
     }
 
+    fn outage(&self) -> Option<String> {
+        self.socket.mesh().status().ok()?.0.isolated_since?;
+        Some("this node has lost all its peers".to_owned())
+    }
+
+    /// A replica sorts the keys of maps.
+    fn etag(&self, value: &Value) -> String {
+        let raw =
+            (value.is_map() || value.is_array()).then(|| RawValue::new(value, &Limits::default()));
+        match raw {
+            Some(Ok(raw)) => etag(&RawValue::canonical(&raw.element()).to_value()),
+            _ => etag(value),
+        }
+    }
+
     async fn gap(&self) -> Result<Option<String>, Error> {
         let is_caught_up = self.catches_up().await;
+        Ok(self.lack()?.or_else(|| (!is_caught_up).then(|| Gap::NotCaughtUp.to_string())))
+    }
+
+    fn lack(&self) -> Result<Option<String>, Error> {
         Ok(match self.socket.gap()? {
-            Some(Gap::NotCaughtUp) if is_caught_up => None,
+            Some(Gap::NotCaughtUp) if self.socket.serves()? => None,
             Some(gap @ Gap::OverLimit) => {
                 Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
             }
@@ -316,6 +370,8 @@ impl Dictionary for SyncNode {
         self.leased(done, None)
     }
 }
+
+const PAGE_BYTES: usize = 4 << 20;
 
 const CATCHING_UP: Duration = Duration::from_secs(5);
 

@@ -339,3 +339,22 @@ fn get_raw_adds_no_newline() {
         assert_eq!(succeeds(&node, &["get", "--raw", "file"], ""), text);
     }
 }
+
+#[test]
+fn exports_of_etcd_and_consul_are_imported_whole_or_not_at_all() {
+    let mut node = Node::start_sync(&["--memory"]);
+    let etcd =
+        r#"{"header":{"revision":2},"kvs":[{"key":"YQ==","value":"/wA=","lease":7}],"count":1}"#;
+    let permanent = ["import", "-", "--drop-expiry"];
+    fails(&node, &["import", "-"], etcd, 1, &["--drop-expiry"]);
+    fails(&node, &permanent, &etcd.replace(":1}", ":2}"), 1, &["--limit"]);
+    fails(&node, &permanent, &etcd[..etcd.len() - 1], 1, &["EOF"]);
+    assert_eq!(node.ask("len")["len"], 0);
+    succeeds(&node, &permanent, etcd);
+    let consul = serde_json::json!([{ "key": "b/", "flags": 0, "value": "" }, { "key": "c", "flags": 0, "value": "MQo=" }]);
+    succeeds(&node, &["import", "-"], &format!("{consul:#}"));
+    assert_eq!(
+        node.ask("copy")["copy"],
+        serde_json::json!({ "a": { "bin": "ff00" }, "b/": "", "c": "1\n" })
+    );
+}

@@ -1,7 +1,10 @@
 //! Nodes with an HTTP interface.
 
+use std::io::{BufReader, Write as _};
+use std::net::TcpStream;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rs2p_testkit::{Http, until};
+use rs2p_testkit::{Http, Response, until};
 
 use crate::node::Node;
 
@@ -21,4 +24,12 @@ pub(crate) fn refusals(client: &Http, limit: &str) -> u64 {
 
 pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", BASE64_STANDARD.encode(der))
+}
+
+/// A connection that keeps one of the places for requests.
+pub(crate) fn occupy(client: &Http) -> BufReader<TcpStream> {
+    let mut stream = BufReader::new(client.connect());
+    stream.get_mut().write_all(&client.request("GET /v1/status", &[], b"")).unwrap();
+    assert_eq!(Response::read(&mut stream).unwrap().status, 200);
+    stream
 }

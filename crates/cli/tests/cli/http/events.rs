@@ -55,3 +55,46 @@ fn a_node_that_stops_ends_its_watches_and_completes_a_running_write() {
     assert_eq!(Response::read(&mut writer).unwrap().status, 200);
     assert!(node.end().0.success());
 }
+
+#[test]
+fn watchers_that_share_a_prefix_each_get_all_keys_and_changes() {
+    for layer in ["sync", "chord"] {
+        let (_node, client) = start(layer, &["--memory"]);
+        client.put("/v1/kv/a", "old");
+        let mut watches = [(); 3].map(|()| client.events("/v1/watch?current", &[]));
+        for watch in &mut watches {
+            assert_eq!(watch.next().unwrap()["current"], true);
+            assert_eq!(watch.next().unwrap()["event"], "caught_up");
+        }
+        let mut others = [(); 3].map(|()| client.events("/v1/watch", &[]));
+        client.put("/v1/kv/a", "new");
+        for watch in watches.iter_mut().chain(&mut others) {
+            assert_eq!(watch.next().unwrap()["value"], "new");
+        }
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_watch_reports_an_outage_and_is_caught_up_only_with_all_keys() {
+    let mut ring = crate::node::Node::chord_ring_with(
+        2,
+        &["--memory", "--http", "0", "--partition", "consistency", "--timeout", "2s"],
+    );
+    ring[0].ask_until("update a 1 b 1 c 1 d 1 e 1 f 1", |it| it["reply"] == "update");
+    let client = rs2p_testkit::Http::of(&ring[0]);
+    let keys_before = |name: &str, watch: &mut rs2p_testkit::Events| {
+        let events =
+            std::iter::repeat_with(|| watch.next().unwrap()).take_while(|it| it["event"] != name);
+        events.filter(|it| it["event"] == "update").count()
+    };
+    let mut early = client.events("/v1/watch?current", &[]);
+    assert_eq!(keys_before("caught_up", &mut early), 6);
+    ring[1].signal("SIGSTOP");
+    keys_before("stale", &mut early);
+    let mut late = client.events("/v1/watch?current", &[]);
+    let listed = keys_before("stale", &mut late);
+    ring[1].signal("SIGCONT");
+    assert_eq!(listed + keys_before("caught_up", &mut late), 6);
+    keys_before("resumed", &mut early);
+}

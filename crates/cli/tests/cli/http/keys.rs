@@ -154,3 +154,103 @@ fn a_node_that_has_not_reached_its_network_does_not_pass_a_listing_as_complete()
     listing.assert_error(503, "keys may be missing");
     assert!(listing.header("rs2p-warning").contains("no node is reached"));
 }
+
+#[test]
+fn a_key_that_the_node_may_lack_is_neither_absent_nor_free() {
+    let (mut node, client) = start("sync", &["--connect", &reserved_address().to_string()]);
+    // Each request waits for the network, so they wait at the same time.
+    std::thread::scope(|scope| {
+        for request in [
+            "GET /v1/kv/a",
+            "PUT /v1/kv/a",
+            "DELETE /v1/kv?all",
+            "GET /v1/locks/a",
+            "POST /v1/locks/a?lease=1s",
+        ] {
+            scope.spawn(|| {
+                client
+                    .send(request, &["If-None-Match: *"], b"")
+                    .assert_error(503, "has not reached")
+            });
+        }
+        for line in ["get a", "entry a", "del a", "pop a", "popitem"] {
+            assert_eq!(node.ask(line)["kind"], "incomplete", "{line}");
+        }
+    });
+}
+
+#[test]
+fn a_put_stores_the_whole_document_and_returns_its_tag() {
+    on_both(|_, client| {
+        let put = client.send(
+            "PUT /v1/kv/k",
+            &["Content-Type: application/json"],
+            br#"{"port":80,"host":"a"}"#,
+        );
+        client
+            .send("PUT /v1/kv/k", &["Content-Range: bytes 1-1/2"], b"x")
+            .assert_error(400, "whole");
+        client
+            .send("PUT /v1/kv/k", &["Content-Encoding: gzip"], b"x")
+            .assert_error(415, "Encoding");
+        client.put("/v1/kv/k?verbatim", "{").assert_error(400, "JSON");
+        assert_eq!(client.get("/v1/kv/k").header("etag"), put.header("etag"));
+        for document in
+            ["null", r#"{"bin":"CAFE"}"#, r#"{"bin":"cli.js"}"#, "[1e999, 99999999999999999999]"]
+        {
+            assert_eq!(client.put("/v1/kv/k?verbatim", document).status, 200);
+            let read = client.get("/v1/kv/k?verbatim");
+            assert_eq!(
+                (&*read.text(), read.header("content-type")),
+                (document, "application/json")
+            );
+        }
+    });
+}
+
+#[test]
+fn a_prefix_is_read_in_byte_order_and_deleted() {
+    on_both(|node, client| {
+        node.ask("update a/c 3 a/a 1 b 4 a/b 2");
+        let first = client.get("/v1/kv?prefix=a/&values&limit=2").json();
+        assert_eq!(first["items"], json!([["a/a", "1"], ["a/b", "2"]]));
+        let second = client
+            .get(&format!("/v1/kv?prefix=a/&values&after={}", first["next"].as_str().unwrap()))
+            .json();
+        assert_eq!(json!([second["items"], second["next"]]), json!([[["a/c", "3"]], null]));
+        assert_eq!(node.ask("items b")["items"], json!([["b", "4"]]));
+        assert_eq!(client.send("DELETE /v1/kv?prefix=a/", &[], b"").json()["deleted"], 3);
+        assert_eq!(node.ask("keys")["keys"], json!(["b"]));
+    });
+}
+
+#[test]
+fn a_lock_ends_unless_its_client_renews_it_and_tokens_rise() {
+    for layer in ["sync", "chord"] {
+        let (mut node, client) = start(layer, &["--memory"]);
+        let acquire = |lease| {
+            until("the lock", || {
+                let granted =
+                    client.send(&format!("POST /v1/locks/a?lease={lease}&wait=10s"), &[], b"");
+                granted.json()["token"].as_str()?.parse::<u64>().ok()
+            })
+        };
+        let (first, second) = (acquire("2s"), acquire("1h"));
+        assert!(first < second);
+        assert_eq!(client.get("/v1/locks/a").json()["node"], node.id);
+        for line in [
+            format!("lock_renew a {first}"),
+            format!("lock_release a {first}"),
+            "lock_acquire a 1h".into(),
+        ] {
+            assert_eq!(node.ask(&line)["kind"], "conflict", "{line}");
+        }
+        let left = node.ask(&format!("lock_renew a {second}"))["left_ms"].as_u64().unwrap();
+        assert!((1..=3_600_000).contains(&left));
+        assert_eq!(node.ask(&format!("lock_release a {second}"))["reply"], "lock_release");
+        until("a free lock", || client.get("/v1/locks/a").status == 404);
+        assert!(acquire("1h") > second);
+        node.say("quit");
+        assert!(node.end().0.success());
+    }
+}

@@ -4,7 +4,7 @@ use std::io::{BufReader, Read as _, Write as _};
 
 use rs2p_testkit::{Response, until};
 
-use super::client::{refusals, start};
+use super::client::{occupy, refusals, start};
 
 #[test]
 fn large_heads_and_bodies_are_refused_before_they_are_read() {
@@ -52,6 +52,12 @@ fn neither_watches_nor_idle_strangers_keep_probes_out() {
     let args = ["--memory", "--http-max-connections", "1", "--http-timeout", "1h"];
     let (mut node, client) = start("sync", &args);
     let mut watch = client.events("/v1/watch", &[]);
+    let _others = [(); 3].map(|()| client.events("/v1/watch", &[]));
+    client.get("/v1/watch").assert_error(507, "4 watchers");
+    until("the end of that request", || {
+        client.get("/metrics").text().contains("rs2p_http_connections 5\n")
+    });
+    let request = occupy(&client);
     let mut idle: Vec<_> = (0..65).map(|_| client.connect()).collect();
     assert_eq!(idle[0].read(&mut [0]).unwrap(), 0, "the oldest one is closed");
     client.get("/v1/status").assert_error(503, "--http-max-connections");
@@ -60,7 +66,7 @@ fn neither_watches_nor_idle_strangers_keep_probes_out() {
     assert!(refusals(&client, "anonymous_connections") >= 2);
     node.ask("set k v");
     assert_eq!(watch.next().unwrap()["key"], "k");
-    drop(watch);
+    drop(request);
     until("room for a connection", || client.get("/v1/status").status == 200);
 }
 
@@ -87,4 +93,14 @@ fn clients_that_stall_are_disconnected() {
         (stream.peek(&mut [0]).ok()? == 1).then_some(stream)
     });
     until("a refused reader", || refusals(&client, "slow_reader") > 0);
+}
+
+#[test]
+fn a_client_that_has_closed_its_side_is_answered_and_counted() {
+    let (_node, client) = start("chord", &["--memory", "--no-join", "--timeout", "300ms"]);
+    let mut stream = client.connect();
+    stream.write_all(&client.request("PUT /v1/kv/k", &[], b"v")).unwrap();
+    stream.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(Response::read(&mut BufReader::new(stream)).unwrap().status, 504);
+    assert!(client.get("/metrics").text().contains("errors_total{kind=\"timeout\"} 1\n"));
 }

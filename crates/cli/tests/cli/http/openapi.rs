@@ -6,15 +6,16 @@ use std::collections::BTreeSet;
 use rs2p_testkit::{Http, Response, until};
 use serde_json::Value;
 
-use super::client::start;
+use super::client::{occupy, start};
 use crate::node::{Node, reserved_address};
 
 #[test]
 fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     let (_one, sync) = start("sync", &["--memory", "--max-keys", "3"]);
     let mut check = Check { document: sync.get("/openapi.json").json(), seen: BTreeSet::new() };
-    let (_two, full) = start("sync", &["--memory", "--http-max-connections", "1"]);
-    let _watch = full.events("/v1/watch", &[]);
+    let (_two, full) =
+        start("sync", &["--memory", "--http-max-connections", "1", "--http-timeout", "1h"]);
+    let _request = occupy(&full);
     for (path, item) in check.document["paths"].as_object().unwrap().clone() {
         let target =
             path.split('{').next().unwrap().to_owned() + if path.ends_with('}') { "x" } else { "" };
@@ -24,7 +25,16 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
                 sync.send(&request, &[], b"").assert_error(405, "Allow");
                 continue;
             };
-            check.send(&sync, &request, &["Origin: null"], 403);
+            check.send(
+                &sync,
+                &request,
+                &[if path.starts_with("/dashboard/") {
+                    "Host: other.test"
+                } else {
+                    "Origin: null"
+                }],
+                403,
+            );
             assert_eq!(operation.get("security").is_none(), path.starts_with("/v1/"), "{path}");
             if path.starts_with("/v1/") {
                 check.send(&sync, &request, &["Authorization:"], 401);
@@ -55,6 +65,10 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
         (&sync, "GET /v1/kv?prefix=a&limit=1&after=a", 200),
         (&sync, "GET /v1/kv?limit=many", 400),
         (&mesh, "GET /v1/kv", 501),
+        (&chord, "GET /v1/kv?values", 200),
+        (&sync, "DELETE /v1/kv", 400),
+        (&sync, "DELETE /v1/kv?prefix=a", 200),
+        (&chord, "GET /v1/locks/a", 404),
         (&ringless, "GET /v1/kv", 504),
         (&sync, "GET /v1/watch?prefix=a&current=true", 200),
         (&sync, "GET /v1/watch?current=yes", 400),
@@ -84,6 +98,21 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     ] {
         check.send(client, request, &[], status);
     }
+    let granted = chord.send("POST /v1/locks/a?lease=1h", &[], b"");
+    check.note("POST /v1/locks/a", &granted, 200);
+    let token = format!("token={}", granted.json()["token"].as_str().unwrap());
+    for (method, query, status) in [
+        ("POST", "lease=1h", 409),
+        ("GET", "", 200),
+        ("PUT", &token, 200),
+        ("DELETE", &token, 200),
+        ("PUT", &token, 409),
+        ("DELETE", &token, 409),
+    ] {
+        check.send(&chord, &format!("{method} /v1/locks/a?unknown"), &[], 400);
+        check.send(&chord, &format!("{method} /v1/locks/a?{query}"), &[], status);
+    }
+
     let [.., overflow] = [0, 1, 2, 3].map(|key| sync.put(&format!("/v1/kv/{key}"), "x"));
     check.note("PUT /v1/kv/3", &overflow, 507);
     check.send(&sync, "GET /v1/kv/0", &["If-None-Match: *"], 304);

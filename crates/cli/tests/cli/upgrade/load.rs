@@ -137,7 +137,7 @@ impl Watch {
                         values.insert(key.into(), event["value"].clone())
                     }
                     (Some("delete"), Some(key)) => values.remove(key),
-                    (Some("caught_up"), _) => None,
+                    (Some("caught_up" | "stale" | "resumed"), _) => None,
                     _ => panic!("a watch has printed {line}"),
                 };
             }

@@ -1,0 +1,41 @@
+//! `/v1/locks`: locks that their clients renew.
+
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri};
+use axum::response::Response;
+use axum::routing::get;
+
+use super::query::{self, Query};
+use super::reply::{self, Problem};
+use super::{Api, Routes};
+use crate::model::command::{Command, LockStep};
+use crate::model::values::{lock_token, lock_wait};
+
+pub(super) fn routes() -> Routes {
+    vec![("/v1/locks/{*key}", get(on_lock).post(on_lock).put(on_lock).delete(on_lock))]
+}
+
+async fn on_lock(State(api): State<Api>, method: Method, uri: Uri) -> Response {
+    let missing = |name| Problem::usage(format!("the parameter `{name}` is missing"));
+    let token = || {
+        Query::parse(&uri, &["token"])?.value("token", lock_token)?.ok_or_else(|| missing("token"))
+    };
+    let handler = async {
+        let key = query::decode(uri.path().strip_prefix("/v1/locks/").unwrap_or_default())?;
+        let step = match method {
+            Method::POST => {
+                let query = Query::parse(&uri, &["lease", "wait"])?;
+                let lease = query.value("lease", str::parse)?.ok_or_else(|| missing("lease"))?;
+                LockStep::Acquire(lease, query.value("wait", lock_wait)?.unwrap_or_default())
+            }
+            Method::PUT => LockStep::Renew(token()?),
+            Method::DELETE => LockStep::Release(token()?),
+            _ => Query::parse(&uri, &[]).map(|_| LockStep::Holder)?,
+        };
+        Ok(reply::json(
+            StatusCode::OK,
+            &api.execute(Command::Lock(key, step)).await?.finish().await?,
+        ))
+    };
+    api.on_dictionary(handler).await
+}

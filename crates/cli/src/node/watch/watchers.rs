@@ -1,0 +1,130 @@
+//! What the watchers of a node share: their places, their sources, and the state of the network.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use super::feed::Feed;
+use crate::model::error::{Error, ErrorKind};
+use crate::node::dictionary::CUT_OFF;
+use crate::node::host::Host;
+use crate::node::layer::Changes;
+
+pub(crate) struct Watchers {
+    limit: usize,
+    places: Arc<Semaphore>,
+    memory: Arc<Semaphore>,
+
+    sources: Mutex<BTreeMap<Subject, Weak<Source>>>,
+    outage: Mutex<Option<(Instant, Option<String>)>>,
+}
+
+/// A prefix, and whether its current values are wanted.
+type Subject = (Vec<u8>, bool);
+
+/// Each watcher of a prefix holds it.
+type Source = tokio::sync::Mutex<Weak<Feed>>;
+
+impl Watchers {
+    /// Watchers get four times as many places as requests, but at most half of the files that the process may open.
+    pub(crate) fn new(requests: usize) -> Self {
+        let limit = requests
+            .saturating_mul(4)
+            .min(open_files().unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS) / 2);
+        Self {
+            limit,
+            places: Semaphore::new(limit).into(),
+            memory: Semaphore::new(RECENT_BYTES).into(),
+            sources: Mutex::default(),
+            outage: Mutex::default(),
+        }
+    }
+
+    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, Error> {
+        self.places.clone().try_acquire_owned().map_err(|_| {
+            let limit = self.limit;
+            let text = format!(
+                "this node has {limit} watchers: use another one, or raise --http-max-connections \
+                 and the limit of open files"
+            );
+            Error::new(ErrorKind::Full, text)
+        })
+    }
+}
+
+impl Host {
+    /// The first watcher of a prefix reads a watch of the library at its own pace. Each such watch holds all its keys, so
+    /// further watchers share one.
+    pub(super) async fn changes(
+        self: &Arc<Self>,
+        prefix: &[u8],
+        lists: bool,
+    ) -> Result<Changes, Error> {
+        let (source, is_first) = {
+            let mut sources = self.watchers.sources.lock().unwrap_or_else(PoisonError::into_inner);
+            sources.retain(|_, source| source.strong_count() > 0);
+            let known = sources.entry((prefix.to_vec(), lists)).or_default();
+            let source = known.upgrade().unwrap_or_default();
+            *known = Arc::downgrade(&source);
+            (source, known.strong_count() == 1)
+        };
+        let changes = if is_first {
+            self.layer.watch(prefix, lists).await?
+        } else {
+            let reader = self.feed(&source, prefix, lists).await?.reader(lists);
+            stream::unfold((reader, self.clone()), |(mut reader, host)| async move {
+                let node = host.layer.dictionary()?;
+                let event = reader.next(|key| async move { node.get(&key).await.ok()? }).await?;
+                Some((event, (reader, host)))
+            })
+            .boxed()
+        };
+        Ok(changes.inspect(move |_| _ = &source).boxed())
+    }
+
+    async fn feed(&self, source: &Source, prefix: &[u8], lists: bool) -> Result<Arc<Feed>, Error> {
+        let mut shared = tokio::time::timeout(OPENING, source.lock()).await.map_err(|_| {
+            Error::new(ErrorKind::Timeout, "the watch has not started in time: try again later")
+        })?;
+        if let Some(feed) = shared.upgrade().filter(|feed| !feed.has_ended()) {
+            return Ok(feed);
+        }
+        let feed = Feed::start(
+            self.layer.watch(prefix, lists).await?,
+            lists,
+            self.watchers.memory.clone(),
+        );
+        *shared = Arc::downgrade(&feed);
+        Ok(feed)
+    }
+
+    /// Why changes do not reach this node. It asks the node once for all watchers.
+    pub(super) fn outage(&self) -> Option<String> {
+        let mut last = self.watchers.outage.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|(time, _)| time.elapsed() >= super::CHECK_EVERY / 2);
+        let look = || {
+            if self.is_cut_off() {
+                Some(CUT_OFF.to_owned())
+            } else {
+                self.layer.dictionary()?.outage()
+            }
+        };
+        last.get_or_insert_with(|| (Instant::now(), look())).1.clone()
+    }
+}
+
+/// The files that this process may open, where the system reports that.
+fn open_files() -> Option<usize> {
+    let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
+    limits.split_once("Max open files")?.1.split_whitespace().next()?.parse().ok()
+}
+
+/// Bytes of the changes that shared watches keep with their values.
+const RECENT_BYTES: usize = 32 << 20;
+
+/// How long a watcher waits for others that try to start the same watch.
+const OPENING: Duration = Duration::from_secs(10);
