@@ -1,6 +1,6 @@
 //! `rs2p`: peer-to-peer nodes on the command line.
 //!
-//! Each module uses only those after it. [`args`] parses the command line. [`run`] runs a node, and
+//! Each module uses only those after it. [`args`] parses the command line. [`mod@run`] runs a node, and
 //! [`tools`] has the commands that need none. [`client`] commands a node of another process. [`http`]
 //! and [`serve`] turn requests and lines into commands, which [`node`] executes. [`config`] has options
 //! and their files, [`term`] the terminal, and [`model`] commands, replies and errors.

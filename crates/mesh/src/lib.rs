@@ -28,7 +28,6 @@
 //! | [`Mesh`] | the same node without I/O |
 //! | [`Protocol`] | your own protocol on the mesh, on sockets and in the simulator |
 //! | [`Topics`] | a protocol for messages by topic |
-//! | `Survey` (feature `members`) | lists the nodes of a network |
 //! | `PortMapping` (feature `port-mapping`) | has a router forward the node's port |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
@@ -70,8 +69,6 @@ mod retry;
 mod revocations;
 mod scope;
 mod status;
-#[cfg(feature = "members")]
-mod survey;
 mod topics;
 #[cfg(feature = "serde")]
 mod typed;
@@ -119,10 +116,6 @@ pub use protocols::{AnyEvent, Protocols};
 pub use revocations::Revocations;
 pub use scope::Scope;
 pub use status::{MeshCounts, MeshStatus};
-#[cfg(feature = "members")]
-pub use survey::members::{Member, MemberInfo, MemberRange, MemberRole, Members};
-#[cfg(feature = "members")]
-pub use survey::{Survey, SurveyEvent};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
 #[doc(hidden)]

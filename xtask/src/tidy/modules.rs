@@ -39,7 +39,7 @@ const BYTESTAG_CODEC: Layers = &[
     &["packet"],
     &["frame", "version"],
     &["datagram", "info", "tokens"],
-    &["address", "canonical", "members", "value"],
+    &["address", "canonical", "value"],
 ];
 
 const BYTESTAG_DHT: Layers = &[
@@ -107,7 +107,7 @@ const FILES: Layers = &[
 const MESH: Layers = &[
     &["deprecated", "retry"],
     &["net"],
-    &["node", "protocols", "revocations", "survey", "topics"],
+    &["node", "protocols", "revocations", "topics"],
     &["protocol"],
     &["init"],
     &["machine"],

@@ -13,8 +13,6 @@ pub(crate) mod inbox;
 pub(crate) mod lan;
 pub(crate) mod lock_guard;
 pub(crate) mod locking;
-#[cfg(feature = "members")]
-mod members;
 #[cfg(feature = "store")]
 mod part;
 mod pending;

@@ -1,11 +1,11 @@
 //! The health and the metrics of a replica.
 
-use rs2p_mesh::{MemberInfo, MeshSocket};
+use rs2p_mesh::MeshSocket;
 
 use super::SyncNode;
 use crate::node::dictionary::withheld;
 use crate::node::monitor::metrics::{events, set};
-use crate::node::monitor::{Health, Monitored, State};
+use crate::node::monitor::{self, Description, Health, Monitored, State};
 
 impl Monitored for SyncNode {
     fn mesh(&self) -> Option<&MeshSocket> {
@@ -33,11 +33,14 @@ impl Monitored for SyncNode {
         health
     }
 
-    fn describe(&self) -> MemberInfo {
-        let (mut info, status) = (self.socket.mesh().member_info(), self.socket.status().ok());
-        info.share = Some(1.0);
-        (info.records, info.bytes) = status.map(|it| (it.keys, it.bytes as u64)).unzip();
-        info
+    fn describe(&self) -> Description {
+        let status = self.socket.status().ok();
+        Description {
+            share: Some(1.0),
+            records: status.as_ref().map(|it| it.keys),
+            bytes: status.as_ref().map(|it| it.bytes as u64),
+            ..monitor::mesh::describe(self.socket.mesh())
+        }
     }
 
     fn measure(&self) {

@@ -4,7 +4,6 @@
 //! the same way. So a survey opens no link, relays keep no state, and a question causes one answer.
 //! `docs/protocol/mesh.md` describes the messages.
 
-pub(crate) mod members;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -12,35 +11,29 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::{Capability, Endpoint, NodeId, ProtocolVersion};
+use rs2p_base::{Capability, Endpoint, NodeId};
+use rs2p_mesh::{Context, MeshInit, PeerKind, Protocol, ProtocolVersion, Received};
 use rs2p_wire::{MainFlag, Value};
 
-use self::members::{MemberInfo, Members};
 use self::search::{Kind, Neighbour, Search};
-use crate::event::{PeerKind, Received};
-use crate::init::MeshInit;
-use crate::protocol::{Context, Protocol};
+use super::members::{Description, Listing};
 
-/// The protocol behind [`MeshSocket::members`](crate::MeshSocket::members). A node that runs it also has to call
-/// [`answer_surveys`](crate::MeshSocket::answer_surveys), or others list it as unreachable.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub(crate) struct Survey {
     /// The number of this node's latest survey.
     number: u64,
     search: Option<Search>,
     /// The result of the last survey that has ended, and its number.
-    result: Option<(u64, Arc<Members>)>,
+    result: Option<(u64, Arc<Listing>)>,
     /// Questions that wait for this node's description: their numbers and routes.
     questions: Vec<(u64, Vec<NodeId>)>,
 }
 
-/// The events of a [`Survey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum SurveyEvent {
-    /// Questions wait for this node's description.
+pub(crate) enum SurveyEvent {
+    /// Questions wait for [`Survey::answer`].
     Asked,
-    /// A survey has its result.
+    /// A survey has its [result](Survey::result).
     Ended,
 }
 
@@ -48,7 +41,7 @@ type Cx<'a> = Context<'a, Survey>;
 
 impl Survey {
     /// Begins a survey, unless one is in progress. Returns its number.
-    pub(crate) fn begin(&mut self, cx: &mut Cx<'_>, own: MemberInfo) -> u64 {
+    pub(super) fn begin(&mut self, cx: &mut Cx<'_>, own: Description) -> u64 {
         if self.search.is_none() {
             self.number += 1;
             self.search = Some(Search::new(cx.now(), cx.id(), own, neighbours(cx)));
@@ -58,12 +51,12 @@ impl Survey {
     }
 
     /// The result of this survey, or of a later one.
-    pub(crate) fn result(&self, number: u64) -> Option<Arc<Members>> {
+    pub(super) fn result(&self, number: u64) -> Option<Arc<Listing>> {
         self.result.as_ref().filter(|(ended, _)| *ended >= number).map(|(_, it)| it.clone())
     }
 
     /// Answers all questions that wait.
-    pub(crate) fn answer(&mut self, cx: &mut Cx<'_>, own: &MemberInfo) {
+    pub(super) fn answer(&mut self, cx: &mut Cx<'_>, own: &Description) {
         if self.questions.is_empty() {
             return;
         }
