@@ -194,8 +194,8 @@ impl Received {
     }
 
     /// The raw sender field: the author's id in base 58, if the author is honest. It is
-    /// authenticated only in a network that [signs broadcasts](crate::MeshConfig::signer), as
-    /// networks with a key do. Elsewhere, any node can forge it.
+    /// authenticated only in a network that [signs broadcasts](crate::MeshConfig::signer). With a
+    /// key whose members trust each other, any member can forge it, and without a key, any node.
     #[must_use]
     pub fn sender(&self) -> &[u8] {
         self.message.sender()
