@@ -39,7 +39,7 @@ const BYTESTAG_CODEC: Layers = &[
     &["packet"],
     &["frame", "version"],
     &["datagram", "info", "tokens"],
-    &["address", "canonical", "value"],
+    &["address", "canonical", "members", "value"],
 ];
 
 const BYTESTAG_DHT: Layers = &[
@@ -126,7 +126,7 @@ const MESH: Layers = &[
 
 const MESH_NET: Layers = &[
     &["builder", "builder_options"],
-    &["hooks", "lan", "locking", "members", "port_mapping", "saving"],
+    &["hooks", "lan", "locking", "port_mapping", "saving"],
     &["handle"],
     &["ready"],
     &["socket"],
