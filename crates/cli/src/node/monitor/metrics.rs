@@ -19,7 +19,7 @@ macro_rules! events {
 
 pub(crate) use events;
 
-/// A command in progress. It counts when it is dropped, also if nobody has waited for its end.
+/// A command in progress. Dropping it records its metrics, so cancelled commands count too.
 pub(crate) struct Timed {
     class: &'static str,
     began: Instant,
