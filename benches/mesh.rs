@@ -3,6 +3,9 @@
 //! The floor is tokio's TCP with a length-delimited codec and one SHA-256 at each end. Both run in
 //! one thread; pin the process to one core, or figures vary tenfold:
 //! `cargo xtask bench mesh`. Ten million messages, each checked: `cargo xtask bench mesh -- soak`.
+//!
+//! The floor flushes after 64 messages. Floor and mesh alternate five times, and the medians count.
+//! With `-- encrypted`, it compares encrypted and plain nodes, without compression.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]
 #![expect(clippy::print_stdout, reason = "a benchmark prints its table")]

@@ -4,6 +4,10 @@
 //! every byte encoded there is a second one, a SHA-256 of each frame that is delivered. Pin the
 //! process to one core: `cargo xtask bench simnet`. A hundred thousand nodes, which takes a minute:
 //! `cargo xtask bench simnet -- large`. A single flood, for a profiler: `-- once`.
+//!
+//! Links have 10 to 80 ms of latency, and each node knows one earlier node. After 30 virtual
+//! seconds, ten nodes broadcast 64 bytes. A *delivery* is any message that reaches a node. It
+//! mostly waits for memory: it touches an event, a link, a node and its seen ids.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]
 #![expect(clippy::print_stdout, reason = "a benchmark prints its table")]

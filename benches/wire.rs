@@ -1,6 +1,10 @@
 //! What a message costs, beside the least that it can cost: its SHA-256 and the copies of it.
 //!
 //! `cargo bench --bench wire -- ratios` prints the table alone.
+//!
+//! One thread handles distinct binary payloads from a sender of 66 characters. Operation and floor
+//! alternate 101 times. Relaying verifies, parses and copies a frame. A duplicate is found among
+//! 1,024 known ids. Expanding a frame includes verifying it.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]
 

@@ -4,6 +4,10 @@
 //! ```sh
 //! cargo run --release --manifest-path benches/engines/Cargo.toml --target-dir target/engines -- DIRECTORY
 //! ```
+//!
+//! The store begins with 100,000 small or 2,000 large records, and reads come from the page cache.
+//! Keys are numbers in the order of writing, as in a member's store, except in the cases with
+//! random keys.
 
 use std::error::Error;
 use std::os::unix::fs::MetadataExt as _;

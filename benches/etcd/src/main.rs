@@ -2,6 +2,14 @@
 //! With `data GB...`, measures the former as their stores grow, and with `scale`, as their keys and members do.
 //!
 //! The clients differ, so the CPU time of the servers is the main figure. It comes from `/proc`.
+//!
+//! Clients are spread over the members, and use the control socket or gRPC. The two clusters take
+//! turns three times. Each turn adds 50,000 keys, and the other workloads have 1,000 to 15,000
+//! operations. An expiring key has its own lease in etcd, and does not expire during the run.
+//!
+//! Each member of the ring orders the writes of its own range, so the writers share three sequences
+//! of rounds, where etcd has one. A listing asks each owner in turn, and each confirms its answer
+//! with a round.
 
 mod etcd;
 mod load;

@@ -8,6 +8,12 @@ use rs2p_machine::Time;
 use crate::endpoint::Endpoint;
 
 /// A limit that can refuse a peer, or what a peer sends. `docs/limits.md` lists all of them.
+///
+/// Programs read the reports from `MeshStatus::limits`, `DhtNode::limits` or `net::Node::limits`. A
+/// protocol of your own reports its limits with `Mesh::report_limit`.
+///
+/// Limits that only pace a peer or bound a cache have no report, such as the one answer per second
+/// with a peers list. Neither has `WebSocket::max_message`, nor a `kad` node with `--capacity 0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerLimit {

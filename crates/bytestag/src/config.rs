@@ -8,6 +8,34 @@ use rs2p_kad::{LookupConfig, TableConfig};
 use crate::codec::address::IpVersions;
 
 /// The limits and timeouts of a node. Where Bytestag has a default, the same one applies here.
+///
+/// # Limits
+///
+/// *Peer* means one IPv4 address or IPv6 /64 prefix, or one port on the same machine. *Network*
+/// means a /24 of IPv4 or a /48 of IPv6. Counters with plain names are fields of
+/// `DhtStatus::counts`.
+///
+/// | limit | default | reason for the default | if exceeded | counter |
+/// | --- | --- | --- | --- | --- |
+/// | datagrams of a peer (`rate`) | 5,000 per second, without those that the node has requested | a busy peer sends hundreds | they are dropped unread | `over_rate` |
+/// | decompressed datagram | 64 KiB; each 2 KiB counts as another datagram | the longest datagram without compression | it is dropped | `unreadable` |
+/// | bytes sent to an address without a token or receipt | 3 times the request, nothing twice | a forged request gains nothing | the answer contains fewer nodes, or no value | |
+/// | values sent to legacy peers (`uploads`) | 64; 8 for each peer | legacy peers fetch three at a time | the request is ignored, as by a busy node | `limit="uploads"` |
+/// | values sent to rs2p nodes | 256; 32 for each peer | parts of a file are requested ahead | the node answers that it is busy | `limit="streams"` |
+/// | values that others are storing (`incoming`) | 64; 8 for each peer | 64 MiB of memory | the store is rejected | `limit="incoming"` |
+/// | speed of a holder | 16 KiB within a second | a value of 256 KiB within 16 s | another holder is asked as well, up to four at a time | |
+/// | nodes of one network in the routing table (`table.per_prefix`) | 10; loopback is exempt | half a bucket | further nodes are not added | `limit="per_prefix"` |
+/// | nodes of one network in a lookup, or that store a value (`lookup.per_prefix`) | 2; loopback is exempt | 18 of 20 copies are elsewhere | others are preferred | |
+/// | values of others (`capacity`) | 256 MiB; with a store a tenth of the free disk, never its last GiB | the machine has other uses | the store is rejected; own values have no limit | `limit="capacity"` |
+/// | number of values of others | see `max_values` | 300 MB of memory | the store is rejected | `limit="max_values"` |
+/// | values under the key of a file (`max_values_per_key`) | 64; 4 from one network | a file has one description | the network with most of them loses one | `limit="max_values_per_key"` |
+/// | date of a value | 5 minutes ahead, after the correction of rs2p nodes | clocks differ | the store is rejected | `limit="clock"` |
+/// | records of sharers | 65,536; 8,192 from one network; for one key 8, and 2 from one network, or 3 if two are senior | one node announces up to 8,192 keys | the oldest one is dropped, but for one key none of the 4 senior ones; in total, that of the network with most | |
+/// | keys that a node announces | 4,096 shared paths and files; 4,096 refused values, of which 1,024 from files | each costs a lookup every half hour | further files are found through the link of their folder | |
+/// | reads of values | 4 at a time from the store, and 4 from shared files; each waits up to 30 s | a disk that spins up | the value counts as absent, and `Failing` is emitted | |
+/// | waiting reads for answers, and for first pieces to legacy peers | 1,024; 64 for each peer | anybody can request them | the answer has no value, or the transfer ends | |
+/// | requests of a lookup | 400, and 8 to sharers | a million honest nodes need 60 | it ends with what it has found | |
+/// | operations of the user | see `operations` | memory | the operation fails at once | `rs2p_kad_operations` |
 #[derive(Clone, Debug)]
 pub struct DhtConfig {
     /// The size limits of the routing table.

@@ -3,6 +3,55 @@
 use std::time::Duration;
 
 /// Options of a [`Chord`](crate::Chord). The mesh has its own.
+///
+/// # Limits
+///
+/// Counters with plain names are fields of `ChordStatus::counts`. Writes that wait for replicas
+/// need memory in addition to the records.
+///
+/// | limit | default | reason for the default | if exceeded | counter |
+/// | --- | --- | --- | --- | --- |
+/// | key (`max_key`), value (`max_value`) | 1 KiB, 1 MiB | a record fits into one message | own writes fail (`KeyTooLong`, `WriteError::Value`); those of others are refused | `refused`, for records |
+/// | value in a reply | `max_value`, or `Limits::items` bytes if that is more | decoding multiplies its size | the operation fails | |
+/// | operations of this node | see `max_operations` | each holds its value | the call fails (`TooManyOperations`) | |
+/// | records (`max_records`), their keys and values (`max_bytes`) | one for each 600 bytes of memory, or 2,000,000 where that is unknown; 512 MiB, or with a store 40 % of its file and the free disk together (`follows_disk`) | the index is in memory; twice the limit fits on the disk | a range in which no majority has room refuses new locks, and writes that add or enlarge a record (`Refusal::Full`) | `refused` |
+/// | keys, and values below 256 bytes | 256 bytes for each of `max_records`, or `ChordConfig::max_bytes` if that is more | they are in the index | as above | `refused` |
+/// | cache of larger values | see `cache_bytes` | the system caches the file, too | the value that was used longest ago is dropped | `disk_reads` |
+/// | unsaved large values | 16 MiB | they are in memory | writes and transfers wait; if the disk fails, writes are refused (`Refusal::Full`) | |
+/// | requests that wait for the disk, and again messages | 16 MiB, or 4,096 | as above | the owner answers *not ready*; messages are dropped | `dropped`, for messages |
+/// | records from owners and transfers | twice those limits | a full node still replaces failed replicas | they are not acknowledged, and the member withdraws | `refused` |
+/// | age of deletions (`tombstone_age`) | 1 day | | a horizon replaces them | |
+/// | deletions that stay for that long | as many as live records; at least a quarter of `max_records` or 65,536, whichever is less; at most 524,288 | memory follows the live keys | those older than 15 s are replaced as above | `rs2p_chord_tombstones` |
+/// | deletions that count towards no limit | 1,048,576, with 128 MiB of keys | bounds memory during a flood | further ones count as records | |
+/// | announced keys | see `max_keys` | | the node does not remember further ones | `limit="chord.max_keys"` |
+/// | rounds of an owner | 64 incomplete; each up to 256 items and 128 KiB, or one larger record | covers a majority that is briefly late | the owner answers *not ready* | `retried`, at the client |
+/// | rounds that a replica lacks | 16 MiB | covers a pause or a new link | the oldest are dropped; the replica fetches the records when it answers again | |
+/// | replies that wait for the disk | 16,384 | far more than the rounds of all owners | they are dropped; the owner repeats its round | `dropped` |
+/// | send queue of a link | 8 MiB | half of `hard_send_limit` | messages are dropped, and repeated later | `dropped` |
+/// | page of a transfer | 512 records, 224 KiB | other messages do not wait long | the receiver requests the rest | |
+/// | page of a listing | 512 keys, 32 KiB | as above | the client requests the rest | |
+/// | watches of a node | 256 | each has a request at every member | the call fails (`ReadError::TooManyWatches`) | |
+/// | keys of a watch, or for `Add` and `Delete` (`max_keys`); their owners | 1,000,000; 16,384 | the subscriber holds them in memory | the subscription ends (`Missed`, `Unsubscribed`) | `refused` |
+/// | changes that wait for the reader of a watch | 1 MiB, and 32 values that are being fetched | | the node requests no more until they are read | |
+/// | journal of an owner with subscribers | 4 MiB | covers a subscriber that is briefly late | a slower one lists the range again | |
+/// | requests of subscribers that an owner holds | 4,096; 1,024 from one peer | each write is compared with them | the others are repeated three times per second | `refused` |
+/// | items of a list in a message | 1,024 | twice a page | the message is ignored | `malformed` |
+/// | calls of this node that hold or wait for a lock | 4,096 | each sends a request about every second | the call fails (`TooManyWaiters`) | |
+/// | at an owner: waiters for one lock; in all; held locks | 1,024; 16,384; 65,536 | bounds memory | as above | `refused` |
+/// | lease of a lock | 1 s to 1 day | a node that vanishes does not block a lock for ever | the nearest bound applies | |
+/// | nodes on a route | 48 | routes are logarithmic | the request is dropped | `malformed` |
+/// | writers that a record remembers | 20 | they travel with each write | a repeated write of a displaced one has an unknown outcome | |
+/// | values that merges and failed swaps have returned | 8 MiB | repeated attempts follow within seconds | a repeated attempt has an unknown outcome if the key has changed (`Unavailable::Forgotten`) | |
+/// | time of an operation on slow links | 30 times `timeout`, besides it; 120 s for one message | a value of 1 MiB crosses a link of 100 kbit/s | the operation times out; the peer is suspect | `suspected` |
+/// | epoch, counter | 2^52 plus the time in milliseconds | a higher number always becomes available | the record or claim is rejected | `refused`, for records |
+/// | ranges with different promises | 128 | a node votes only near its id | the farthest is forgotten | |
+/// | uncommitted proposals for a point | 16 | a commit removes them | further ones are not acknowledged | |
+/// | lost ranges | 8,192, for 60 s | four times what 30 % of 100,000 members leave behind | the node announces the whole ring as lost instead | `dropped` |
+/// | ranges whose mirrors have to be written again | 1,024, for 60 s | with more, a good part of the ring needs them anyway | the node announces the whole ring instead | `dropped` |
+/// | offers to mirrors in progress | 32 to 256, and 4 KiB for each; fewer while replies are late | a slow link does not fill up | the others wait | |
+/// | repeated offers to full or absent mirrors | 4 per heartbeat | idle traffic stays constant | the others wait | `refused`, at a full mirror |
+/// | peers of a member | 7/8 of `max_peers` | neighbours and replicas can connect, unless clients take all places | the least used link that a distant member has opened is closed | `displaced` |
+/// | dials of members | 64 | the voters of one claim | the node dials later | |
 #[derive(Clone, Debug)]
 pub struct ChordConfig {
     /// Whether the node joins the ring when it starts, and stores data. Otherwise, or if it cannot

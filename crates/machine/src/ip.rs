@@ -66,6 +66,19 @@ impl IpScope {
 /// assert_eq!(IpPrefix::subscriber(one), IpPrefix::subscriber(other));
 /// assert_eq!(IpPrefix::provider(one).to_string(), "2001:db8::/32");
 /// ```
+///
+/// All layers group addresses by this rule:
+///
+/// | group | IPv4 | IPv6 | used for |
+/// | --- | --- | --- | --- |
+/// | subscriber | one address | /64 | links per address, bans, the rate and transfers of a `kad` peer |
+/// | site | /24 | /48 | `kad` nodes in the routing table, in a lookup, and as publishers |
+/// | provider | /16 | /32 | addresses that a mesh node keeps and dials |
+///
+/// - An IPv6 address counts as an IPv4 address if it is IPv4-mapped, or stands for a public one
+///   through NAT64 or 6to4.
+/// - Private (RFC 1918, 100.64.0.0/10, `fc00::/7`) and link-local addresses have no site or
+///   provider: each counts alone. Loopback addresses are exempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IpPrefix {
     first: IpAddr,

@@ -1,4 +1,7 @@
 //! Broadcast: sends, admits and relays messages for all nodes. See `docs/protocol/mesh.md`.
+//!
+//! Every node relays to all of its peers. A spanning tree would need fewer frames, but one hostile
+//! relay could delay a broadcast.
 
 mod admission;
 mod backpressure;

@@ -9,6 +9,34 @@ use rs2p_wire::SubFlag;
 use crate::gate::PeerMatch;
 
 /// Options of a [`Mesh`](crate::Mesh).
+///
+/// # Limits
+///
+/// Counters with plain names are fields of `MeshStatus::counts`.
+///
+/// | limit | default | reason for the default | if exceeded | counter |
+/// | --- | --- | --- | --- | --- |
+/// | peers (`max_peers`); only those that connect by themselves are refused | 512 | a seed of a large network | the node receives a peers list, and is disconnected | `limit="max_peers"` |
+/// | nodes in a list of revocations (`RevocationList::MAX_NODES`) | 10,000, fixed | a list is one message: half of the largest broadcast | `rs2p network revoke` fails | |
+/// | lists of revocations of which none contains another (`Revocations::MAX_LISTS`) | 32, fixed | they fit into one value of a store | the list is not adopted, and `status` reports it until the administrator revokes all nodes with one key file | |
+/// | size of a broadcast | see `max_broadcast` | every node sends it to several others | own ones fail; those of others are dropped | `oversized` |
+/// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for links; relays send it uncompressed as well | it is dropped | `oversized` |
+/// | new broadcasts of a peer (`broadcast_rate`) | 50,000 per second, twice as many at once | more than a processor core can relay to eight peers | they are dropped, and can arrive from other peers | `over_rate` |
+/// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
+/// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB | a peer that is a little slower misses nothing | it is skipped | `skipped` |
+/// | time for which a peer reads nothing while others do | 1 s; legacy peers 10 s | most interruptions are shorter | it is disconnected | `reason="slow_reader"` |
+/// | addresses of other nodes (`max_addresses`) | 64, without seeds | some for each peer | those of the source that named most are dropped | |
+/// | addresses from one source | 16 | more than a node dials | more are ignored | |
+/// | addresses in one IPv4 /16 or IPv6 /32 prefix, or on one machine of a local network | 4; loopback is exempt | one party rarely owns several prefixes | more are ignored | |
+/// | successors of lost peers | 4 for each of 8 lost peers, for 3 minutes | each failed dial takes up to 10 s | the node dials other addresses | |
+/// | peers lists | one for each request and handshake, 64 nodes each | legacy peers send one after the handshake | they are dropped | `unrequested` |
+/// | answers with a peers list | one per second to each peer | py2p can ask thousands of times | the request is ignored | `rate_limited` |
+/// | requests for addresses whose answers are relayed | 1,024, for 20 s | twice the time for which a node waits | the oldest is forgotten | |
+/// | different answers to such a request | 3 | a wrong one does not suppress the correct one | they are dropped | |
+/// | replies that wait for an address | see `max_deferred` | | the call fails | |
+/// | correction of the clock | 1 h if two peers agree, or what three quarters of at least three peers agree on | time zones | it is reported | |
+/// | penalties of a peer | 100 points, which decay by one per second; an invalid or rejected message costs 10 | ten of them within seconds are no accident | its address, or with a key its id, is banned for ten minutes | `refused` |
+/// | bans | 1,024 | 100 KiB | the one that ends first is dropped | |
 #[derive(Clone, Debug)]
 pub struct MeshConfig {
     /// Options of each link.

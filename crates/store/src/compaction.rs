@@ -1,4 +1,14 @@
 //! Decides when a file is compacted, and keeps track of a compaction in steps.
+//!
+//! - A transaction needs room for the old and the new version of what it changes, and a running
+//!   backup keeps old versions. The file exceeds the bound until the next compaction.
+//! - Deferred changes add up to a third, until there has been no write for a minute.
+//! - The store compacts its file 250 ms after the last write if a sixteenth of it is free. Under
+//!   load, or with more than 512 MiB of records, it waits until half is free. Writes wait for one
+//!   step at most.
+//! - Entries below 512 bytes waste up to about 32 bytes each in partly filled pages, which can be
+//!   more than a quarter.
+//! - Keys of several KiB with long common prefixes enlarge the index beyond the bound.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::{Duration, Instant};

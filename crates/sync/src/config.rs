@@ -5,6 +5,34 @@ use std::time::Duration;
 use crate::stamp;
 
 /// Options of a [`Replica`](crate::Replica). Those of the mesh are separate.
+///
+/// # Limits
+///
+/// The limits apply to writes of this node and of others. Counters with plain names are fields of
+/// `SyncStatus::counts`.
+///
+/// | limit | default | reason for the default | if exceeded | counter |
+/// | --- | --- | --- | --- | --- |
+/// | key | see `max_key` | names are shorter | own writes fail (`KeyTooLong`); those of others are dropped | `no_room` |
+/// | value | see `max_value` | the largest broadcast; an `update` has to fit into one, too | as above (`ValueTooLarge`) | `no_room` |
+/// | items in a value (array elements, map keys and map values) | 999,968: 32 fewer than `Limits::items` | every message with the record has to be readable | own writes fail (`TooManyItems`) | |
+/// | keys | see `max_keys` | more than most programs share | as above (`TooManyKeys`) | `no_room` |
+/// | keys and values together | see `max_bytes` | fits into the memory of a small machine | as above (`Full`) | `no_room` |
+/// | keys and bytes, for writes that come from a peer whose limits are no higher | twice the two limits above | two nodes can each fill the dictionary at the same time | they are dropped | `no_room` |
+/// | staged records of all fetches | `max_bytes`, twice `max_tombstone_bytes`, and 64 B for each possible record (160 B with signatures) | a full replica fits | the largest fetch begins again; one that exceeds the limit alone is applied in parts | |
+/// | records that change while a peer fetches | 131,072 for each peer, fixed | bounds memory | its fetch begins again | |
+/// | deletions (`max_tombstones`, `max_tombstone_bytes`) | 100,000; 16 MiB; as much again for expired values | bounds memory; each is about as large as its key | the oldest are forgotten; a node that has missed them withholds its old records | `rs2p_sync_tombstones` |
+/// | date of a write (`max_ahead`) | 60 s ahead | clocks that the mesh has corrected differ by less | it is dropped | `ahead` |
+/// | lease that other nodes respect | 1 day | a node that vanishes does not block a key for ever | it ends after a day | |
+/// | records without a valid signature, in networks that sign | one for each message; each costs the peer 10 of 100 points | verifying a signature takes time | the rest of the message is ignored | `unsigned` |
+/// | questions of a peer that wait for an answer | 1,024 | an honest peer asks up to 256 at once | they are dropped | `malformed` |
+/// | time for which one peer can keep a node from comparing with others | 30 s | a large replica arrives within it | another peer gets its turn | |
+/// | parts in a question or answer; hashes in a question; new leases in a message | 256; 4,096; 1,024 | | the message is ignored | `malformed` |
+/// | parts that a peer can describe in one fetch; that wait to be asked about | 262,144; 65,536 | more than the tree of an honest peer has | further parts are left to the next comparison | |
+/// | calls of this node that hold or wait for a lock: for one key; in all; their keys | 4,096; 16,384; 1,024 | bounds memory | the call fails (`TooManyWaiters`) | |
+/// | other nodes that hold or wait for a lock: for one key; through one peer; in all | 1,024; 8,192; 32,768 | bounds memory | their claims are denied, and they try again | `limit="sync.lock_waiters"` |
+/// | open questions about locks: of one peer; in all | 2,048; 8,192 | bounds memory | as above | |
+/// | id of an owner | 128 bytes | | the message is ignored | `malformed` |
 #[derive(Clone, Debug)]
 pub struct SyncConfig {
     /// Whether a write leases its key to its node. All nodes of a network need the same value: networks with

@@ -1,5 +1,30 @@
 //! Private file transfer beside croc: processor time, bytes on the wire, memory, and the latency of
 //! other traffic.
+//!
+//! It needs Linux with user namespaces, `unshare`, `nsenter`, `ip` and `tc`, and `croc`
+//! (conda-forge has it) in `PATH` or as `CROC_BIN`. By default, all cases but `huge` run.
+//! `-- huge large=50` selects cases, and sets a size.
+//!
+//! | case | default size | measures | fails |
+//! | --- | --- | --- | --- |
+//! | `large` | one file of 500 MB | CPU time, peak memory and bytes on the wire, beside croc | above half of croc's CPU time, or 1.1 times the size on the wire |
+//! | `small` | 5,000 files of 4 kB | the same | the same |
+//! | `huge` | one file of 10,000 MB | peak memory | from 64 MiB on, in either node |
+//! | `many` | 100,000 files of 10 bytes, and a quarter and half as many | growth of the peak memory since one file, over the size of the manifest | |
+//! | `latency` | one file of 50 MB | time from `set` on one `sync` node to `update` on the other: without a transfer, during a fetch, and during a transfer by croc | |
+//!
+//! - All programs run in network namespaces without a route out, so croc cannot reach its public
+//!   relay. Its sender is its own relay, as in a local network, and each byte passes loopback
+//!   twice. It does not compress, and sends a folder as one archive.
+//! - CPU time is the user and system time of both processes, from their start until the copy is
+//!   complete. It includes the scan. Bytes on the wire are those of the loopback interface, with
+//!   headers. The programs take turns three times, and the round with the median CPU time counts.
+//!   Each copy is compared with its original.
+//! - In `latency`, a router limits each direction to 20 Mbit/s, with a queue of one second, and TCP
+//!   uses CUBIC. The node that holds the file writes 100 bytes every 50 ms. The link has no other
+//!   delay.
+//! - The files are below `target/bench-files`. A case does not start unless the disk has room for
+//!   two copies and 2 GB more.
 
 mod croc;
 mod latency;

@@ -1,4 +1,6 @@
 //! The cost of a read over HTTP, compared with the same read over the control socket.
+//!
+//! It reads one key, one request at a time on an open connection, in alternating rounds.
 
 use std::error::Error;
 use std::io::{BufRead as _, BufReader, Read, Write};

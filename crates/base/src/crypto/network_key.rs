@@ -44,6 +44,19 @@ pub use rotation::{RotationError, RotationStep};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Format of a key file
+///
+/// | line | meaning |
+/// | --- | --- |
+/// | 64 hexadecimal digits | a secret. A node connects with the first one and accepts all. `--lan` announces the first four |
+/// | `format 2` | the format. A later one is refused |
+/// | `members trusted`, `members sign` | whether members sign. It implies format 2; without both lines, the key has format 1 |
+/// | `admin ID` | the administrator |
+/// | `revoked HEX` | a list of excluded nodes, signed by the administrator |
+/// | `# rotating to FINGERPRINT` | the new secret, during a rotation |
+/// | `# retired FINGERPRINT` | a former secret: stores and backups from its time still belong to this network |
+/// | other lines with `#` | comments |
 #[derive(Clone)]
 pub struct NetworkKey {
     first: Secret,

@@ -1,4 +1,4 @@
-//! The limits of `docs/limits.md`, each reached.
+//! The limits of `ChordConfig`, each reached.
 
 use std::time::Duration;
 

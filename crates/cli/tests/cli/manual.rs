@@ -51,8 +51,23 @@ fn service() {
 }
 
 #[test]
+fn networks() {
+    run("docs/operations/networks.md");
+}
+
+#[test]
+fn recovery() {
+    run("docs/operations/recovery.md");
+}
+
+#[test]
 fn upgrade() {
     run("docs/operations/upgrade.md");
+}
+
+#[test]
+fn inspect() {
+    run("docs/protocol/inspect.md");
 }
 
 #[test]
@@ -73,6 +88,8 @@ fn every_operations_page_has_a_test() {
             "http.md",
             "json.md",
             "monitoring.md",
+            "networks.md",
+            "recovery.md",
             "service.md",
             "upgrade.md"
         ]

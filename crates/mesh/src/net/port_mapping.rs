@@ -1,4 +1,8 @@
 //! A port of a router that leads to a node.
+//!
+//! After a refusal, the node asks again at least every five minutes. It asks for its own port
+//! number, and accepts another one. It announces the external address only while the mapping lasts,
+//! and notices a restart of the router within half an hour.
 
 use std::future::pending;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The probes, and real scrapes compared with the manual.
+//! The probes, and real scrapes compared with `metrics.md` and the documented limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -54,8 +54,9 @@ fn full_scrape(layer: &str) -> String {
     await_series(&node, "rs2p_dials_failed_total")
 }
 
+/// A file of the repository, in which doc comments read as Markdown.
 fn page(path: &str) -> String {
-    fs::read_to_string(format!("{ROOT}/docs/{path}")).unwrap()
+    fs::read_to_string(format!("{ROOT}/{path}")).unwrap().replace("\n/// ", "\n")
 }
 
 /// The text below a heading, up to the next one.
@@ -77,8 +78,8 @@ fn quoted(cell: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn the_tables_of_the_manual_have_the_metrics_of_each_kind_of_node() {
-    let page = page("operations/monitoring.md");
+fn each_kind_of_node_has_the_expected_metrics() {
+    let page = page("crates/cli/tests/cli/health/metrics.md");
     for (layer, headings) in [
         ("mesh", &["All nodes but `kad`"][..]),
         ("sync", &["All nodes but `kad`", "`sync` nodes"]),
@@ -127,33 +128,34 @@ fn add_limits(directory: &Path, names: &mut BTreeSet<String>) {
 
 #[test]
 fn every_limit_has_a_counter() {
-    let page = page("limits.md");
+    let manual = page("docs/limits.md");
     let [sync, chord, kad] = ["sync", "chord", "kad"].map(|layer| series(&full_scrape(layer)));
     let mut declared = BTreeSet::new();
     for entry in fs::read_dir(format!("{ROOT}/crates")).unwrap() {
         add_limits(&entry.unwrap().path().join("src"), &mut declared);
     }
-    let reports = rows(section(&page, "Reports"));
+    let reports = rows(section(&manual, "Reports"));
     let listed = reports.iter().flat_map(|row| quoted(row[2])).map(str::to_owned);
     assert_eq!(listed.collect::<BTreeSet<_>>(), declared);
     let counted = sync.keys().filter_map(|it| it.strip_prefix("rs2p_limit_exceeded_total{limit="));
     let counted = counted.map(|label| label.trim_matches(['"', '}']).to_owned());
     assert_eq!(counted.collect::<BTreeSet<_>>(), declared);
 
-    for (heading, series, layer) in [
-        ("Links", &sync, "mesh"),
-        ("Receiving", &sync, "mesh"),
-        ("Sending", &sync, "mesh"),
-        ("Transports", &sync, "mesh"),
-        ("Mesh", &sync, "mesh"),
-        ("Replicated dictionary", &sync, "sync"),
-        ("Chord DHT", &chord, "chord"),
-        ("Kademlia node", &kad, "kad"),
+    for (directory, heading, series, layer) in [
+        ("base/src/net", "Links", &sync, "mesh"),
+        ("base/src/net", "Receiving", &sync, "mesh"),
+        ("base/src/net", "Sending", &sync, "mesh"),
+        ("base/src/net", "Transports", &sync, "mesh"),
+        ("mesh/src", "Limits", &sync, "mesh"),
+        ("sync/src", "Limits", &sync, "sync"),
+        ("chord/src", "Limits", &chord, "chord"),
+        ("bytestag/src", "Limits", &kad, "kad"),
     ] {
-        let limits = rows(section(&page, heading));
+        let config = page(&format!("crates/{directory}/config.rs"));
+        let limits = rows(section(&config, heading));
         let counters: Vec<_> =
             limits.iter().flat_map(|row| quoted(row.get(4).unwrap_or(&""))).collect();
-        assert!(!counters.is_empty(), "{heading}");
+        assert!(!counters.is_empty(), "{directory}, {heading}");
         for counter in counters {
             let name = match counter.split_once('=') {
                 _ if counter.starts_with("rs2p_") => counter.to_owned(),
@@ -161,7 +163,10 @@ fn every_limit_has_a_counter() {
                 Some(_) => format!("rs2p_limit_exceeded_total{{{counter}}}"),
                 None => format!("rs2p_{layer}_events_total{{event=\"{counter}\"}}"),
             };
-            assert!(series.keys().any(|it| it.starts_with(&name)), "{heading}: {name}");
+            assert!(
+                series.keys().any(|it| it.starts_with(&name)),
+                "{directory}, {heading}: {name}"
+            );
         }
     }
 }
