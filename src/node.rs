@@ -32,6 +32,30 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Networks
+///
+/// A node with a dictionary is in the network of the plain dictionaries with the same subnet and
+/// `leasing`. A plain `ChordSocket` with that subnet can only join nodes without a dictionary.
+/// Shared nodes that differ in `leasing` refuse each other, and the error names the setting.
+///
+/// With availability, a node with seeds waits for their ring. If they run no ring, set
+/// `creates: Some(true)` in the `ChordConfig` of one node.
+///
+/// The builders of `SyncSocket` and `ChordSocket` are shortcuts for a node with one protocol.
+/// `MeshSocket::builder()` also has `protocol` and `store` (feature `store` of `rs2p-mesh`). It
+/// uses the subnet unchanged, so plain dictionaries with that subnet cannot join its nodes.
+///
+/// # Files of other nodes
+///
+/// | the file was written by | the node runs | result |
+/// | --- | --- | --- |
+/// | a dictionary or a ring | that protocol and another durable one | Migrated to the shared format |
+/// | a dictionary or a ring | only other protocols | Refused, and unchanged |
+/// | a shared node | fewer protocols | Opened. The other protocols' records stay in the file and in memory, and a warning names them |
+/// | any node | another subnet, key or `leasing` | Refused, and unchanged. `adopt_store` accepts another key |
+///
+/// Adding a dictionary to a ring changes the network, so add it on all nodes together.
 #[derive(Clone, Debug)]
 pub struct Node {
     mesh: MeshSocket,

@@ -138,6 +138,9 @@ impl Default for ChordOptions {
 
 /// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
 /// they have failed, or are running on the other side of a partition.
+///
+/// Availability is the default, because nodes of peer-to-peer networks often disappear for good. A
+/// ring that waited for them would need an operator to recover.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Partition {
     /// After a few seconds, the remaining nodes take over the range. Both sides of a partition

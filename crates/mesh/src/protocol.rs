@@ -68,6 +68,16 @@ use crate::messages::PROTOCOL;
 ///
 /// Peers can send anything, so bound all state that their messages can grow. Senders are only
 /// authenticated in networks with a key.
+///
+/// Nodes without a common version do not become peers. These name both versions, as a
+/// `VersionMismatch`:
+///
+/// | where | when |
+/// | --- | --- |
+/// | a warning in the log, `MeshEvent::Incompatible` | once for each refused node |
+/// | `MeshStatus::incompatible` | for ten minutes after the last refusal, or until the node becomes a peer |
+/// | the error of `connect` (`MeshError::version_mismatch`) | the node at the address is refused |
+/// | the error of `Handle::try_wait_for` | this node has no peers, and has refused one that it dialled |
 pub trait Protocol: Sized + Send + 'static {
     /// Identifies the messages of the protocol. Protocols that share a mesh need different names.
     const NAME: &'static str;

@@ -36,6 +36,17 @@ impl SyncSocket {
     /// In a partitioned network, each side can have a holder. After the partition, one of them loses the lock. Their
     /// [tokens](LockGuard::token) differ, but only their clocks order them. Cancel safe: the call leaves the queue.
     ///
+    /// - **The key.** The holder can set and delete the locked key, and what it leaves there stays.
+    ///   While the key has no value, it exists only for the lock: `entry` names the holder as its
+    ///   owner, and `get` and listings show the value `true`. The handle from `node.hide_locks()`
+    ///   leaves such keys out, as the program, typed views and conditional writes always do. Legacy
+    ///   peers see a text there.
+    /// - **Its value.** A lock renews the lease of a value: the holder becomes its owner, its
+    ///   expiry restarts, and events repeat it. Releasing the lock ends that lease, and `release`
+    ///   of the key ends the lock. A write that another node makes before it has heard of the lock
+    ///   stays, and the lock is lost. After a partition, a locked value counts as written when it
+    ///   was last renewed.
+    ///
     /// # Errors
     /// The network has no leases; the node [cannot join](Self::ready); the key cannot be written; too many calls wait;
     /// the lease is too short for the links; the node has stopped.

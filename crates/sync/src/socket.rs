@@ -63,6 +63,16 @@ pub use self::scan::{Items, Keys};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Leases
+///
+/// - **`renew`** restarts the lease. It is not a new write: a value that another node has replaced
+///   stays replaced. Large values are not sent again.
+/// - **`release`** ends a lease early, and `close` ends all leases of the node, except those of
+///   locks in use. The values stay. A node that crashes keeps its leases, and still owns them when
+///   it restarts with the same file.
+/// - **Revocation**: the leases of an excluded node end at once, although `entry` still shows their
+///   original end.
 #[derive(Clone)]
 pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,

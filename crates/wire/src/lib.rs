@@ -39,6 +39,12 @@
 //! was valid, but not the message in it.
 //!
 //! The frame format has no encryption and no authentication.
+//!
+//! # Sockets
+//!
+//! `examples/frames.rs` sends and receives a message over TCP. A receiver detects compression by
+//! itself. A sender has to know which methods its peer supports: nodes exchange them in the
+//! handshake. `docs/protocol/wire.md` describes every byte.
 
 pub mod base58;
 #[cfg(feature = "codec")]

@@ -7,7 +7,7 @@ use super::Finding;
 
 /// The crates that each tutorial tells its readers to add, besides `tokio`. Tests of a protocol
 /// also need the simulator.
-const CRATES: [(&str, &[&str]); 11] = [
+const CRATES: [(&str, &[&str]); 10] = [
     ("chord", &["rs2p_chord"]),
     ("custom-protocol", &["rs2p_mesh", "rs2p_simnet"]),
     ("files", &["rs2p"]),
@@ -18,7 +18,6 @@ const CRATES: [(&str, &[&str]); 11] = [
     ("simulate", &["rs2p_machine", "rs2p_simnet", "bytes", "rand", "gossip"]),
     ("sync", &["rs2p_sync"]),
     ("typed", &["rs2p_sync", "serde"]),
-    ("wire", &["rs2p_wire", "futures_util", "tokio_util"]),
 ];
 
 pub(super) fn check(file: &str, page: &str, read: impl Fn(&str) -> Option<String>) -> Vec<Finding> {

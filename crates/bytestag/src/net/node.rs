@@ -55,6 +55,15 @@ use crate::status::DhtStatus;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// `share` returns when all files are hashed. The node then publishes them in the background, and
+/// `published` waits for that. To share hidden files as well, pass a `ScanRoot`. To ask a user
+/// first, call `preview`, and pass its result to `share_previewed`, which publishes no other files.
+/// `shares` lists what a restarted node still shares.
+///
+/// `find`, `get` and `put` choose their nodes by a lookup. Methods whose names end in `_at`, such
+/// as `read_at`, ask one `Contact` instead, and `locate` and `republish` report on each node. They
+/// also work with Bytestag nodes.
 #[derive(Clone)]
 pub struct DhtNode {
     pub(crate) node: Arc<Node<Dht>>,

@@ -17,6 +17,9 @@ impl MeshSocket {
     /// the first one. While a seed does not answer, the wait continues, so combine it with a timeout.
     /// Cancel safe.
     ///
+    /// A seed that closes a connection without a reason counts after three such attempts in a row,
+    /// about three seconds. A proxy that accepts connections for a stopped seed looks the same.
+    ///
     /// # Errors
     /// The node has stopped; or it has no peers, and cannot join:
     ///

@@ -46,6 +46,34 @@ use crate::status::MeshStatus;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # Failures
+///
+/// | situation | result |
+/// | --- | --- |
+/// | The node has no peers | `SendError::NoPeers` |
+/// | A broadcast is larger than 1 MiB | `SendError::BroadcastTooLarge` |
+/// | A message to one node is larger than 16 MiB, or any message is nested too deeply | `SendError::Message` |
+/// | A map or timestamp cannot be read by all kinds of nodes | `SendError::Unreadable` |
+/// | A peer reads too slowly | `send` skips it, and counts it in `Receipt::skipped`. If the peer reads nothing for 1 s while others do, the node disconnects it. If most peers are slow, `send` waits |
+/// | No node answers at an address | `ConnectError::Dial` |
+/// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
+/// | The receiver of a reply is not found | `DeliverError::NotFound` after 10 s |
+///
+/// # Closures
+///
+/// These rules hold for the handles of all protocols.
+///
+/// | your code | can use the node | if it panics |
+/// | --- | --- | --- |
+/// | the closure of `set_if` | to read | the call panics |
+/// | the closure of `wait_for` or `Handle::read` | to read | the call panics |
+/// | the closure of `subscribe` | to read | the stream ends, and its reader panics |
+/// | `accept_links_if`, `classify_messages`, `on_message` | yes | the link is refused, or the message is skipped |
+/// | a custom protocol, or the closure of `Handle::with` | through its arguments | the node stops, because its state can be half changed |
+///
+/// A closure that can only read must not write, watch or subscribe. It can drop guards, watches and
+/// handles.
 #[derive(Clone, Debug)]
 pub struct MeshSocket {
     node: Node<Hosting>,
@@ -492,6 +520,9 @@ impl MeshSocket {
     }
 
     /// Waits until the node has stopped, and returns why. Cancel safe.
+    ///
+    /// The text of `Stopped` names the cause. If several nodes of one process have stopped, it can
+    /// name the cause of another one, too.
     pub async fn stopped(&self) -> StopCause {
         self.node.stop_cause().await
     }

@@ -23,6 +23,9 @@ use crate::change::{Change, WatchEvent};
 ///
 /// Its methods take and return keys without the prefix. They wait, and can be cancelled, like those of
 /// the socket. [`to_packet`] describes the encoding.
+///
+/// After `apply_delta` or `compare_and_set`, an expiry restarts in a dictionary, and stays in a
+/// ring.
 pub struct Typed<S, T> {
     store: S,
     prefix: Bytes,
