@@ -113,6 +113,13 @@ pub struct TooManyOperations {
 }
 
 /// Why a request has no answer.
+///
+/// | reason | what to do |
+/// | --- | --- |
+/// | `NoRoute` | Check the seeds, and that one node creates the ring |
+/// | `OtherRing` | Compare your settings with `status().other_rings` |
+/// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
+/// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Unavailable {

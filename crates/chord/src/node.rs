@@ -5,6 +5,26 @@
 //!   ▲                                                                  │
 //!   └────── calls ◄─ deliver ◄── (peers: on_message ─► deliver) ◄── answer
 //! ```
+//!
+//! # Design
+//!
+//! - **The ring proposes an owner, and a lease authorises it.** Views of the ring differ after a
+//!   pause, a restart or a partition, so they cannot decide which node may answer.
+//!   `Lease::may_answer` is the only place that checks it.
+//! - **One home orders a key**, without clocks. The cost is that the key is unavailable while its
+//!   owner is replaced.
+//! - **The predecessors of an owner are its replicas.** Legacy peers assign a point to the node at
+//!   or before it, not to the next one as published, so the predecessor takes over from a failed
+//!   owner.
+//! - **Requests contain their route**, at 48 bytes per hop. Relays keep no state, and an answer can
+//!   avoid a failed relay.
+//! - **Pings detect failures**, because a failed machine does not close its links, and the
+//!   keep-alive of the mesh takes a minute.
+//! - **Silent seeds never lead to a ring.** A node whose seeds are unreachable would report every
+//!   key as absent.
+//! - **The ring is model-checked.** A test explores all orders in which five nodes join, fail, ask
+//!   and receive answers, to a depth of twelve. It assumes that a node never loses all of its
+//!   successors at once.
 
 mod chord;
 mod creation;

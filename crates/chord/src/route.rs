@@ -1,4 +1,8 @@
 //! Requests: how they reach the owner of a point, and how its reply returns.
+//!
+//! A member keeps links to its neighbours and replicas; to its *fingers*, near 3/4, 2/4, 1/4, 3/16,
+//! 2/16, 1/16 … of the ring ahead; and to up to 16 owners that it has used (`shortcuts`). After
+//! three timeouts, a client sends every second attempt through a random member.
 
 mod calls;
 mod change;

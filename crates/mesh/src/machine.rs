@@ -3,6 +3,17 @@
 //! [`Membership`] decides which nodes are peers, [`Broadcast`] handles messages for all nodes, and
 //! [`Unicast`] those for one node. Each owns its state, and receives the shared [`Cx`]. This file
 //! routes inputs, timers and messages to them, and its submodules contain the public operations.
+//!
+//! A part never calls the machine or a part above it. A received message takes this path, which
+//! begins in `on_message_in`:
+//!
+//! 1. `accept` drops it if it is expired, malformed, a duplicate, or over its peer's rate.
+//! 2. The application's closures classify it, and choose its handler (`machine/hooks.rs`). On
+//!    sockets, the machine pauses for that, so they can use the node.
+//! 3. `relay` passes a broadcast to the other peers, and a response back to the node that asked.
+//! 4. Peers lists and their requests go to `membership`, and requests for addresses and their
+//!    responses to `unicast`.
+//! 5. `deliver` passes any other message to a handler, or emits it as an event.
 
 mod hooks;
 mod peers;

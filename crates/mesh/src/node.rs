@@ -1,4 +1,8 @@
 //! A mesh node with a protocol.
+//!
+//! `MeshNode` passes a `Context` to each call, and sends what the call produced, so no operation
+//! can forget to. Protocols run inside the machine, and must not block. Messages carry the name of
+//! their protocol; only `sync` and `chord` use numbers, as legacy peers do.
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -1,6 +1,12 @@
 //! Versions of the protocols of a node, and the nodes that it has refused for theirs.
 //!
 //! A link compares the versions in its handshake: see [`ProtocolVersion`](rs2p_base::ProtocolVersion).
+//!
+//! A node logs a refused node once, and lists it in its status for ten minutes after the last
+//! refusal, or until it becomes a peer or its address refuses connections. The list holds 16 nodes;
+//! while it is full, further ones replace the oldest and are not logged. A refused address is
+//! dialled again like one that has failed: after 1 s at first, and after 15 s at the most by a node
+//! without peers, else after 5 minutes.
 
 use std::time::Duration;
 

@@ -1,4 +1,12 @@
 //! A copy of a store, which gets its name only when it is complete.
+//!
+//! A backup, and the migration of a file of format 1 (one database entry per key) or 2 (buckets
+//! without a log), are written as `NAME.partial` from one read transaction, and renamed when they
+//! are on the disk. Without room for the copy, a file stays in its format and in use. A newer
+//! format, of the first page or of the database, is refused before a byte is written.
+//!
+//! A backup also gets a random number. A Chord member saves the number of its file among its
+//! entries, and so notices that it has been restored.
 
 use std::fs::{self, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};

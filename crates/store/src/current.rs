@@ -1,4 +1,4 @@
-//! Format 3: a log for the latest writes, and the database for all earlier ones (`docs/store.md`).
+//! Format 3: a log for the latest writes, and the database for all earlier ones.
 //!
 //! | module | responsibility |
 //! | --- | --- |
@@ -8,6 +8,19 @@
 //! | `view` | reads through all three, and verifies values |
 //!
 //! A key is stored behind a tag, and a value before a checksum of both. That is computed once, and then only copied.
+//!
+//! A file of format 3 has three parts: a first page that states its purpose, a *log* of 256 KiB,
+//! and the database.
+//!
+//! | step | when | cost |
+//! | --- | --- | --- |
+//! | a frame in the log | each write. A thread writes all waiting changes together | one sequential write and one sync |
+//! | a *checkpoint* moves the log into the database | the log is three quarters full, a write does not fit, over 128 large values are removed, or the file is closed | one transaction |
+//! | a *pass* moves deferred changes into their buckets | they reach a third of the entries or bytes, or 6 MiB of keys; a sixteenth after a minute without writes | 1 to 8 MiB of buckets with each checkpoint |
+//!
+//! A checkpoint rewrites a bucket only if that gets many changes, or the database has less than 1
+//! MiB. It *defers* the others: it appends them to pages of their own, and keeps their keys in
+//! memory. An overwrite of a random key thus shares the cost of its bucket with its neighbours.
 
 mod checkpoint;
 mod deferred;

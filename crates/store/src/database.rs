@@ -1,4 +1,17 @@
 //! The database in a store's file: creation, checks, transactions and compaction.
+//!
+//! The engine is redb. The log-structured fjall takes more memory, and `benches/engines` compares
+//! their processor time. But a fjall database is a folder that background threads keep changing. A
+//! node's store is one file that users copy and restore, and that protocols change in one
+//! transaction.
+//!
+//! redb doubles a file up to the size of a *region*, and then adds one region at a time. The store
+//! sets that size to 1 MiB in the header of the empty database, since redb has no option for it.
+//! Each region costs memory and a file has at most 2^20, so opening rewrites a file that has
+//! reached 8 GiB with regions of about a thousandth of its size. Compaction moves pages to the
+//! front in ordinary transactions, so it needs no room for a second copy, and a crash during it
+//! loses nothing. Above 24 MiB, it writes the database anew in steps of 2 MiB, and other writes go
+//! on in between.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

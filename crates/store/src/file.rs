@@ -1,4 +1,11 @@
 //! The file of a store: locking, detection of a replaced path, and probing for free space.
+//!
+//! A deleted file is written again from the one that is still open. If another file has taken its
+//! place, it is reported and left alone. Before each write, the store compares the end of the log
+//! with what it wrote there. It thus notices when a backup was restored while the node was running,
+//! and writes the file anew from memory. A Chord member with large values cannot do that. It leaves
+//! such a file alone, reports `StoreError::Lost`, and neither reads nor writes it until it is
+//! restarted.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};

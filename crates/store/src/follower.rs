@@ -1,4 +1,10 @@
 //! Persists the changes of a running node.
+//!
+//! A dictionary holds its data in memory, so reads only take the lock of the machine. The machine
+//! records which keys have changed, and a `Follower` writes them in one transaction. A call returns
+//! when the transaction with its write is on disk. Peers of a dictionary can therefore receive a
+//! write before it is on its author's disk; after a crash in between, the author receives it from
+//! them. Waiting for the disk first would delay each write.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,10 @@
 //! The layout of entries in the database's tables: the parts that all formats share, and the earlier formats.
+//!
+//! redb rounds a large entry up to a power of two and leaves pages of small ones partly empty. The
+//! store therefore gives it only pieces that fill one page. The entries of a range of keys lie
+//! without gaps in a *bucket* of 3 to 12 pieces at most, depending on their size, and an index
+//! leads to it. A value that is longer than a piece has pieces of its own. Any free page fits any
+//! piece. The cost is that an access reads a whole bucket.
 
 pub(crate) mod bucket;
 mod packed;

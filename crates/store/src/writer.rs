@@ -1,4 +1,14 @@
 //! A thread that commits the changes of many callers in batches.
+//!
+//! The database rejects all operations after its first error, so the store opens it again on the
+//! next call. A transaction whose sync fails is taken back, because the system can still show pages
+//! that it will never write. Changes that cannot be written stay in memory, one value for each key.
+//! A thread retries after 100 ms, then less and less often, down to every 5 s, and immediately if a
+//! caller waits for the result. A retry first writes zeros to a temporary file in the same
+//! directory, because opening a large database only to fail again would keep a processor busy while
+//! the disk is full. The caller receives the error promptly, and the change is kept; repeating the
+//! call does no harm. Tests image the directory at every write, sync and truncation of a creation,
+//! retry, compaction, migration and backup, and open each image.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,12 @@
 //! The packets that follow the first four of a state (`docs/protocol/sync.md`). Nodes of release 97e3e5a send none,
 //! and ignore them.
+//!
+//! Nodes of that release differ in other ways, too:
+//!
+//! - They name no base for a delta. Their deltas are merged only without leases, and only as
+//!   broadcasts. With signatures, they do not merge, and receive the signed result.
+//! - A fetch from them can show a part of an update that they apply meanwhile.
+//! - They keep and send expired values, so their replicas keep differing.
 
 use rs2p_wire::{Element, Elements, MessageWriter};
 

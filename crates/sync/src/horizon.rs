@@ -3,6 +3,9 @@
 //! A record that a replica lacks was either never received, or deleted so long ago that the tombstone is gone. The
 //! horizon tells the two apart: it can only have been deleted if it is no newer than the latest forgotten deletion,
 //! and its owner wrote it at a time from which records were replaced.
+//!
+//! Horizons describe records, not nodes. The time of a node's last comparison would miss two nodes
+//! that were cut off together, and could not tell an unseen write from one in a restored backup.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -3,6 +3,9 @@
 //! The tree depends only on the records in it: nodes with the same records have the same root hash, whatever
 //! happened before. Hashes have 128 bits of SHA-256, so nobody can construct two different replicas that look
 //! equal. They are computed when they are asked for.
+//!
+//! Sums of digests would be simpler than a tree, but an attacker can construct records that cancel
+//! out.
 
 use std::cmp::Ordering;
 

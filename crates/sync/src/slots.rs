@@ -2,6 +2,9 @@
 //!
 //! Records have few owners and leases, and their numbers differ mostly in the low bits. A slot holds those bits, and
 //! refers to a *template* for all the rest, which many records share.
+//!
+//! Values are stored encoded, as messages, hashes and the disk need them. The hash table, the
+//! Merkle tree and the ordered indexes refer to slots by number.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;

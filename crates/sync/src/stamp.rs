@@ -12,6 +12,14 @@
 //!
 //! A change of a lease keeps the term, so that it loses against the writes that have replaced the value. So does the
 //! placeholder of a lock.
+//!
+//! - **Versions decide, not the order of arrival.** Legacy peers judge a write by what they hold
+//!   when it arrives, so they can differ permanently. Comparing the intervals of leases would need
+//!   no terms, but that order is cyclic, and replaced values could return. Vector clocks would grow
+//!   with the network, and still need a rule for conflicts.
+//! - **Versions follow the array of a message**, where legacy peers ignore but relay them. A
+//!   separate message could be lost alone, and an additional packet would make legacy peers ignore
+//!   the write.
 
 use std::cmp::Ordering;
 

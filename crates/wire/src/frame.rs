@@ -1,4 +1,11 @@
 //! Frames: a length, a digest and a body, optionally compressed. See `docs/protocol/wire.md`.
+//!
+//! - **Known frames are dropped before they are hashed.** In a mesh, most frames are duplicates.
+//! - **The digest identifies the compression**, so a link has no state that could get out of step.
+//!   The cost is one failed attempt if an uncompressed frame begins like a compressed one. The
+//!   sender decides what compression may cost.
+//! - **Limits are arguments** of every function that reads bytes of a peer. There is no global
+//!   setting.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 

@@ -1,4 +1,11 @@
 //! Messages, the content of frames: see `docs/protocol/wire.md`.
+//!
+//! - **Bodies are not re-encoded.** A message holds its frame as shared bytes, and decodes the
+//!   payload on demand. Relays neither encode nor hash it again, so its id does not depend on the
+//!   sender's encoder.
+//! - **Messages own their memory.** Small frames are copied out of the read buffer, because a
+//!   waiting message of 100 bytes would otherwise keep 32 KiB allocated. Memory for a frame over 16
+//!   KiB is reserved first, so a frame that has begun can always be finished.
 
 use std::fmt;
 

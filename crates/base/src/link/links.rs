@@ -1,4 +1,10 @@
 //! All links of a node.
+//!
+//! - **`Links` manages all links of a node**: dials, deadlines, queues and closing. Each link ends
+//!   with exactly one `Closed`, also if the machine closed it.
+//! - **The machine counts its send queues**, so they behave the same on sockets and in the
+//!   simulator. Messages of this node are rejected first (`QueueFull`), and relayed ones can use
+//!   more room. A peer whose queue stays full for `slow_reader_timeout` is disconnected.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,23 @@
 //! Connects a state machine to its links: delivers its inputs and executes its outputs.
+//!
+//! - **Calls run on the caller's thread**, under a mutex that is never held across an `await`. A
+//!   task that owned the machine would add microseconds to reads that take nanoseconds. The mutex
+//!   is reentrant, so a user's closure can read the node. A panic stops the node only if it
+//!   interrupts a change.
+//! - **A full event stream drops its oldest events**, and reports their number. A *paced* stream
+//!   instead makes the node stop reading from its links. If the reader takes nothing for one
+//!   second, the node continues without it.
+//! - **Lasting failures are logged once**: no free file descriptors, no route, or a name that fails
+//!   to resolve twice. The node logs when the condition begins, and when it has been over for ten
+//!   seconds. `Node::problems` lists it in between. A listener retries at least once per second.
+//! - **Each dial resolves its name again**, and tries the addresses in parallel, 250 ms apart (RFC
+//!   8305). A node that listens on a name accepts peers at all of its addresses, on one port.
+//!   `localhost` is always 127.0.0.1 and `::1`. There are no IPv4-mapped addresses, and zones of
+//!   IPv6 addresses are never sent.
+//! - **A new connection replaces the oldest one without a handshake** if the node is full. A limit
+//!   alone would let a few hundred idle sockets keep all peers out.
+//! - **Idle links share one read buffer** for each thread. Idle queues allocate nothing, and every
+//!   task ends with its node.
 
 mod timer;
 

@@ -7,6 +7,16 @@
 //! | --- | --- | --- |
 //! | 1 | 1 | no tokens, and other datagrams in the windowed transfer |
 //! | 2 | 2; by its first release as 1 | |
+//!
+//! | version | release | announced as | recognised by |
+//! | --- | --- | --- | --- |
+//! | 1 | 0dac5b3 | 1 | lookups without a token and without padding; answers without `rs2p_from` |
+//! | 2 | 97e3e5a | 1 | a token or padding in lookups; `rs2p_from` in answers |
+//! | 2 | later ones | 2 | the number |
+//!
+//! - Version 1 has no tokens, and its windowed transfer has other datagrams. Its `getval` and
+//!   `store` equal those of 97e3e5a, so the node remembers the version of the preceding lookup, for
+//!   up to 4,096 addresses.
 
 use serde_json::Value;
 

@@ -1,4 +1,16 @@
 //! Requests that await a response.
+//!
+//! Nodes that stop without notice must not slow down lookups.
+//!
+//! | situation | behaviour |
+//! | --- | --- |
+//! | a request is sent | Its timeout is the smoothed round-trip time of the receiver plus four deviations, as in TCP (RFC 6298), between 100 ms and 1 s. For nodes that have not answered yet, the estimate over all nodes is used |
+//! | the first timeout | The request is repeated, and the lookup asks another node as well |
+//! | the second timeout, after 400 ms or more | The lookup continues without the answer. Only if no node has answered at all does it wait for the full 4 s |
+//! | a late answer | It is used. A contact is removed from the routing table only if there is no answer within 4 s |
+//! | a contact with an expired timeout | It is not returned to other nodes, and lookups wait for it only once, until it sends something |
+//! | a contact that never answered, or was last heard from 15 minutes ago | After it has been returned to another node, it is checked with a request; up to three for each answer |
+//! | several addresses for one id | A lookup keeps up to four, and tries the next one if there is no answer. A wrong address does not hide a node |
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

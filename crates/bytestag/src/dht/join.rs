@@ -1,4 +1,19 @@
 //! Joining and rejoining a network.
+//!
+//! Nodes can start in any order: nodes that name each other as seeds find each other.
+//!
+//! | situation | behaviour |
+//! | --- | --- |
+//! | no other node answers | The node pings up to 32 seeds and former contacts, again after 2 s, 4 s and so on, then every 15 s. Names are resolved again for each attempt. `DhtEvent::Isolated` is emitted once, and `DhtStatus::isolated_since` is set |
+//! | a node answers, or sends a request | The node looks up its own id through it, and refreshes its buckets. `DhtEvent::Joined` ends the isolation |
+//! | nothing received for 60 s | The node pings one contact, then twice as many each time until one answers |
+//! | fewer than 20 known nodes | The node pings a seed and a former contact that are not in its table, once a minute; with more nodes every 15 minutes. Parts of a network thus reconnect after an outage |
+//! | the first node answers after an outage | The node immediately publishes what could not be published |
+//! | the node has a file | It saves the addresses of up to 32 contacts one second after each join, and every minute if they have changed |
+//! | it is stopped regularly | It sends `leave` to the last 256 nodes that can know it. They remove it from their tables and send it one more ping, so a forged departure only costs one ping |
+//! | its process or machine was suspended | It repeats open requests instead of dropping the nodes that it asked, and looks up its own id, because others can have dropped it |
+//! | its address has changed | It looks up its own id, so that contacts learn the new address. It checks for another local address every 10 s; two contacts that report another address also count. `DhtEvent::AddressChanged` is emitted |
+//! | another node uses the same id | Both emit `DhtEvent::SameId` once, and `DhtStatus::same_id` contains the address of the other one. Each address at which the id is reported is pinged: a node that receives its own ping is alone. Other nodes keep the node that they knew first, as long as it answers |
 
 mod bootstrap;
 

@@ -3,6 +3,16 @@
 //! Such a value must cross the network only once. A fetch waits for a transfer that the node has
 //! accepted before. The node declines an offer while it fetches the value, and keeps what it has
 //! fetched, so that a later offer needs no transfer.
+//!
+//! | order | behaviour |
+//! | --- | --- |
+//! | the node has accepted the offer, then fetches | The fetch waits for that transfer. If that fails or is dropped, the fetch requests the value |
+//! | the node fetches, then receives the offer | It answers `busy`. If no node has stored or had the value, the publisher retries after a second, and then twice as late each time. Otherwise the publication has succeeded, and is not repeated early |
+//! | the fetch has ended before the offer | The node has kept the value if it has room, is among the 20 closest nodes, and the sender has offered it any value within 15 minutes. The copy lasts for six hours, and the offer extends that |
+//!
+//! While over 12 MiB wait for its store, a node answers `busy` to the offers of rs2p peers, and a
+//! fetch waits up to 2 s for the store after each 16 MiB. If the store is slower still, values that
+//! do not fit into its queue are not kept, and arrive again with their offers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,5 +1,13 @@
 //! Transfers of values to and from peers: windowed between rs2p nodes, and one piece at a time
 //! with legacy peers.
+//!
+//! - **Losses.** A piece is lost if three later ones have arrived that left a quarter of a round
+//!   trip after it. Without an acknowledgement for two round trips and 30 ms, the sender repeats
+//!   its two oldest pieces.
+//! - **Limits.** Datagrams that the node has requested do not count towards `DhtConfig::rate`. Only
+//!   new bytes count as progress. If less than 16 KiB arrive within a second, the node requests the
+//!   value from another holder as well, from up to four at a time. Then it replaces the slow ones.
+//!   A sender that delivers less than 1 KiB a second is dropped after `DhtConfig::idle`.
 
 mod congestion;
 pub(crate) mod downloads;

@@ -1,5 +1,12 @@
 //! Brings the spare records of this node in line with the [`Mode`]. They can be out of line after a
 //! change of the mode or of the range, and in the store of an earlier release.
+//!
+//! **Sweeps.** With each heartbeat, a member checks the records that have changed, and all of them
+//! after a new lease. Without mirrors, it drops the spare ones. With single copies, it offers those
+//! outside its range to their owners, and drops them when they are accepted. A transfer then
+//! includes spare records only if its receiver is the claimant. A spare record that has missed its
+//! tombstone is dropped 15 s after its expiry. Without an expiry, it stays until the key is written
+//! again, and the home's horizon rejects it.
 
 use rs2p_base::Time;
 

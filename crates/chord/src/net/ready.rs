@@ -13,6 +13,9 @@ impl ChordSocket {
     /// [has a peer](rs2p_mesh::MeshSocket::ready). While a seed is down, the wait continues, so
     /// combine it with a timeout. Cancel safe.
     ///
+    /// The seconds in which a node without seeds creates its ring do not count towards the
+    /// `timeout` of its first operation.
+    ///
     /// # Errors
     /// The node cannot join, for example because its network key is wrong; or it has stopped.
     pub async fn ready(&self) -> Result<(), ChordError> {

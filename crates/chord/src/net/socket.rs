@@ -48,20 +48,6 @@ use crate::status::ChordStatus;
 /// # Ok(())
 /// # }
 /// ```
-///
-/// # Timeouts
-///
-/// `ReadError::Unavailable` and `WriteError::NotAcknowledged` have a `reason`:
-///
-/// | reason | what to do |
-/// | --- | --- |
-/// | `NoRoute` | Check the seeds, and that one node creates the ring |
-/// | `OtherRing` | Compare your settings with `status().other_rings` |
-/// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
-/// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
-///
-/// The seconds in which a node without seeds creates its ring do not count towards the `timeout` of
-/// its first operation.
 #[derive(Clone)]
 pub struct ChordSocket {
     pub(crate) chord: Handle<Chord>,

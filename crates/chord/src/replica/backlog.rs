@@ -2,6 +2,13 @@
 //!
 //! A round is sent once per link. A replica that does not acknowledge it is *polled*: it answers
 //! after the rounds that it has received, so those that remain unacknowledged were dropped.
+//!
+//! Polls follow every 250 ms for 6 s, then every 2 s. A replica that rejects rounds is polled less
+//! often from the start.
+//!
+//! - **Backlog.** The owner keeps 16 MiB of rounds that a replica lacks. From 8 MiB on, it waits
+//!   for a replica that keeps acknowledging, but never for a silent one. A replica that has missed
+//!   more still stores new rounds, and the next claim brings it the rest.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,41 @@
 //! This node as a claimant: it runs one claim at a time, from the planner's decision to a lease.
+//!
+//! # Why this is safe
+//!
+//! - **A claimant finds every acknowledged write.** A majority of the group has stored it, in a
+//!   round or in step 5, and a quorum contains one of these replicas. That replica stored the write
+//!   before its handover, because it rejects the old epoch afterwards. The claimant fetches from
+//!   the whole quorum, so replicas that are behind do no harm.
+//! - **A previous owner completes no new round.** Every majority of its group contains a replica
+//!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
+//!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
+//!   and all that show a range: listings, counts and changes.
+//! - **A previous owner returns no outdated value.** It has sent a handover, or its lease has
+//!   expired before the claimant serves: a replica of the quorum has stored the round that last
+//!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
+//!   rates of the clocks, not on their times. The clock of a suspended machine can stand still, so
+//!   `consistency` confirms each read instead.
+//! - **No group is overlooked.** A group serves only after quorums of the groups before it have
+//!   saved its proposal. A claimant that asks an outdated group therefore learns of the next one.
+//!   Steps 3 and 5 are the two phases of Paxos; the change of groups follows Gilbert, Lynch and
+//!   Shvartsman, "RAMBO", 2010.
+//! - **A reported write is final.** Successive owners can each leave an incomplete write on a
+//!   minority, and the later one can appear after the earlier one was reported (figure 8 of the
+//!   Raft paper). An owner therefore moves a record into its own epoch before it acknowledges a
+//!   repeated write, unless no epoch lies in between.
+//! - **So is a value that was read**, with `consistency`. A group lists its *doubts*: the replicas
+//!   of earlier groups that no claim has heard since, each with its epochs. A read moves a record
+//!   only if such a replica may have hidden it, and one that is still missing may hide a later
+//!   write. Once all have reported, reads write nothing. A node sends records in a transfer only
+//!   after it has saved them, so no other node hides more. After a forced claim, or a group without
+//!   doubts from an earlier release, all older records are in doubt, and each is moved once.
+//! - **A restart breaks no promise.** A node saves promises, proposals and writes before it
+//!   confirms them, and has no lease after a restart. A store that is declared old counts towards
+//!   no majority; if all replicas report, one that still has the write is enough. The same protects
+//!   against an old store that is not declared, as long as the other replicas are reachable.
+//!
+//! Apart from that last case, the failure detector and the ring appear in none of these arguments.
+//! Their mistakes cost time, but no data.
 
 use std::time::Duration;
 

@@ -1,4 +1,17 @@
 //! Whether this node can do its part as an owner and as a replica.
+//!
+//! A member that cannot serve its range withdraws:
+//!
+//! | cause | it withdraws | it returns |
+//! | --- | --- | --- |
+//! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
+//! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, or after 5 s | likewise |
+//! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s | 5 s after it reaches them, or no witness does |
+//! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while a peer is failing | after 5 s |
+//!
+//! A member stays if the other replicas could not serve without it, and returns at once if too few
+//! members remain. If it withdraws again within a minute, its absence doubles, up to 20 s. After a
+//! restart, it joins or creates a ring when its disk has saved something.
 
 use std::mem;
 

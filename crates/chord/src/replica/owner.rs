@@ -1,5 +1,10 @@
 //! This node as the owner of a range: it sends writes to the replicas in numbered rounds, and holds
 //! back each answer until the round on which it depends is complete.
+//!
+//! - **Batches.** While a round is in flight, the next one collects operations until it is full,
+//!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
+//!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
+//!   complete by then, except that of a heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;

@@ -2,6 +2,14 @@
 //!
 //! A new node asks an existing one before it has an id. The answer is the middle of a large range. It is only
 //! advice: any id works.
+//!
+//! **Place.** A node that has no id yet visits its seeds as a temporary client, in the order of
+//! their addresses, and asks the first that answers for a place. That node offers the middle of the
+//! largest range that it knows, give or take 1/64 of the range; of equal ranges, the one whose
+//! neighbours are larger. It counts up to 64 offers as members for 60 s. If the ring is longer than
+//! its successor list, it names a random member to ask instead. The new node generates keys until
+//! its id fits, 20,000 at most. Without an answer within 5 s, a node that is the *i*-th of its *n*
+//! seeds takes the point *i*/*n*, and others a random one.
 
 use std::time::Duration;
 

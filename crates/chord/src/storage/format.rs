@@ -1,4 +1,4 @@
-//! The entries of a storage (`docs/store.md`).
+//! The entries of a storage.
 //!
 //! | name | content | written by |
 //! | --- | --- | --- |
@@ -9,6 +9,13 @@
 //!
 //! Ids and rows rise in the order of writing, so the new entries of a transaction share their pages.
 //! Values come before the records that refer to them.
+//!
+//! A slot keeps its row. Format 4 adds the entry `horizons`, and the slots of withheld records,
+//! whose table has the bit `0x80`. Formats 1 and 2 have one whole record for each slot, as does a
+//! `Storage` of a node that keeps all values in memory. Their migration holds each value in memory
+//! twice.
+//!
+//! A start reads the whole file, a few entries at a time.
 
 use bytes::Bytes;
 use rs2p_wire::{Frame, IdEncoding, MainFlag, Message, MessageWriter, RawValue};

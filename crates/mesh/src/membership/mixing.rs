@@ -8,6 +8,9 @@
 //!
 //! A partition would never heal if both sides had enough links. A node therefore keeps redialling
 //! peers whose link failed, at growing intervals.
+//!
+//! Links to legacy peers, links that the user opened and links that carry a file are never
+//! replaced.
 
 use std::time::Duration;
 

@@ -3,6 +3,27 @@
 //! Users do the same as in the simulator, at the same times and on the same nodes, drawn from the same
 //! streams. A layer implements [`RealLayer`]: the command of `rs2p` that runs its nodes, and the
 //! [`Users`], who send commands and judge answers and events.
+//!
+//! | fault | on loopback | with `--netns` |
+//! | --- | --- | --- |
+//! | crash, churn | SIGKILL, and a new process at the same address | the same |
+//! | silent crash or churn | SIGSTOP: links stay open, and dials are never answered | the network interface is removed, then SIGKILL |
+//! | pause | SIGSTOP and SIGCONT | the same |
+//! | partition | not possible | a second bridge for one side |
+//! | delay | not possible | `tc` netem, if the kernel supports it |
+//! | narrow | not possible | `tc` netem or tbf, on the interface of the node, which its links share |
+//! | all other faults, and cores | not possible | not possible |
+//!
+//! Leave out impossible faults with `--without`. The `[options]` that work are `leasing`, `lease`
+//! and `settle` of `sync`, and `partition`, `patience`, `settle` and `false_suspicions` of `chord`.
+//! Nodes that restart with their state keep it below `TMPDIR` until the run ends.
+//!
+//! `--netns` needs root, `ip` and `tc`, and does not use the network of the machine. The namespaces
+//! are named `rs2p-sim-*`, and are removed when the run ends or, if it was killed, by the next run.
+//! Without netem in the kernel, both runs use the latency of loopback.
+//!
+//! `--hurry` leaves each phase at least 2 s, and does not change the timeouts of the nodes. A
+//! partition of 5 minutes with `--hurry 12` is over before they notice it.
 
 #[cfg(test)]
 #[cfg(target_os = "linux")]

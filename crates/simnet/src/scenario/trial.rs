@@ -71,6 +71,10 @@ use crate::trace::tracer::Content;
 /// assert!(outcome.failures.is_empty());
 /// # Ok::<(), rs2p_simnet::ScenarioError>(())
 /// ```
+///
+/// The simulator calls `Trial::act` at the pace that `Trial::pace` returns. With `quiet = "10 s"`,
+/// a `Pace` has no operations in the last 10 s of its phase. A workload of your own includes a
+/// `Pace` with `#[serde(flatten)]`.
 pub trait Trial: Sized {
     /// The state machine of a node.
     type Machine: Machine;

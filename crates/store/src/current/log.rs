@@ -6,6 +6,12 @@
 //!
 //! A *tag* encodes its own offset and the number of the checkpoint, hidden by a secret so that no value can imitate it.
 //! It is written only when everything before it is on the disk, and so tells damage from a write that never ended.
+//!
+//! After a crash, a damaged frame would look like one that was never completed, and be undone
+//! silently. So after each sync, the store writes a *tag* behind the frame, without a second sync.
+//! A tag depends on its place and on a secret of the file, so that no value can imitate one.
+//! Opening reports damage if a tag follows a frame that it cannot read. An intact frame needs no
+//! tag to survive.
 
 use std::io;
 

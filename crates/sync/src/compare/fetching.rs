@@ -1,4 +1,18 @@
 //! The side of a comparison that asks, and that stages the answers.
+//!
+//! **Several peers.** A node fetches from one peer at a time, as long as that peer sends something
+//! every 200 ms, and for 30 s at most. Each 64 KiB of staged records add a second to both times, up
+//! to a silence of 5 s. After such a silence, the node asks an empty question. If that one is
+//! completed before the pending one, a message was lost, and the fetch begins again.
+//!
+//! **Lasting differences.** If a fetch brings nothing although the replicas differ, the next one
+//! waits for one second, and then for twice as long, up to a minute. After rejected records, it
+//! waits one second for each 16 KiB that it has received, unless the node has gained room. While
+//! neither replica changes, it waits for an hour. Both nodes report the cause in their status.
+//!
+//! A first fetch reaches the store in batches, because one transaction would need several times the
+//! memory of its records. Only such a fetch can be undone after a crash: the node drops the records
+//! of other owners.
 
 use std::time::Duration;
 

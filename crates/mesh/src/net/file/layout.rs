@@ -1,4 +1,17 @@
-//! The format of a file that protocols share: see `docs/store.md`.
+//! The format of a file that protocols share.
+//!
+//! A dictionary or a DHT that is the only durable protocol of its node has a file of its own kind,
+//! `rs2p-sync 2` or `rs2p-chord 4`. Several protocols, and custom ones, use the kind
+//! `rs2p-node 1: SUBNET`:
+//!
+//! | place | content |
+//! | --- | --- |
+//! | key of an entry | the protocol's name, the byte `0xff`, and the protocol's own key |
+//! | named value `memory` | a MessagePack array with `[name, format, kind, memory]` for each protocol |
+//! | other named values | the node's secret key, key fingerprints, peers and revocations, as in all files of nodes |
+//!
+//! `kind` is that of the protocol's own file, and empty for custom protocols. One transaction holds
+//! the changes of all protocols.
 
 use bytes::Bytes;
 use rs2p_wire::{Limits, Value, read_values, write_values};
