@@ -28,7 +28,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 // ANCHOR: register
-/// Writes, changes and lists services, in a dictionary or in a DHT.
+/// Writes, changes and lists services, in a dictionary or in a ring.
 async fn register(services: &Typed<impl KeyValueStore, Service>) -> Result<(), Box<dyn Error>> {
     services.set("web", &Service { port: 8080, weight: 5 }).await?;
     services.apply_delta("web", &BTreeMap::from([("weight", 1)])).await?;
