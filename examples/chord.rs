@@ -40,7 +40,6 @@ async fn share() -> Result<[ChordSocket; 3], Box<dyn Error>> {
 }
 // ANCHOR_END: share
 
-// ANCHOR: write
 /// Writes several keys, deletes one, and changes some entries of a map.
 async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     ada.update([("bob", "555 0101"), ("eve", "555 0102"), ("carol", "555 0103")]).await?;
@@ -56,7 +55,6 @@ async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
     }
     Ok(())
 }
-// ANCHOR_END: write
 
 // ANCHOR: count
 /// Three nodes increment a counter at the same time.
@@ -77,7 +75,6 @@ async fn increment(node: &ChordSocket) -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: count
 
-// ANCHOR: list
 /// Prints all keys with their values.
 async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let mut items = ada.items();
@@ -87,9 +84,7 @@ async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     }
     Ok(())
 }
-// ANCHOR_END: list
 
-// ANCHOR: watch
 /// Follows the keys that begin with a prefix.
 async fn watch([ada, bob, _]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let mut offices = ada.watch("office/")?;
@@ -98,9 +93,7 @@ async fn watch([ada, bob, _]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     println!("ada notices a change of {}", String::from_utf8_lossy(&change.key));
     Ok(())
 }
-// ANCHOR_END: watch
 
-// ANCHOR: explain
 /// Prints the route to each of the five positions of a key.
 async fn explain([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     for path in ada.explain("carol").await? {
@@ -109,9 +102,7 @@ async fn explain([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     }
     Ok(())
 }
-// ANCHOR_END: explain
 
-// ANCHOR: client
 /// A client reads and writes, but stores no data.
 async fn client([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let client = ChordSocket::builder().subnet("phone book").joins(false).start().await?;
@@ -119,9 +110,7 @@ async fn client([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     println!("a client reads the number of carol: {}", client.get_or("carol", "none").await?);
     Ok(())
 }
-// ANCHOR_END: client
 
-// ANCHOR: leave
 /// Two of three nodes leave the ring.
 async fn leave([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let lost = eve.unjoin().await?; // eve hands over its data, and stays connected as a client
@@ -130,9 +119,7 @@ async fn leave([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
     println!("bob stopped, ada reads the number of carol: {}", ada.get_or("carol", "none").await?);
     Ok(())
 }
-// ANCHOR_END: leave
 
-// ANCHOR: restart
 /// A node with a file keeps its id and its data when it restarts.
 async fn restart(file: &std::path::Path) -> Result<(), Box<dyn Error>> {
     let node = ChordSocket::builder().store(file).start().await?;
@@ -145,7 +132,6 @@ async fn restart(file: &std::path::Path) -> Result<(), Box<dyn Error>> {
     println!("after the restart, the number of carol is {}", node.get_or("carol", "none").await?);
     Ok(node.close().await?)
 }
-// ANCHOR_END: restart
 
 #[cfg(test)]
 mod tests {

@@ -23,7 +23,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     run(&file, arguments.collect()).await
 }
 
-// ANCHOR: store
 async fn run(file: &str, seeds: Vec<String>) -> Result<(), Box<dyn Error>> {
     let seeds = seeds.iter().map(|seed| seed.parse()).collect::<Result<Vec<_>, _>>()?;
     let key: NetworkKey = KEY.parse()?;
@@ -57,7 +56,6 @@ async fn answer(settings: &SyncSocket, line: &str) -> Result<(), SyncError> {
         }
     }
 }
-// ANCHOR_END: store
 
 #[cfg(all(test, unix))]
 mod tests {

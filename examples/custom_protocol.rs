@@ -88,7 +88,6 @@ mod tests {
         main().unwrap();
     }
 
-    // ANCHOR: test
     use std::time::Duration;
 
     use rs2p_mesh::{MeshInit, MeshNode};
@@ -109,5 +108,4 @@ mod tests {
             sim.wait_for(Duration::from_secs(60), |sim| sim.all(|counter| counter.sum() == 55))
         );
     }
-    // ANCHOR_END: test
 }

@@ -7,7 +7,6 @@
 
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
-// ANCHOR: use
 use std::error::Error;
 use std::time::SystemTime;
 
@@ -15,7 +14,6 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use rs2p_wire::{FrameCodec, IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::Framed;
-// ANCHOR_END: use
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -28,7 +26,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 }
 
-// ANCHOR: send
 /// Connects, and sends a message that contains `text`.
 async fn send(address: &str, text: &str) -> Result<(), Box<dyn Error>> {
     let limits = Limits::default();
@@ -42,9 +39,7 @@ async fn send(address: &str, text: &str) -> Result<(), Box<dyn Error>> {
     println!("sent message {}", message.id());
     Ok(())
 }
-// ANCHOR_END: send
 
-// ANCHOR: listen
 /// Accepts one connection, and returns the texts that it receives.
 async fn listen(listener: TcpListener) -> Result<Vec<String>, Box<dyn Error>> {
     let limits = Limits::default();
@@ -61,7 +56,6 @@ async fn listen(listener: TcpListener) -> Result<Vec<String>, Box<dyn Error>> {
     }
     Ok(texts)
 }
-// ANCHOR_END: listen
 
 /// The time in seconds since the Unix epoch, as messages contain it.
 #[expect(clippy::disallowed_methods, reason = "only protocol code must not read the clock")]

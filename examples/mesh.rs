@@ -48,7 +48,6 @@ async fn ask() -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: ask
 
-// ANCHOR: serve
 /// Replies to each `ping`, and prints the peers that connect and disconnect.
 async fn serve(node: &MeshSocket) -> Result<(), Box<dyn Error>> {
     node.on_message(
@@ -68,9 +67,7 @@ async fn serve(node: &MeshSocket) -> Result<(), Box<dyn Error>> {
         }
     }
 }
-// ANCHOR_END: serve
 
-// ANCHOR: topics
 /// Publishes a message to a node that subscribes to its topic.
 async fn publish() -> Result<(), Box<dyn Error>> {
     let ada = MeshSocket::builder().host(Topics::default()).await?;
@@ -83,7 +80,6 @@ async fn publish() -> Result<(), Box<dyn Error>> {
     println!("bob receives {}", news.recv().await?.packets[0]);
     Ok(())
 }
-// ANCHOR_END: topics
 
 #[cfg(test)]
 mod tests {

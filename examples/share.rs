@@ -3,15 +3,12 @@
 //! `cargo run --example share -- share FOLDER` prints a command for the other machine.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
-// ANCHOR: use
 use std::error::Error;
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
 use rs2p_bytestag::{DhtNode, Fetched, Magnet, Scan, ScanConfig};
-// ANCHOR_END: use
 
-// ANCHOR: share
 /// Shares a folder, and waits until other nodes have copies.
 async fn share(node: &DhtNode, folder: &str) -> Result<Magnet, Box<dyn Error>> {
     let preview = Scan::preview(&[folder.into()], &ScanConfig::default());
@@ -25,9 +22,7 @@ async fn share(node: &DhtNode, folder: &str) -> Result<Magnet, Box<dyn Error>> {
     }
     Ok(shared.magnet)
 }
-// ANCHOR_END: share
 
-// ANCHOR: fetch
 /// Fetches the file or folder of a link into the directory `to`.
 async fn fetch(node: &DhtNode, link: &str, to: &str) -> Result<Fetched, Box<dyn Error>> {
     let link: Magnet = link.parse()?;
@@ -36,9 +31,7 @@ async fn fetch(node: &DhtNode, link: &str, to: &str) -> Result<Fetched, Box<dyn 
     });
     Ok(fetched.await?)
 }
-// ANCHOR_END: fetch
 
-// ANCHOR: start
 /// Starts a node that other machines can reach.
 async fn start(seed: Option<SocketAddr>) -> Result<DhtNode, Box<dyn Error>> {
     let node = DhtNode::builder().listen("0.0.0.0:0".parse()?).seeds(seed).start().await?;
@@ -47,7 +40,6 @@ async fn start(seed: Option<SocketAddr>) -> Result<DhtNode, Box<dyn Error>> {
     }
     Ok(node)
 }
-// ANCHOR_END: start
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

@@ -53,13 +53,11 @@ async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: lease
 
-// ANCHOR: expire
 /// Announces a member for 30 seconds.
 async fn announce(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
     Ok(node.set_with("members/ada", "online", while_alive).await?)
 }
-// ANCHOR_END: expire
 
 // ANCHOR: lock
 /// Does a job on only one node at a time.
@@ -87,7 +85,6 @@ async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: watch
 
-// ANCHOR: change
 /// A delta changes some entries of a map. Every node emits an event for each change.
 async fn change([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
     let mut events = bob.events()?;
@@ -108,9 +105,7 @@ async fn change([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
         }
     }
 }
-// ANCHOR_END: change
 
-// ANCHOR: restart
 /// A node with a file keeps its id, its keys and their leases when it restarts.
 async fn restart(file: &Path) -> Result<(), Box<dyn Error>> {
     let node = SyncSocket::builder().store(file).start().await?;
@@ -123,7 +118,6 @@ async fn restart(file: &Path) -> Result<(), Box<dyn Error>> {
     println!("after the restart, colour = {}", node.get_or("colour", "none")?);
     Ok(node.close().await?)
 }
-// ANCHOR_END: restart
 
 #[cfg(test)]
 mod tests {

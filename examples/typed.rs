@@ -42,7 +42,6 @@ async fn register(services: &Typed<impl KeyValueStore, Service>) -> Result<(), B
 }
 // ANCHOR_END: register
 
-// ANCHOR: follow
 /// Registers a service for two seconds, and prints changes until it has expired.
 async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let services = node.typed::<Service>("services/");
@@ -59,7 +58,6 @@ async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     }
     Ok(())
 }
-// ANCHOR_END: follow
 
 #[cfg(test)]
 mod tests {

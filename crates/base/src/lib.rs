@@ -4,12 +4,14 @@
 //! Use it to build a protocol with its own topology. To build on a network that already connects
 //! its nodes and relays broadcasts, use `rs2p-mesh`.
 //!
+//! # Where to start
+//!
 //! | to | use |
 //! | --- | --- |
 //! | name a network, a node, an address | [`NetworkId`], [`NodeId`], [`Endpoint`] |
 //! | dial peers, exchange handshakes and messages | [`Links`] |
-//! | write a protocol without I/O on [`Links`] | [`Machine`] |
-//! | write a state machine from scratch | [`Machine`] |
+//! | write a protocol without I/O | [`Machine`], [`Input`], [`Output`], [`Time`] |
+//! | encrypt a network, and prove an id | `NetworkKey`, `Identity` |
 //! | run a state machine on sockets | `net::NodeBuilder` (feature `net`, on by default) |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out

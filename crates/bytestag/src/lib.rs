@@ -26,10 +26,20 @@
 //! # }
 //! ```
 //!
-//! Start with `DhtNode` (feature `net`, on by default), the handle to a running node. [`Dht`] is the
-//! same node as a state machine without I/O, for simulations and other drivers. The routing table
-//! and the lookups come from [`rs2p_kad`]. The feature `upnp` asks a router to forward the node's
-//! port. The feature `plain`, without default features, is `net` without the store.
+//! # Where to start
+//!
+//! | to | use |
+//! | --- | --- |
+//! | start a node, put and get values | `DhtNode`, `DhtNodeBuilder` (feature `net`, on by default) |
+//! | name a value | [`Key`], [`ValueId`] |
+//! | share and fetch files | [`Magnet`], `Shared`, `Fetched` |
+//! | set limits and timeouts | [`DhtConfig`] |
+//! | monitor a node | [`DhtEvent`], [`DhtStatus`] |
+//! | run without I/O, as in the simulator | [`Dht`] |
+//!
+//! The routing table and the lookups come from [`rs2p_kad`]. The feature `upnp` asks a router to
+//! forward the node's port. The feature `plain`, without default features, is `net` without the
+//! store.
 //!
 //! # Rules
 //!

@@ -21,13 +21,18 @@
 //! # }
 //! ```
 //!
-//! | type | purpose |
+//! # Where to start
+//!
+//! | to | use |
 //! | --- | --- |
-//! | `ChordSocket` (feature `net`, on by default) | handle to a running node |
-//! | [`Chord`] | the DHT without I/O: a protocol of a mesh node |
-//! | [`ChordNode`] | a node that runs it, for the simulator |
-//! | [`Ring`] | ring maintenance alone, for other protocols |
-//! | `Bootstrap` | lets nodes of any network find each other through a DHT |
+//! | start a node, read and write | `ChordSocket`, `ChordBuilder` (feature `net`, on by default) |
+//! | choose consistency, replicas and limits | [`Partition`], [`ChordConfig`] |
+//! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
+//! | follow changes, or hold a lock | `Watch`, `LockGuard` |
+//! | handle a failure | `ChordError`, [`Retryable`] |
+//! | let nodes of any network find each other | `Bootstrap` |
+//! | run without I/O, as in the simulator | [`Chord`], [`ChordNode`] |
+//! | maintain a ring for another protocol | [`Ring`] |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
 //! network keys and the store, and needs no C compiler.

@@ -227,7 +227,7 @@ impl<E, P: Payload> Output<E, P> {
     /// driver.
     ///
     /// # Errors
-    /// It is output for the driver.
+    /// Returns the output itself if it is for the driver.
     pub fn into_event<F>(self) -> Result<E, Output<F, P>> {
         Err(match self {
             Self::Event(event) => return Ok(event),

@@ -22,13 +22,18 @@
 //! # }
 //! ```
 //!
-//! | type | purpose |
+//! # Where to start
+//!
+//! | to | use |
 //! | --- | --- |
-//! | `MeshSocket` (feature `net`, on by default) | handle to a running node |
-//! | [`Mesh`] | the same node without I/O |
-//! | [`Protocol`] | your own protocol on the mesh, on sockets and in the simulator |
-//! | [`Topics`] | a protocol for messages by topic |
-//! | `PortMapping` (feature `port-mapping`) | has a router forward the node's port |
+//! | start a node, send and receive | `MeshSocket`, `MeshBuilder` (feature `net`, on by default) |
+//! | read a message | [`Received`], [`Value`] |
+//! | follow peers | [`MeshEvent`] |
+//! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
+//! | send messages by topic | [`Topics`] |
+//! | write your own protocol | [`Protocol`], [`Context`] |
+//! | have a router forward the node's port | `PortMapping` (feature `port-mapping`) |
+//! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
 //! network keys, and needs no C compiler. The feature `store` adds a file for the node and its

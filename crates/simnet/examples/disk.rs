@@ -62,7 +62,6 @@ impl Trial for CounterTrial {
         Self { is_hasty: bug == Some("hasty"), acknowledged: BTreeMap::new() }
     }
 
-    // ANCHOR: disk
     /// A node continues with what is on its disk.
     fn start(&mut self, init: NodeInit<Counter>) -> Counter {
         let stored = init.disk.get(&b"count"[..]).and_then(|bytes| bytes.first_chunk());
@@ -84,7 +83,6 @@ impl Trial for CounterTrial {
             disk.commit([("count".into(), Some(count))]);
         }
     }
-    // ANCHOR_END: disk
 
     fn pace(workload: &Pace) -> Option<Pace> {
         Some(*workload)

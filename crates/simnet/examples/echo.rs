@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_simnet::{DialId, Input, LinkId, Machine, Network, Output, Sim, Time};
 
-// ANCHOR: machine
 /// Sends a greeting to a server that it dials, and returns what it receives from its clients.
 #[derive(Default)]
 struct Echo {
@@ -45,9 +44,7 @@ impl Machine for Echo {
         None
     }
 }
-// ANCHOR_END: machine
 
-// ANCHOR: sim
 /// Runs a client and a server for a second. Returns when the client received which bytes.
 fn answers(seed: u64) -> Vec<(Duration, Bytes)> {
     let mut sim = Sim::new(seed, Network::default());
@@ -60,7 +57,6 @@ fn answers(seed: u64) -> Vec<(Duration, Bytes)> {
     sim.run_until(Duration::from_secs(1), |sim, _node, bytes| answers.push((sim.elapsed(), bytes)));
     answers
 }
-// ANCHOR_END: sim
 
 fn main() {
     for (at, bytes) in answers(1) {

@@ -16,7 +16,6 @@ use rs2p_simnet::{DialId, Input, LinkId, Machine, Network, NodeIndex, Origin, Ou
 use serde::{Deserialize, Serialize};
 use serde_json::Deserializer;
 
-// ANCHOR: adapter
 #[derive(Clone, Debug, Entry, Serialize, Deserialize)]
 struct Command(u64);
 
@@ -113,7 +112,6 @@ impl Machine for Replica {
         Some(self.next_tick)
     }
 }
-// ANCHOR_END: adapter
 
 const REPLICAS: u64 = 5;
 

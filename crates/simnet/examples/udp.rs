@@ -17,7 +17,6 @@ use bytes::Bytes;
 use gossip::Gossip;
 use rs2p_machine::{Input, Machine as _, Output, Time};
 
-// ANCHOR: driver
 /// Runs a node on a UDP socket while `goes_on` returns `true`.
 fn run(
     node: &mut Gossip,
@@ -49,7 +48,6 @@ fn run(
     }
     Ok(())
 }
-// ANCHOR_END: driver
 
 /// Publishes a rumour on one node, and returns what another one has received from it, after ten seconds at the
 /// latest.

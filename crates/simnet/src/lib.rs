@@ -62,6 +62,8 @@
 //! assert!(sim.wait_for(Duration::from_secs(2), |sim| received(sim) > before));
 //! ```
 //!
+//! # Where to start
+//!
 //! | to | use |
 //! | --- | --- |
 //! | test a protocol in a few lines | [`Sim`], with [partitions](Sim::partition), crashes, and [`Rule`]s that delay or break links |

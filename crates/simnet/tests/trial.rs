@@ -46,7 +46,6 @@ impl Machine for Pinger {
     }
 }
 
-// ANCHOR: options
 /// The table `[options]`.
 #[derive(Clone, Debug, Default, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -62,7 +61,6 @@ struct Workload {
     pace: Pace, // `every` and `quiet`
     size: usize,
 }
-// ANCHOR_END: options
 
 struct Pings {
     interval: Duration,

@@ -18,6 +18,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! Start with [`Store`], which writes [`Changes`], and fails with a [`StoreError`].
+//!
 //! Besides its entries, a store has a small table of named values (`set_meta`), for example for the
 //! id of a node. Both change in the same transaction.
 //!

@@ -232,7 +232,7 @@ impl Writer {
         let mut progress = self.shared.progress.subscribe();
         let attempts = progress.borrow().attempts;
         self.shared.state().is_awaited = true;
-        // Only the pause after a failure ends for this.
+        // A waiting caller wakes the thread only to end its pause after a failed write.
         if progress.borrow().problem.is_some() {
             self.shared.work.notify_all();
         }

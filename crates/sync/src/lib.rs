@@ -21,8 +21,18 @@
 //! # }
 //! ```
 //!
-//! `SyncSocket` (feature `net`, on by default) is the handle to a running node. [`Replica`] is the
-//! same node as a state machine without I/O, for simulations and other drivers.
+//! # Where to start
+//!
+//! | to | use |
+//! | --- | --- |
+//! | start a node, read and write | `SyncSocket`, `SyncBuilder` (feature `net`, on by default) |
+//! | set leases and limits | [`SyncConfig`] |
+//! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
+//! | store your own types | `Typed` (feature `serde`) |
+//! | follow changes | `Watch`, [`SyncEvent`] |
+//! | hold a lock | `LockGuard` |
+//! | handle a failure | `SyncError`, [`Retryable`] |
+//! | run without I/O, as in the simulator | [`Replica`], [`SyncNode`] |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
 //! network keys and the store, and needs no C compiler.

@@ -154,7 +154,7 @@ impl Calls {
         self.open.remove(request_id)
     }
 
-    /// The next question whose time has come.
+    /// Returns the next request whose deadline has passed.
     pub(crate) fn pop_late(&mut self, now: Time) -> Option<Late> {
         let request_id = self.deadlines.pop_due(now)?;
         let call = self.open.get_mut(&request_id)?;

@@ -277,7 +277,8 @@ pub trait KeyValueStore: Clone + Send + Sync + 'static {
 
 type Item<E> = Result<(Bytes, Value), E>;
 
-/// A store whose values can expire and be watched: a dictionary. Only the crates of rs2p implement it.
+/// A store whose values can expire and be watched: a dictionary or a ring. Only the crates of rs2p
+/// implement it.
 pub trait LiveStore: KeyValueStore {
     /// Options of one write.
     type Options: Send;

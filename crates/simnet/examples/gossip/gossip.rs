@@ -1,7 +1,6 @@
 //! A gossip protocol over UDP.
 #![expect(unreachable_pub, reason = "in a project of its own, this is a library")]
 
-// ANCHOR: machine
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -81,4 +80,3 @@ impl Machine for Gossip {
         Some(self.next)
     }
 }
-// ANCHOR_END: machine

@@ -97,7 +97,6 @@ fn main() -> ExitCode {
 mod contract {
     use super::gossip;
 
-    // ANCHOR: contract
     use std::time::Duration;
 
     use gossip::Gossip;
@@ -111,7 +110,6 @@ mod contract {
         bench.run_for(Duration::from_secs(60));
         assert_eq!(bench.take_events(), [1, 2, 3]);
     }
-    // ANCHOR_END: contract
 }
 
 #[cfg(test)]

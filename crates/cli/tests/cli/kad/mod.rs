@@ -17,7 +17,7 @@ fn network(count: usize) -> Vec<Node> {
         nodes.push(Node::start_as("kad", &["--join", &address]));
         let node = nodes.last_mut().unwrap();
         node.event("joined");
-        // Commands are read once it has joined by all that it was output to.
+        // The node reads commands only after it has tried all addresses of `--join`.
         node.ask("id");
     }
     nodes
