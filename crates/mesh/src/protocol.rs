@@ -67,7 +67,7 @@ use crate::messages::PROTOCOL;
 /// ```
 ///
 /// Peers can send anything, so bound all state that their messages can grow. Senders are only
-/// authenticated in networks with a key.
+/// authenticated in networks whose members sign.
 ///
 /// Nodes without a common version do not become peers. These name both versions, as a
 /// `VersionMismatch`:

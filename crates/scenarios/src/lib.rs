@@ -27,7 +27,7 @@
 //! # Invariants
 //!
 //! Invariants hold at all times, in every scenario of their layer. Byzantine nodes must not change
-//! data of honest nodes, except as stated under Limits, or cause endless traffic: a node may
+//! data of honest nodes, except as stated in `docs/scenarios.md`, or cause endless traffic: a node may
 //! receive 1,500 messages per second on average. In a large Chord ring, broadcasts may reach 10 per
 //! second for each byzantine node and link.
 //!

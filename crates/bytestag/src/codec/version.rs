@@ -3,11 +3,6 @@
 //! Two nodes use the extension only if they have the same version. With any other version they use
 //! the plain protocol of Bytestag, which all versions support.
 //!
-//! | version | announced as | differences |
-//! | --- | --- | --- |
-//! | 1 | 1 | no tokens, and other datagrams in the windowed transfer |
-//! | 2 | 2; by its first release as 1 | |
-//!
 //! | version | release | announced as | recognised by |
 //! | --- | --- | --- | --- |
 //! | 1 | 0dac5b3 | 1 | lookups without a token and without padding; answers without `rs2p_from` |

@@ -49,7 +49,8 @@
 //!   still being read is answered as busy, so that its sender keeps waiting. With any other driver,
 //!   `Dht` calls `Contents` and `Library` directly.
 //! - **Legacy peers limit the speed.** Bytestag loses a value if a piece arrives twice, hangs if an
-//!   end arrives twice, and accepts three stores at a time. The rules below avoid that.
+//!   end arrives twice, and accepts three stores at a time. The rules in
+//!   `docs/protocol/bytestag.md` avoid that.
 //! - **A value is stored until twenty nodes have it.** If no node has accepted it, it is published
 //!   again within a minute.
 //!

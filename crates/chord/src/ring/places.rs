@@ -3,7 +3,7 @@
 //! A new node asks an existing one before it has an id. The answer is the middle of a large range. It is only
 //! advice: any id works.
 //!
-//! **Place.** A node that has no id yet visits its seeds as a temporary client, in the order of
+//! A node that has no id yet visits its seeds as a temporary client, in the order of
 //! their addresses, and asks the first that answers for a place. That node offers the middle of the
 //! largest range that it knows, give or take 1/64 of the range; of equal ranges, the one whose
 //! neighbours are larger. It counts up to 64 offers as members for 60 s. If the ring is longer than

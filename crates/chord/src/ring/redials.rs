@@ -3,11 +3,10 @@
 //! A node that has lost its disk knows neither its ring nor its former id. These dials reach it while it
 //! still listens for a ring, so it does not create a second one.
 //!
-//! **Redial.** With `consistency`, a member dials its lost predecessor and its two lost successors
+//! With `consistency`, a member dials its lost predecessor and its two lost successors
 //! every 1.5 s, for a day. It keeps up to 8 such addresses, also in its store, and accepts any id
 //! there. Members dial their unreachable seeds in the same way; in rings with more members than
-//! `successors`, only those do whose successor list passes point 0. A node that has lost its disk
-//! therefore learns of its ring while it listens.
+//! `successors`, only those do whose successor list passes point 0.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -10,7 +10,8 @@
 //! peers whose link failed, at growing intervals.
 //!
 //! Links to legacy peers, links that the user opened and links that carry a file are never
-//! replaced.
+//! replaced. Links that deliver new broadcasts first are preferably kept, which hinders eclipse
+//! attacks.
 
 use std::time::Duration;
 

@@ -78,8 +78,8 @@ use crate::trace::tracer::Content;
 pub trait Trial: Sized {
     /// The state machine of a node.
     type Machine: Machine;
-    /// Options of the nodes in a scenario: the table `[options]`. `()` for none. `docs/simulation.md`
-    /// contains an example.
+    /// Options of the nodes in a scenario: the table `[options]`. `()` for none. Any struct
+    /// with `Default` and `Deserialize` can describe the table.
     type Options: DeserializeOwned + Clone + Default + fmt::Debug;
     /// What the users of the nodes do in a phase of a scenario: the table `[phase.workload]`. `()` for
     /// nothing, [`Pace`] for operations that have no options.
