@@ -219,6 +219,7 @@ impl NetworkKey {
     /// Like [`to_text`](Self::to_text), but keeps the comments and empty lines of `old`, the text
     /// that the key was read from. They stay in place even if the secrets are reordered.
     #[must_use]
+    #[doc(hidden)]
     pub fn update_text(&self, old: &str) -> String {
         let new = self.to_text();
         let mut secrets = new.lines().take(self.accepted().count());

@@ -18,6 +18,7 @@ use crate::space::{Signed, ZERO};
 impl Chord {
     /// How many keys are known from announcements, which are only made while legacy peers are present.
     #[must_use]
+    #[doc(hidden)]
     pub fn announced_keys(&self) -> usize {
         self.node.legacy.announced_keys()
     }
@@ -286,6 +287,7 @@ impl Chord {
 
     /// Lets the node create a ring if none of its peers has one, whatever
     /// [`creates`](crate::ChordConfig::creates) is: for a node that has discovered that it is the first.
+    #[doc(hidden)]
     pub fn allow_creation(&mut self) {
         self.node.lifecycle.creates = Creates::Explicitly;
     }

@@ -28,6 +28,7 @@ impl Chord {
     }
 
     /// The key of each [record](Self::records) that has a key and a value. It reads nothing from the disk.
+    #[doc(hidden)]
     pub fn stored_keys(&self) -> impl Iterator<Item = &Bytes> {
         let live = self.store().iter(Range::WHOLE, None).filter(|(_, held)| !held.is_tombstone());
         live.filter_map(|(_, held)| self.store().lend_key(held))

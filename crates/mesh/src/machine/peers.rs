@@ -285,6 +285,7 @@ impl Mesh {
     ///
     /// # Errors
     /// The latest such refusal.
+    #[doc(hidden)]
     pub fn check_versions(&self, now: Time) -> Result<(), Box<VersionMismatch>> {
         self.membership.check_versions(now)
     }
