@@ -22,6 +22,17 @@
 //! only trusted for its own address, at most 256 KiB of a response are read, and its XML is scanned
 //! without building a tree. PCP and NAT-PMP accept only datagrams of the default gateway, and read
 //! at most 1,100 bytes of each.
+//!
+//! # Libraries
+//!
+//! `rs2p-portmap` is the client for all nodes; only iroh brings its own. The library `crab_nat`
+//! speaks PCP and NAT-PMP. The UPnP client is ours, because neither library for it has the timeouts
+//! and errors of `PortMappingConfig` and `PortMappingError`:
+//!
+//! | library | also |
+//! | --- | --- |
+//! | `portmapper` 0.20 | reads responses of any length, and depends on a crate under MPL-2.0 |
+//! | `igd-next` 0.18 | adds ICU, HTTP/2 and an XML parser to the program |
 
 mod config;
 mod error;

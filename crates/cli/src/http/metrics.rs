@@ -1,4 +1,4 @@
-//! `/metrics`, in the text format of Prometheus. `docs/operations/monitoring.md` lists them.
+//! `/metrics`, in the text format of Prometheus.
 
 mod recorder;
 

@@ -1,4 +1,4 @@
-// The replies of a node, as far as the page reads them. docs/operations/json.md describes them.
+// The replies of a node, as far as the page reads them. ../openapi.json describes them.
 
 export type Kind = "mesh" | "sync" | "chord" | "kad";
 export type Tone = "good" | "warn" | "bad" | "unknown";
