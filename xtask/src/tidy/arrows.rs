@@ -16,6 +16,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-files", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
+    ("rs2p-members", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
     ("rs2p-kad", &["rs2p-machine"]),
     ("rs2p-bytestag", &["rs2p-base", "rs2p-files", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-simnet", &["rs2p-machine"]),
@@ -70,13 +71,14 @@ const EVERYTHING: &[&str] = &[
     "rs2p-store",
     "rs2p-simnet",
     "rs2p-scenarios",
+    "rs2p-members",
     "rs2p-nat",
 ];
 
 /// Crates that may use tokio whatever their features. In all others it is optional and comes
 /// with one feature only: machines know no runtime.
 const RUN_ON_TOKIO: &[&str] =
-    &["rs2p", "rs2p-benches", "rs2p-cli", "rs2p-nat", "rs2p-portmap", "xtask"];
+    &["rs2p", "rs2p-benches", "rs2p-cli", "rs2p-members", "rs2p-nat", "rs2p-portmap", "xtask"];
 
 pub(super) fn check(workspace: &Workspace) -> Vec<Finding> {
     let mut findings = Vec::new();

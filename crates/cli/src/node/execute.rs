@@ -11,6 +11,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, row};
 use crate::node::dictionary::{self, Dictionary, Reply};
 use crate::node::help;
+use crate::node::monitor::members;
 use crate::node::monitor::metrics::Timed;
 use crate::term::progress::Progress;
 
@@ -53,7 +54,9 @@ impl Host {
                 self.layer.probe().await;
                 self.health().to_output()
             }
-            Command::Other("members", _) => self.layer.members(self.describe()).await?.to_output(),
+            Command::Other("members", _) => {
+                members::to_output(&*self.layer.members(self.describe()).await?)
+            }
             command => {
                 let timed = Timed::begin(command.class());
                 let result = self.on_layer(command, progress).await;

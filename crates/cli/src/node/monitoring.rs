@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use metrics::gauge;
+use rs2p_members::MemberInfo;
 
 use super::host::Host;
 use crate::node::monitor::metrics::set;
-use crate::node::monitor::{self, Description, Health, State};
+use crate::node::monitor::{self, Health, State};
 
 impl Host {
     /// Whether the node can serve now. It neither waits nor sends.
@@ -36,7 +37,7 @@ impl Host {
         let host = self.clone();
         tokio::spawn(async move {
             // It ends with the node.
-            monitor::mesh::answer_surveys(host.layer.mesh()?, || host.describe()).await.ok()
+            rs2p_members::answer(host.layer.mesh()?, || host.describe()).await.ok()
         });
     }
 
@@ -58,8 +59,10 @@ impl Host {
         self.layer.measure();
     }
 
-    pub(super) fn describe(&self) -> Description {
-        let version = Some(env!("CARGO_PKG_VERSION").to_owned());
-        Description { version, state: self.health().state().name().into(), ..self.layer.describe() }
+    pub(super) fn describe(&self) -> MemberInfo {
+        let mut info = self.layer.describe();
+        info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
+        info.state = self.health().state().name().into();
+        info
     }
 }

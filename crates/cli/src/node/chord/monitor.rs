@@ -4,13 +4,14 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use rs2p_chord::{ChordStatus, Membership, NotServing, distance};
+use rs2p_members::{MemberInfo, MemberRole};
 use rs2p_mesh::MeshSocket;
 
 use super::ChordNode;
 use super::place::{cause, ids, place, remedy};
 use crate::node::dictionary::withheld;
 use crate::node::monitor::metrics::{events, set};
-use crate::node::monitor::{self, Description, Health, Lease, Monitored, Role, State};
+use crate::node::monitor::{Health, Monitored, State};
 
 #[async_trait]
 impl Monitored for ChordNode {
@@ -62,24 +63,23 @@ impl Monitored for ChordNode {
         let _ = self.socket.serves().await;
     }
 
-    fn describe(&self) -> Description {
-        let mesh = monitor::mesh::describe(self.socket.mesh());
-        let Ok(status) = self.socket.status() else { return mesh };
-        let is_client = status.membership == Membership::Leeching;
-        Description {
-            role: Some(if is_client { Role::Client } else { Role::Member }),
-            share: Some(share(&status)),
-            records: Some(status.records),
-            bytes: Some(status.bytes as u64),
-            lease: status.lease.map(|lease| Lease {
-                from: lease.range.from.to_string(),
-                to: lease.range.to.to_string(),
-                epoch: lease.epoch,
-            }),
-            replicas: Some(ids(&status.replicas)),
-            waits_for: ids(&status.waits_for).into_iter().take(MAX_NAMED).collect(),
-            ..mesh
+    fn describe(&self) -> MemberInfo {
+        let mut info = MemberInfo::of(self.socket.mesh());
+        let Ok(status) = self.socket.status() else { return info };
+        if status.membership == Membership::Leeching {
+            info.role = Some(MemberRole::Client);
         }
+        info.share = Some(share(&status));
+        info.records = Some(status.records);
+        info.bytes = Some(status.bytes as u64);
+        if let Some(lease) = status.lease {
+            let range = info.lease.get_or_insert_default();
+            (range.from, range.to) = (lease.range.from.to_string(), lease.range.to.to_string());
+            range.epoch = lease.epoch;
+        }
+        info.replicas = Some(ids(&status.replicas));
+        info.waits_for = ids(&status.waits_for).into_iter().take(MAX_NAMED).collect();
+        info
     }
 
     fn measure(&self) {

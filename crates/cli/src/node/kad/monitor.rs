@@ -8,15 +8,14 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use metrics::gauge;
 use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
+use rs2p_members::{Member, MemberInfo, MemberRole, Members};
 use rs2p_mesh::MeshSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::{KadNode, NAME};
 use crate::model::error::Error;
 use crate::node::monitor::metrics::{events, set};
-use crate::node::monitor::{
-    Description, Health, Listing, MAX_MEMBERS, Member, Monitored, Role, SEARCH_TIME,
-};
+use crate::node::monitor::{Health, Monitored};
 
 #[async_trait]
 impl Monitored for KadNode {
@@ -39,43 +38,33 @@ impl Monitored for KadNode {
         health
     }
 
-    fn describe(&self) -> Description {
+    fn describe(&self) -> MemberInfo {
+        let mut info = reachable(self.node.address(), Some(PROTOCOL_VERSION));
         let status = self.node.status().ok();
-        Description {
-            addr: Some(self.node.address().to_string()),
-            role: Some(Role::Member),
-            protocols: Some([(NAME.to_owned(), PROTOCOL_VERSION)].into()),
-            records: status.map(|it| it.own_values + it.foreign_values),
-            bytes: status.map(|it| it.foreign_bytes),
-            ..Description::default()
-        }
+        info.records = status.map(|it| it.own_values + it.foreign_values);
+        info.bytes = status.map(|it| it.foreign_bytes);
+        info
     }
 
-    async fn members(&self, own: Description) -> Result<Arc<Listing>, Error> {
+    async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
         let find = |key| async move { self.node.find(key).await.map(|found| found.nodes) };
         let (found, is_truncated) = enumerate(self.node.id(), find).await?;
         let contacts: BTreeSet<_> = self.node.table()?.iter().flatten().map(|it| it.id).collect();
         let versions: BTreeMap<_, _> = self.node.other_versions()?.into_iter().collect();
-        let describe = |node: &Contact| Description {
-            addr: Some(node.address.to_string()),
-            role: Some(Role::Member),
-            protocols: versions.get(node).map(|version| [(NAME.to_owned(), *version)].into()),
-            state: "reachable".to_owned(),
-            ..Description::default()
-        };
+        let describe = |node: &Contact| reachable(node.address, versions.get(node).copied());
         let mut all: BTreeMap<_, _> = found.values().map(|it| (it.id, describe(it))).collect();
         all.insert(self.node.id(), own);
         let ids: Vec<_> = all.keys().copied().collect();
-        let members = all.into_iter().map(|(id, description)| Member {
-            id: id.to_string(),
-            is_self: id == self.node.id(),
-            is_peer: contacts.contains(&id),
-            description: Description {
-                share: (!is_truncated).then(|| share(id, &ids)),
-                ..description
-            },
-        });
-        Ok(Arc::new(Listing { members: members.collect(), links: Vec::new(), is_truncated }))
+        let mut listing = Members::default();
+        listing.is_truncated = is_truncated;
+        for (id, description) in all {
+            let mut member = Member::default();
+            (member.id, member.description) = (id.to_string(), description);
+            (member.is_self, member.is_peer) = (id == self.node.id(), contacts.contains(&id));
+            member.description.share = (!is_truncated).then(|| share(id, &ids));
+            listing.members.push(member);
+        }
+        Ok(Arc::new(listing))
     }
 
     fn measure(&self) {
@@ -99,6 +88,14 @@ impl Monitored for KadNode {
     }
 }
 
+fn reachable(address: std::net::SocketAddr, version: Option<u64>) -> MemberInfo {
+    let mut info = MemberInfo::default();
+    (info.addr, info.role) = (Some(address.to_string()), Some(MemberRole::Member));
+    info.protocols = version.map(|version| [(NAME.to_owned(), version)].into());
+    info.state = "reachable".to_owned();
+    info
+}
+
 /// Finds the other nodes, and returns whether a limit has ended the search.
 ///
 /// A lookup finds all nodes that are nearer to its key than the last one of its result. Each subtree
@@ -110,7 +107,7 @@ async fn enumerate<F>(
 where
     F: Future<Output = Result<Vec<Contact>, DhtError>>,
 {
-    let deadline = Instant::now() + SEARCH_TIME;
+    let deadline = Instant::now() + Members::SEARCH_TIME;
     // A key in each subtree, and the length of the subtree's prefix.
     let mut subtrees = VecDeque::from([(own, 0)]);
     let (mut found, mut lookups, mut count) = (BTreeMap::new(), FuturesUnordered::new(), 0);
@@ -133,7 +130,7 @@ where
             subtrees.extend(bits.map(|bit| (flip(key, bit), bit + 1)));
         }
         for node in nodes.into_iter().filter(|node| node.id != own) {
-            if found.len() + 1 == MAX_MEMBERS && !found.contains_key(&node.id) {
+            if found.len() + 1 == Members::MAX && !found.contains_key(&node.id) {
                 return Ok((found, true));
             }
             found.insert(node.id, node);
@@ -191,6 +188,6 @@ mod tests {
             assert_eq!(ids.iter().map(|id| share(*id, &ids)).sum::<f64>(), 1.0);
         }
         let (ids, is_truncated) = search(1_100).await;
-        assert_eq!((ids.len(), is_truncated), (MAX_MEMBERS, true));
+        assert_eq!((ids.len(), is_truncated), (Members::MAX, true));
     }
 }

@@ -1,9 +1,10 @@
 //! The health of a node that is nothing but a mesh.
 
+use rs2p_members::MemberInfo;
 use rs2p_mesh::MeshSocket;
 
 use super::PlainMesh;
-use crate::node::monitor::{self, Description, Health, Monitored};
+use crate::node::monitor::{Health, Monitored};
 
 impl Monitored for PlainMesh {
     fn mesh(&self) -> Option<&MeshSocket> {
@@ -18,8 +19,8 @@ impl Monitored for PlainMesh {
         health
     }
 
-    fn describe(&self) -> Description {
-        monitor::mesh::describe(&self.1)
+    fn describe(&self) -> MemberInfo {
+        MemberInfo::of(&self.1)
     }
 
     /// It has only the metrics of its mesh.

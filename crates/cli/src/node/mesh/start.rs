@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use rs2p_base::net::{ListenError, NetConfig};
 use rs2p_files::Files;
+use rs2p_members::Survey;
 use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 
 use super::store_errors::store_failure;
@@ -12,7 +13,6 @@ use crate::config::key_file::{Exposure, exposure, read_key};
 use crate::config::network;
 use crate::config::options::{MeshOptions, default_listen};
 use crate::model::error::Error;
-use crate::node::monitor::Survey;
 
 /// The options that all nodes over a mesh have. Nodes to begin with are not among them: those are dialled once
 /// somebody listens to what comes of it.

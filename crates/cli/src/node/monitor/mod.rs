@@ -1,27 +1,26 @@
 //! What operators see of a node: its [`health`], the [`members`] of its network, and [`metrics`].
 //!
-//! Each layer implements [`Monitored`]. [`mesh`] has what all layers over a mesh share, [`survey`]
-//! finds their members, and `systemd` reports health to the service manager.
+//! Each layer implements [`Monitored`]. [`mesh`] has what all layers over a mesh share,
+//! and `systemd` reports health to the service manager.
 
 mod health;
-mod members;
+pub(crate) mod members;
 pub(crate) mod mesh;
 pub(crate) mod metrics;
-mod survey;
+
 #[cfg(unix)]
 pub(crate) mod systemd;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rs2p_members::{MemberInfo, Members};
 use rs2p_mesh::MeshSocket;
 
 use crate::model::error::Error;
 use crate::model::spec::{CommandSpec, Completes};
 
 pub(crate) use health::{Health, State};
-pub(crate) use members::{Description, Lease, Listing, MAX_MEMBERS, Member, Role, SEARCH_TIME};
-pub(crate) use survey::Survey;
 
 /// The part of a [`Layer`](crate::node::layer::Layer) that reports its state.
 #[async_trait]
@@ -37,15 +36,12 @@ pub(crate) trait Monitored: Sync {
     async fn probe(&self) {}
 
     /// What `members` shows of this node, except its state and its version.
-    fn describe(&self) -> Description;
+    fn describe(&self) -> MemberInfo;
 
     /// The members of the network. `own` describes this node.
-    async fn members(&self, own: Description) -> Result<Arc<Listing>, Error> {
-        mesh::members(
-            self.mesh().ok_or_else(|| Error::failed("this node cannot list members"))?,
-            own,
-        )
-        .await
+    async fn members(&self, own: MemberInfo) -> Result<Arc<Members>, Error> {
+        let mesh = self.mesh().ok_or_else(|| Error::failed("this node cannot list members"))?;
+        Ok(rs2p_members::list(mesh, own).await?)
     }
 
     /// Sets the metrics of the protocol to their current values.

@@ -1,11 +1,12 @@
 //! The health and the metrics of a replica.
 
+use rs2p_members::MemberInfo;
 use rs2p_mesh::MeshSocket;
 
 use super::SyncNode;
 use crate::node::dictionary::withheld;
 use crate::node::monitor::metrics::{events, set};
-use crate::node::monitor::{self, Description, Health, Monitored, State};
+use crate::node::monitor::{Health, Monitored, State};
 
 impl Monitored for SyncNode {
     fn mesh(&self) -> Option<&MeshSocket> {
@@ -33,14 +34,11 @@ impl Monitored for SyncNode {
         health
     }
 
-    fn describe(&self) -> Description {
-        let status = self.socket.status().ok();
-        Description {
-            share: Some(1.0),
-            records: status.as_ref().map(|it| it.keys),
-            bytes: status.as_ref().map(|it| it.bytes as u64),
-            ..monitor::mesh::describe(self.socket.mesh())
-        }
+    fn describe(&self) -> MemberInfo {
+        let (mut info, status) = (MemberInfo::of(self.socket.mesh()), self.socket.status().ok());
+        info.share = Some(1.0);
+        (info.records, info.bytes) = status.map(|it| (it.keys, it.bytes as u64)).unzip();
+        info
     }
 
     fn measure(&self) {

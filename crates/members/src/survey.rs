@@ -11,29 +11,33 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::{Capability, Endpoint, NodeId};
-use rs2p_mesh::{Context, MeshInit, PeerKind, Protocol, ProtocolVersion, Received};
+use rs2p_base::{Capability, Endpoint, NodeId, ProtocolVersion};
+use rs2p_mesh::{Context, MeshInit, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, Value};
 
 use self::search::{Kind, Neighbour, Search};
-use super::members::{Description, Listing};
+use crate::members::{MemberInfo, Members};
 
+/// The protocol behind [`list`](crate::list). A node that runs it also has to call
+/// [`answer`](crate::answer), or others list it as unreachable.
 #[derive(Debug, Default)]
-pub(crate) struct Survey {
+pub struct Survey {
     /// The number of this node's latest survey.
     number: u64,
     search: Option<Search>,
     /// The result of the last survey that has ended, and its number.
-    result: Option<(u64, Arc<Listing>)>,
+    result: Option<(u64, Arc<Members>)>,
     /// Questions that wait for this node's description: their numbers and routes.
     questions: Vec<(u64, Vec<NodeId>)>,
 }
 
+/// The events of a [`Survey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SurveyEvent {
-    /// Questions wait for [`Survey::answer`].
+#[non_exhaustive]
+pub enum SurveyEvent {
+    /// Questions wait for this node's description.
     Asked,
-    /// A survey has its [result](Survey::result).
+    /// A survey has its result.
     Ended,
 }
 
@@ -41,7 +45,7 @@ type Cx<'a> = Context<'a, Survey>;
 
 impl Survey {
     /// Begins a survey, unless one is in progress. Returns its number.
-    pub(super) fn begin(&mut self, cx: &mut Cx<'_>, own: Description) -> u64 {
+    pub(crate) fn begin(&mut self, cx: &mut Cx<'_>, own: MemberInfo) -> u64 {
         if self.search.is_none() {
             self.number += 1;
             self.search = Some(Search::new(cx.now(), cx.id(), own, neighbours(cx)));
@@ -51,12 +55,12 @@ impl Survey {
     }
 
     /// The result of this survey, or of a later one.
-    pub(super) fn result(&self, number: u64) -> Option<Arc<Listing>> {
+    pub(crate) fn result(&self, number: u64) -> Option<Arc<Members>> {
         self.result.as_ref().filter(|(ended, _)| *ended >= number).map(|(_, it)| it.clone())
     }
 
     /// Answers all questions that wait.
-    pub(super) fn answer(&mut self, cx: &mut Cx<'_>, own: &Description) {
+    pub(crate) fn answer(&mut self, cx: &mut Cx<'_>, own: &MemberInfo) {
         if self.questions.is_empty() {
             return;
         }

@@ -3,24 +3,23 @@
 use std::ops::Range;
 
 use rs2p_base::Time;
-use rs2p_mesh::{Handle, MeshSocket};
+use rs2p_mesh::{Handle, MeshConfig, MeshSocket};
 
 use super::*;
-use crate::node::monitor::{MAX_MEMBERS, mesh};
 
 fn id(number: u64) -> NodeId {
     NodeId::from_words([0, 0, 0, 0, 0, number])
 }
 
-fn ready() -> Description {
-    Description { state: "ready".to_owned(), ..Description::default() }
+fn ready() -> MemberInfo {
+    MemberInfo { state: "ready".to_owned(), ..MemberInfo::default() }
 }
 
 /// Searches from node 0. Returns the listing and the number of questions.
 fn search(
     peers_of: impl Fn(u64) -> Vec<u64>,
     arrives: impl Fn(&[u64]) -> bool,
-) -> (Listing, usize) {
+) -> (Members, usize) {
     let neighbour = |number| Neighbour { id: id(number), address: None, kind: Kind::Answers };
     let peers = |number| peers_of(number).into_iter().map(neighbour).collect();
     let (mut now, mut questions) = (Time::from_secs(1), 0);
@@ -40,7 +39,7 @@ fn search(
     }
 }
 
-fn states(listing: &Listing) -> Vec<&str> {
+fn states(listing: &Members) -> Vec<&str> {
     listing.members.iter().map(|member| &*member.description.state).collect()
 }
 
@@ -71,7 +70,7 @@ fn a_question_is_repeated_on_another_route() {
 fn a_search_that_ends_at_a_limit_says_so() {
     let tree = |number: u64| (1..=4).map(|child| number * 4 + child).collect();
     let (wide, questions) = search(tree, |_| true);
-    assert_eq!((wide.members.len(), questions), (MAX_MEMBERS, MAX_MEMBERS - 1));
+    assert_eq!((wide.members.len(), questions), (Members::MAX, Members::MAX - 1));
     let (deep, _) = search(|number| vec![number + 1], |_| true);
     assert_eq!(deep.members.len(), MAX_ROUTE + 1);
     let of_two = |number: u64| -> Range<u64> { 1 + number * 499..500 + number * 499 };
@@ -82,10 +81,10 @@ fn a_search_that_ends_at_a_limit_says_so() {
 
 /// A node that dials nobody by itself.
 async fn node() -> Handle<Survey> {
-    let config = rs2p_mesh::MeshConfig { max_outgoing: 0, ..Default::default() };
+    let config = MeshConfig { max_outgoing: 0, ..Default::default() };
     let node = MeshSocket::builder().mesh_config(config).host(Survey::default()).await.unwrap();
     let socket = node.mesh().clone();
-    tokio::spawn(async move { mesh::answer_surveys(&socket, ready).await });
+    tokio::spawn(async move { crate::answer(&socket, ready).await });
     node
 }
 
@@ -101,10 +100,10 @@ async fn a_survey_reaches_the_end_of_a_chain_without_new_links() {
     for pair in nodes.windows(2) {
         connect(pair[0].mesh(), pair[1].mesh()).await;
     }
-    let config = rs2p_mesh::MeshConfig { max_outgoing: 0, ..Default::default() };
+    let config = MeshConfig { max_outgoing: 0, ..Default::default() };
     let library = MeshSocket::builder().mesh_config(config).start().await.unwrap();
     connect(&library, nodes[3].mesh()).await;
-    let listing = mesh::members(nodes[0].mesh(), ready()).await.unwrap();
+    let listing = crate::list(nodes[0].mesh(), ready()).await.unwrap();
     let mut found = states(&listing);
     found.sort_unstable();
     assert_eq!(found, ["ready", "ready", "ready", "ready", "unknown"]);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rs2p_base::{Endpoint, NodeId, Time};
 
 use super::{MAX_PEERS, MAX_ROUTE};
-use crate::node::monitor::members::{Description, Listing, MAX_MEMBERS, Member, SEARCH_TIME};
+use crate::members::{Member, MemberInfo, Members};
 
 #[derive(Debug)]
 pub(super) struct Search {
@@ -30,7 +30,7 @@ pub(super) struct Neighbour {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Answers = 0,
-    /// An earlier release, or a program that uses the library.
+    /// An earlier release, or a program without this protocol.
     Other = 1,
     Py2p = 2,
     Js2p = 3,
@@ -39,7 +39,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 struct Node {
     id: NodeId,
-    description: Description,
+    description: MemberInfo,
     /// The route on which it has answered.
     route: Option<Vec<NodeId>>,
     /// Nodes through which it can be asked.
@@ -50,12 +50,12 @@ struct Node {
 }
 
 impl Search {
-    pub(super) fn new(now: Time, id: NodeId, own: Description, peers: Vec<Neighbour>) -> Self {
+    pub(super) fn new(now: Time, id: NodeId, own: MemberInfo, peers: Vec<Neighbour>) -> Self {
         let mut search = Self {
             nodes: Vec::new(),
             index: BTreeMap::new(),
             links: BTreeSet::new(),
-            deadline: now + SEARCH_TIME,
+            deadline: now + Members::SEARCH_TIME,
             is_truncated: false,
         };
         search.find(id, Kind::Answers);
@@ -88,7 +88,7 @@ impl Search {
     pub(super) fn on_answer(
         &mut self,
         route: &[NodeId],
-        mut description: Description,
+        mut description: MemberInfo,
         peers: Vec<Neighbour>,
     ) {
         let Some(&index) = route.last().and_then(|id| self.index.get(id)) else { return };
@@ -124,8 +124,8 @@ impl Search {
         now >= self.deadline || !self.nodes.iter().any(Node::is_open)
     }
 
-    pub(super) fn into_listing(mut self) -> Listing {
-        let mut listing = Listing { is_truncated: self.is_truncated, ..Listing::default() };
+    pub(super) fn into_listing(mut self) -> Members {
+        let mut listing = Members { is_truncated: self.is_truncated, ..Members::default() };
         let mut places = vec![0; self.nodes.len()];
         for (place, index) in self.index.into_values().enumerate() {
             let node = &mut self.nodes[index];
@@ -152,7 +152,7 @@ impl Search {
         if let Some(index) = self.index.get(&id) {
             return Some(*index);
         }
-        if self.nodes.len() == MAX_MEMBERS {
+        if self.nodes.len() == Members::MAX {
             self.is_truncated = true;
             return None;
         }
@@ -162,7 +162,7 @@ impl Search {
             Kind::Py2p => (UNKNOWN, Some("py2p".to_owned())),
             Kind::Js2p => (UNKNOWN, Some("js2p".to_owned())),
         };
-        let description = Description { state: state.to_owned(), version, ..Default::default() };
+        let description = MemberInfo { state: state.to_owned(), version, ..Default::default() };
         let (index, relays) = (self.nodes.len(), Vec::new());
         self.index.insert(id, index);
         self.nodes.push(Node { id, description, route: None, relays, attempts: 0, awaited: None });

@@ -1,0 +1,29 @@
+//! Lists the nodes of an rs2p network, and answers `rs2p members`.
+//!
+//! Add the protocol [`Survey`] to a node, and run [`answer`] beside it. [`list`] then finds the other nodes.
+//!
+//! ```
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use rs2p_members::{MemberInfo, Survey};
+//!
+//! let node = rs2p_mesh::MeshSocket::builder().protocol(Survey::default()).start().await?;
+//! let mesh = node.clone();
+//! tokio::spawn(async move { rs2p_members::answer(&mesh, || MemberInfo::of(&mesh)).await });
+//!
+//! let found = rs2p_members::list(&node, MemberInfo::of(&node)).await?;
+//! assert!(found.members[0].is_self);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! It is no part of `rs2p-mesh` because it needs `serde_json`, whose comparisons with numbers can break type inference in
+//! every dependent crate.
+
+mod members;
+mod net;
+mod survey;
+
+pub use members::{Member, MemberInfo, MemberRange, MemberRole, Members};
+pub use net::{answer, list};
+pub use survey::{Survey, SurveyEvent};

@@ -1,0 +1,92 @@
+//! The result of a survey.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The nodes of a network.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Members {
+    /// In the order of their ids.
+    pub members: Vec<Member>,
+    /// Pairs of connected members, as indexes, the lower one first.
+    pub links: Vec<[usize; 2]>,
+    /// Whether the search has ended at a limit.
+    pub is_truncated: bool,
+}
+
+impl Members {
+    /// A search ends at this many members.
+    pub const MAX: usize = 1_000;
+    /// A search ends after this time.
+    pub const SEARCH_TIME: Duration = Duration::from_secs(10);
+}
+
+/// A node that a survey has found.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its id, as text.
+    pub id: String,
+    /// Whether it has made the survey.
+    pub is_self: bool,
+    /// Whether it is a peer of the node that has made the survey.
+    pub is_peer: bool,
+    /// Its answer, or else what its peers have reported.
+    pub description: MemberInfo,
+}
+
+/// How a node describes itself. Nodes send it as JSON of up to 4 KiB: see `docs/protocol/mesh.md`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MemberInfo {
+    /// The address that it advertises.
+    pub addr: Option<String>,
+    /// Whether it stores data.
+    pub role: Option<MemberRole>,
+    /// The version of its program.
+    pub version: Option<String>,
+    /// The versions of its protocols, by name.
+    pub protocols: Option<BTreeMap<String, u64>>,
+    /// `ready`, or why it cannot serve. A node without an answer is `unreachable` or `unknown`.
+    pub state: String,
+    /// The part of all keys for which it answers, from 0 to 1.
+    pub share: Option<f64>,
+    /// The number of its records.
+    pub records: Option<usize>,
+    /// The size of its records.
+    pub bytes: Option<u64>,
+    /// Its range of a ring.
+    pub lease: Option<MemberRange>,
+    /// The ids of the replicas of that range.
+    pub replicas: Option<Vec<String>>,
+    /// Members that it needs, and that do not answer it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waits_for: Vec<String>,
+}
+
+/// What a node does for its network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum MemberRole {
+    /// It takes its share of the work.
+    Member,
+    /// It uses a ring, and stores nothing.
+    Client,
+}
+
+/// The range of a ring for which a member answers.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct MemberRange {
+    /// The position at which it begins.
+    pub from: String,
+    /// The position at which the next range begins.
+    pub to: String,
+    /// The epoch of its lease.
+    pub epoch: u64,
+}
