@@ -65,7 +65,10 @@ async fn what_one_sets_the_other_reads(kind: Kind, joining: Joining, dialling: D
     peer.set_all(&of_theirs).await;
     peer.set(&json!("last"), &json!(1)).await;
     ours.hears_of("last").await;
-    ours.has_all(&of_theirs).await;
+    // An announcement can overtake earlier stores, which nobody acknowledges.
+    for (key, value) in &of_theirs {
+        ours.comes_to_read(key, value).await;
+    }
     peer.comes_to_have_all(&of_theirs).await;
     ours.has_all(&of_ours).await;
     ours.finish(&[peer.node_id()]).await;

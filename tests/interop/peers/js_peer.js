@@ -19,6 +19,21 @@ const js2p = require("js2p");
 
 const flags = js2p.base.flags;
 
+/**
+ * js2p reads the clock for its own record, and again for each peer. At the turn of a second, one
+ * broadcast would become several, with different times.
+ */
+function atOneTime(act) {
+    const clock = js2p.base.getUTC;
+    const now = clock();
+    js2p.base.getUTC = () => now;
+    try {
+        return act();
+    } finally {
+        js2p.base.getUTC = clock;
+    }
+}
+
 /** The JSON form of a MessagePack value as js2p decodes it. */
 function toJson(value) {
     if (value === undefined || value === null) {
@@ -98,7 +113,7 @@ class MeshPeer {
             if (!(`cmd_${command.cmd}` in this)) {
                 throw new Error(`no such command: ${command.cmd}`);
             }
-            const answer = await this[`cmd_${command.cmd}`](command);
+            const answer = await atOneTime(() => this[`cmd_${command.cmd}`](command));
             emit({ reply: command.cmd, ...answer });
         } catch (error) {
             emit({ error: String(error), command: line });

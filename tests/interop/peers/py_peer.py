@@ -14,6 +14,7 @@ import time
 import traceback
 
 import py2p.messages
+import py2p.utils
 from py2p import ChordSocket, MeshSocket, SyncSocket, flags
 from py2p.base import Protocol
 from py2p.chord import ChordConnection
@@ -21,6 +22,11 @@ from py2p.chord import ChordConnection
 
 # How many times as often as it would, a chord node looks for values that it waits for.
 HURRY = 20
+
+# py2p reads the clock for its own record, and again for each peer. At the turn of a second, one
+# broadcast would become several, so a command that sends one has a single time.
+COMMAND = threading.local()
+py2p.utils.gmtime = lambda: getattr(COMMAND, "time", None) or time.gmtime()
 
 
 def to_json(value):
@@ -127,6 +133,7 @@ class MeshPeer:
             method = getattr(self, f"cmd_{name}", None)
             if method is None:
                 raise ValueError(f"no such command: {name}")
+            COMMAND.time = time.gmtime() if name in ("send", "set", "del") else None
             answer = {"reply": name, **(method(command) or {})}
         except Exception as error:  # every failure is the answer to its command
             answer = {"error": f"{type(error).__name__}: {error}", "command": line.strip()}

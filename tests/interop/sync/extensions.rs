@@ -107,11 +107,15 @@ fn py2p_and_js2p_see_nothing_of_what_we_tell_each_other() {
             }
             peer.updates(&json!("one 1"), &json!(["round", 9])).await;
             peer.updates(&json!("map"), &json!({"round": 9})).await;
+            one.updates(&json!("map"), &json!({"round": 9})).await;
+            two.updates(&json!("one 1"), &json!(["round", 9])).await;
             if kind == Kind::Py {
                 one.del(&json!("one 2")).await;
                 two.del(&json!("two 2")).await;
                 peer.deletes(&json!("one 2")).await;
                 peer.deletes(&json!("two 2")).await;
+                one.deletes(&json!("two 2")).await;
+                two.deletes(&json!("one 2")).await;
             }
             let items = one.socket.items().expect("it runs");
             assert_eq!(items.len(), two.len());
