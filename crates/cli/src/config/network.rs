@@ -51,7 +51,10 @@ pub(crate) fn websocket(options: &MeshOptions) -> WebSocket {
 pub(crate) fn transport_options(options: &MeshOptions) -> String {
     #[cfg(feature = "nat")]
     if options.transport == TransportName::Iroh {
-        let relay = options.relay.as_ref().map(|url| format!(" --relay {}", words::quote(url)));
+        let relay = options
+            .relay
+            .as_ref()
+            .map(|url| format!(" --relay {}", crate::model::words::quote(url)));
         return format!(" --transport iroh{}", relay.unwrap_or_default());
     }
     match options.transport {
