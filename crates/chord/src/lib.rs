@@ -103,6 +103,7 @@ mod clocks;
 mod config;
 mod context;
 mod deprecated;
+mod discovery;
 mod error;
 mod event;
 mod expiries;
@@ -133,6 +134,8 @@ mod withheld;
 pub use config::{ChordConfig, ChordOptions, Partition};
 #[expect(deprecated, reason = "programs of earlier releases use them")]
 pub use deprecated::{Spot, Stretch};
+#[doc(hidden)]
+pub use discovery::Discovery;
 pub use error::{
     KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, TooManyOperations, Unavailable,
     WriteError,

@@ -183,7 +183,7 @@ const CHORD: Layers = &[
     // Types that the layers above share.
     &["context"],
     &["event", "status"],
-    &["lock_state", "options", "space"],
+    &["discovery", "lock_state", "options", "space"],
     &["config", "error", "limits"],
 ];
 

@@ -11,7 +11,8 @@ use super::temporary::{self, TemporaryOptions};
 use super::verbs::{Target, path_word};
 use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
-use crate::node::files::arguments::{self, HIDDEN};
+use crate::model::names::HIDDEN;
+use crate::node::files::arguments;
 use crate::term::signals::Signals;
 
 // No doc comment: clap would show it as the description of the command.

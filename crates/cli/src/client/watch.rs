@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 
 use super::ask::finish;
@@ -12,8 +11,9 @@ use super::connection::Connection;
 use super::verbs::Target;
 use crate::config::url::is_url;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::names::{CURRENT, RESUMED, STALE, WATCH};
+use crate::model::names::{CURRENT, WATCH};
 use crate::model::output::Output;
+use crate::model::replies::{Watched, WatchedKind};
 use crate::model::{json, key};
 use crate::node::watch::deleted;
 use crate::term::printer::shows_colours;
@@ -71,8 +71,9 @@ async fn follow(
             Some(event) => event,
             None => node.next().await?.ok_or_else(|| node.ended())?,
         };
-        let gap = gap(&event);
-        if matches!(text(&event, "event"), Some(STALE | RESUMED))
+        let watched: Watched = event.read()?;
+        let gap = gap(&watched);
+        if matches!(watched.event, WatchedKind::Stale | WatchedKind::Resumed)
             && !target.json
             && !target.quiet
             && !io::stdout().is_terminal()
@@ -80,7 +81,7 @@ async fn follow(
             // Nobody may read remarks.
             let _ = io::stderr().write_all(event.to_text(false).as_bytes());
         }
-        for output in view.apply(event) {
+        for output in view.apply(&watched, event) {
             if !print(target, &output)? {
                 return Ok(());
             }
@@ -106,16 +107,12 @@ fn is_unreachable(failure: &Error) -> bool {
 }
 
 /// Why the output lacks changes, if the event says so.
-fn gap(event: &Output) -> Option<String> {
-    if text(event, "event") != Some("missed") {
-        return text(event, "incomplete").map(ToOwned::to_owned);
+fn gap(watched: &Watched) -> Option<String> {
+    if watched.event != WatchedKind::Missed {
+        return watched.incomplete.clone();
     }
-    let reason = text(event, "reason").unwrap_or("they came faster than they were read");
+    let reason = watched.reason.as_deref().unwrap_or("they came faster than they were read");
     Some(format!("changes were missed ({reason}): watch again with {CURRENT}"))
-}
-
-fn text<'a>(output: &'a Output, field: &str) -> Option<&'a str> {
-    output.get(field).and_then(Json::as_str)
 }
 
 fn print(target: &Target, output: &Output) -> Result<bool, Error> {
@@ -156,11 +153,11 @@ impl View {
     }
 
     /// What to print for an event of the node.
-    fn apply(&mut self, event: Output) -> Vec<Output> {
+    fn apply(&mut self, watched: &Watched, event: Output) -> Vec<Output> {
         let Some(known) = &mut self.known else { return vec![event] };
         let Some(key) = event.get("key").and_then(key::from_json) else {
             // Only a complete list shows that a key is gone.
-            let is_complete = text(&event, "event") == Some("caught_up") && gap(&event).is_none();
+            let is_complete = watched.event == WatchedKind::CaughtUp && gap(watched).is_none();
             let gone = self.unconfirmed.extract_if(.., |_| is_complete);
             let gone = gone.filter_map(|key| known.remove(&key).map(|_| deleted(&key)));
             return gone.chain([event]).collect();
@@ -176,7 +173,7 @@ impl View {
                 true
             }
         };
-        let is_wanted = self.prints_current || event.get("current").is_none();
+        let is_wanted = self.prints_current || !watched.current;
         if is_news && is_wanted { vec![event] } else { Vec::new() }
     }
 }
@@ -193,7 +190,11 @@ mod tests {
     }
 
     fn printed(view: &mut View, events: impl IntoIterator<Item = Output>) -> String {
-        events.into_iter().flat_map(|it| view.apply(it)).map(|it| to_line(&it)).collect()
+        events
+            .into_iter()
+            .flat_map(|it| view.apply(&it.read().unwrap(), it))
+            .map(|it| to_line(&it))
+            .collect()
     }
 
     #[test]
@@ -210,6 +211,7 @@ mod tests {
 
     #[test]
     fn missed_changes_and_incomplete_lists_are_failures() {
+        let gap = |event: &Output| gap(&event.read().unwrap());
         assert!(gap(&Output::missed(3)).unwrap().contains("missed"));
         let incomplete = Output::event("caught_up").field("incomplete", "why");
         assert_eq!(gap(&incomplete).unwrap(), "why");

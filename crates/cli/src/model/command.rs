@@ -11,6 +11,8 @@ use crate::model::key::parse_key;
 use crate::model::names::{
     DROP_EXPIRY, EXPORT_PAGE, FORCE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF,
 };
+use crate::model::operation::Operation;
+use crate::model::spec::CommandSpec;
 use crate::model::values::{Lease, expiry, lock_token, lock_wait};
 use crate::model::words;
 
@@ -46,8 +48,10 @@ pub(crate) enum Command {
     Lock(Key, LockStep),
     Export(Option<Key>, Flags),
     Import(Vec<Record>, Flags),
-    /// A command that only arrives as words, which its layer reads.
-    Other(&'static str, Vec<String>),
+    Help(Option<String>),
+    Health,
+    Members,
+    Layer(Operation),
 }
 
 /// What a client without a lasting connection does with a lock. The numbers are fencing tokens.
@@ -83,11 +87,19 @@ pub(crate) struct Flags {
 }
 
 impl Command {
-    /// Reads the arguments of a dictionary's command. The caller has checked their number.
-    pub(crate) fn parse(name: &'static str, words: &[String]) -> Result<Self, Error> {
+    /// Reads the arguments of a command. The caller has checked their number.
+    pub(crate) fn parse(
+        spec: &CommandSpec,
+        words: &[String],
+        has_dictionary: bool,
+    ) -> Result<Self, Error> {
+        let name = spec.name;
         let key = || parse_key(words.first().map_or("", String::as_str));
         let optional = |word| words::value(word).map(|it| Some(it).filter(|it| !it.is_nil()));
         Ok(match (name, words) {
+            ("health", _) => Self::Health,
+            ("members", _) => Self::Members,
+            _ if !has_dictionary => Self::Layer(Operation::parse(spec, words)?),
             ("get", _) => Self::Get(key()?),
             ("set", [_, value, rest @ ..]) => {
                 Self::Set(key()?, words::value(value)?, Write::parse(name, rest)?)
@@ -161,7 +173,7 @@ impl Command {
                 };
                 Self::Import(lines.into_iter().map(record).collect::<Result<_, _>>()?, flags)
             }
-            _ => Self::Other(name, words.to_vec()),
+            _ => Self::Layer(Operation::parse(spec, words)?),
         })
     }
 
@@ -179,18 +191,16 @@ impl Command {
     /// Its label in metrics.
     pub(crate) fn class(&self) -> &'static str {
         match self {
-            Self::Get(_) | Self::Entry(_) | Self::Other("get" | "get_signed", _) => "get",
+            Self::Get(_) | Self::Entry(_) => "get",
             Self::Set(..)
             | Self::SetIf(..)
             | Self::Cas { .. }
             | Self::SetDefault(..)
             | Self::Update(_)
-            | Self::Delta(..)
-            | Self::Other("set_signed" | "put", _) => "set",
+            | Self::Delta(..) => "set",
             Self::Del(..) | Self::Pop(_) | Self::PopItem => "del",
-            Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) | Self::Other("values", _) => {
-                "list"
-            }
+            Self::List(..) | Self::KeyPage(_) | Self::ItemPage(_) => "list",
+            Self::Layer(operation) => operation.class(),
             _ => "other",
         }
     }

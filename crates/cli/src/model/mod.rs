@@ -8,6 +8,7 @@ pub(crate) mod export;
 pub(crate) mod json;
 pub(crate) mod key;
 pub(crate) mod names;
+pub(crate) mod operation;
 pub(crate) mod output;
 pub(crate) mod replies;
 pub(crate) mod spec;

@@ -53,3 +53,6 @@ pub(crate) const ITEMS_PAGE: &str = "items_page";
 
 /// Sends a copy of the store, as events of this name.
 pub(crate) const BACKUP_STREAM: &str = "backup_stream";
+
+/// Makes `share` of a `kad` node include hidden files.
+pub(crate) const HIDDEN: &str = "--hidden";

@@ -1,5 +1,6 @@
 //! The fields of the replies that the program reads itself. Other releases send and read them, too.
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 /// Of `export_page`.
@@ -47,4 +48,85 @@ pub(crate) struct BackupPart {
 #[derive(Deserialize, Serialize)]
 pub(crate) struct BackupSize {
     pub(crate) size: u64,
+}
+
+/// Of the events of `watch`, without their keys and values.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Watched {
+    pub(crate) event: WatchedKind,
+    pub(crate) current: bool,
+    pub(crate) reason: Option<String>,
+    pub(crate) incomplete: Option<String>,
+}
+
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum WatchedKind {
+    CaughtUp,
+    Missed,
+    Stale,
+    Resumed,
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// Of `status`, on every kind of node.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Status {
+    pub(crate) id: String,
+    pub(crate) listen: String,
+    pub(crate) http: String,
+    #[serde(alias = "contacts")]
+    pub(crate) peers: u64,
+    pub(crate) excluded: Option<bool>,
+    pub(crate) encryption: Option<String>,
+    pub(crate) observed: Option<String>,
+    pub(crate) reached_from: Option<String>,
+    pub(crate) clock_offset: Option<i64>,
+    pub(crate) store_problem: Option<String>,
+    pub(crate) incompatible: Vec<Advice>,
+    pub(crate) problems: Vec<Recent>,
+    #[serde(alias = "sync", alias = "chord")]
+    pub(crate) dictionary: DictionaryStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct DictionaryStatus {
+    pub(crate) store_problem: Option<String>,
+    pub(crate) withheld: u64,
+    pub(crate) serves: bool,
+    pub(crate) waits_for: Vec<IgnoredAny>,
+    pub(crate) problem: Option<Advice>,
+    #[serde(alias = "other_rings")]
+    pub(crate) differences: Vec<Advice>,
+}
+
+/// A problem of a node's status.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default)]
+pub(crate) struct Advice {
+    pub(crate) what: String,
+    pub(crate) remedy: String,
+    /// Whether its cause is on this node.
+    pub(crate) local: bool,
+}
+
+/// An entry of `problems`. Those of `kad` have another form.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Recent {
+    Mesh { what: String },
+    Other(IgnoredAny),
+}
+
+/// Of `health`.
+#[derive(Deserialize)]
+pub(crate) struct Readiness {
+    pub(crate) state: String,
+    pub(crate) reason: Option<String>,
+    pub(crate) remedy: Option<String>,
 }

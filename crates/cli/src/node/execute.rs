@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use futures_util::FutureExt as _;
 
 use super::host::Host;
-use super::layer::Call;
 use crate::model::command::{Command, LockStep};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::Operation;
 use crate::model::output::{Output, row};
 use crate::node::dictionary::{self, Dictionary, Reply};
 use crate::node::help;
@@ -26,7 +26,7 @@ impl Host {
     /// The command that some words stand for on this kind of node.
     pub(crate) fn parse(&self, name: &str, words: &[String]) -> Result<Command, Error> {
         if name == "help" {
-            return Ok(Command::Other("help", words.to_vec()));
+            return Ok(Command::Help(words.first().cloned()));
         }
         let commands = self.layer.commands();
         let spec = commands.iter().find(|spec| spec.name == name);
@@ -34,10 +34,7 @@ impl Host {
         if !spec.takes(words.len()) {
             return Err(Error::usage(format!("usage: {}", spec.usage)));
         }
-        match self.layer.dictionary() {
-            Some(_) => Command::parse(spec.name, words),
-            None => Ok(Command::Other(spec.name, words.to_vec())),
-        }
+        Command::parse(spec, words, self.layer.dictionary().is_some())
     }
 
     /// Runs a command, and measures it.
@@ -47,16 +44,14 @@ impl Host {
         progress: &Progress,
     ) -> Result<Reply, Error> {
         Ok(Reply::Done(match command {
-            Command::Other("help", words) => {
-                help::help(&self.layer.commands(), self.layer.note(), &words)?
+            Command::Help(name) => {
+                help::help(&self.layer.commands(), self.layer.note(), name.as_deref())?
             }
-            Command::Other("health", _) => {
+            Command::Health => {
                 self.layer.probe().await;
                 self.health().to_output()
             }
-            Command::Other("members", _) => {
-                members::to_output(&*self.layer.members(self.describe()).await?)
-            }
+            Command::Members => members::to_output(&*self.layer.members(self.describe()).await?),
             command => {
                 let timed = Timed::begin(command.class());
                 let result = self.on_layer(command, progress).await;
@@ -72,8 +67,8 @@ impl Host {
     }
 
     async fn on_layer(&self, command: Command, progress: &Progress) -> Result<Reply, Error> {
-        let (name, words) = match command {
-            Command::Other(name, ref words) => (name, words),
+        let operation = match command {
+            Command::Layer(operation) => operation,
             Command::Lock(key, LockStep::Acquire(lease, wait)) => {
                 return self.acquire(key, lease, wait).await.map(Reply::Done);
             }
@@ -85,8 +80,9 @@ impl Host {
             }
             _ => return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await,
         };
-        let mut output = self.layer.run(Call { name, words, progress }).await?;
-        if name == "status" {
+        let is_status = matches!(operation, Operation::Status);
+        let mut output = self.layer.run(operation, progress).await?;
+        if is_status {
             let version = env!("CARGO_PKG_VERSION");
             output = self.with_http(
                 output.field("version", version).line(row("program", format!("rs2p {version}"))),

@@ -38,12 +38,11 @@ pub(crate) fn built_in(words: &[String]) -> Option<Built> {
     }
 }
 
-pub(crate) fn help(commands: &[&CommandSpec], note: &str, words: &[String]) -> Answer {
+pub(crate) fn help(commands: &[&CommandSpec], note: &str, name: Option<&str>) -> Answer {
     let all = commands.iter().copied().chain(BUILT_IN);
-    let chosen: Vec<_> =
-        all.filter(|spec| words.first().is_none_or(|word| word == spec.name)).collect();
+    let chosen: Vec<_> = all.filter(|spec| name.is_none_or(|name| name == spec.name)).collect();
     if chosen.is_empty() {
-        return Err(unknown(&words[0], commands));
+        return Err(unknown(name.unwrap_or_default(), commands));
     }
     let list: serde_json::Value = chosen
         .iter()
@@ -57,7 +56,7 @@ pub(crate) fn help(commands: &[&CommandSpec], note: &str, words: &[String]) -> A
         let usage = format!("{:width$}", spec.usage);
         output = output.line([(Style::Bold, usage), (Style::Plain, format!("  {}", spec.help))]);
     }
-    if words.is_empty() {
+    if name.is_none() {
         let text = format!("Words are quoted as in a shell. {note}");
         output = output.line([(Style::Faint, text)]);
     }

@@ -11,6 +11,7 @@ use rs2p_store::StoreError;
 use tokio::sync::watch;
 
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::Dictionary;
@@ -77,8 +78,8 @@ pub(crate) trait Layer: Monitored + Send + Sync + 'static {
     /// Waits until the node can answer for its network: at once for a node that is alone.
     async fn caught_up(&self);
 
-    /// Runs a command that is not one of its dictionary; the number of words has been checked.
-    async fn run(&self, call: Call<'_>) -> Answer;
+    /// Runs a command that is not one of its dictionary.
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer;
 
     /// Takes the lock of a key; nothing if others have held it for `wait`. Cancel safe.
     async fn lock(
@@ -125,13 +126,8 @@ pub(crate) type Interest = Option<Box<dyn Send + Sync>>;
 /// The events of a watch, until the node stops.
 pub(crate) type Changes = BoxStream<'static, WatchEvent>;
 
-/// A command as it was typed.
-#[derive(Clone, Copy)]
-pub(crate) struct Call<'a> {
-    pub(crate) name: &'static str,
-    pub(crate) words: &'a [String],
-    /// Where it reports its progress.
-    pub(crate) progress: &'a Progress,
+pub(crate) fn unsupported() -> Error {
+    Error::new(ErrorKind::Unsupported, "this command needs another kind of node")
 }
 
 /// An event, what to say about a gap, or the end.

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use rs2p_base::Endpoint;
 use tokio::time::Instant;
 
 use super::Settings;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::Operation;
 use crate::model::output::{Output, Span, Style};
 use crate::node::host::{Entry, Host};
-use crate::node::layer::Call;
 use crate::term::printer::Printer;
 use crate::term::progress::Progress;
 
@@ -22,13 +23,10 @@ pub(super) async fn enter(
     printer: &Printer,
     settings: &Settings<'_>,
 ) -> Result<std::convert::Infallible, Error> {
-    let mut targets: Vec<(&'static str, Vec<String>)> = settings
-        .connect
-        .iter()
-        .map(|target| (host.layer.entry(), vec![target.to_string()]))
-        .collect();
+    let mut targets: Vec<(&'static str, Vec<Endpoint>)> =
+        settings.connect.iter().map(|target| (host.layer.entry(), vec![target.clone()])).collect();
     if !settings.bootstrap.is_empty() {
-        targets.push((BOOTSTRAP, settings.bootstrap.iter().map(ToString::to_string).collect()));
+        targets.push((BOOTSTRAP, settings.bootstrap.to_vec()));
     }
     if targets.is_empty() {
         host.layer.begun();
@@ -87,12 +85,14 @@ async fn attempt(
     host: &Host,
     printer: &Printer,
     settings: &Settings<'_>,
-    targets: &[(&'static str, Vec<String>)],
+    targets: &[(&'static str, Vec<Endpoint>)],
 ) -> (Vec<(String, Error)>, bool) {
     let is_first = host.entry() == Entry::First;
-    let attempts = targets.iter().map(|(name, words)| async move {
+    let attempts = targets.iter().map(|(name, nodes)| async move {
         let progress = Progress::new(printer.clone(), 0);
-        let result = host.layer.run(Call { name, words, progress: &progress }).await;
+        let operation = if *name == BOOTSTRAP { Operation::Bootstrap } else { Operation::Connect };
+        let result = host.layer.run(operation(nodes.clone()), &progress).await;
+        let words: Vec<_> = nodes.iter().map(ToString::to_string).collect();
         result.map(drop).map_err(|error| (format!("--{name} {}", words.join(",")), error))
     });
     let mut attempts: FuturesUnordered<_> = attempts.collect();

@@ -57,6 +57,12 @@ lock_holder l                  | not_found   | not_found   |
 lock_acquire l soon            | usage       | usage       |
 lock_renew l 1                 | conflict    | conflict    |
 lock_release l one             | usage       | usage       |
+withheld                       | ok          | ok          |
+withheld drop                  | ok          | ok          |
+withheld all                   | usage       | usage       |
+set_signed s one 1             | unsupported | usage       |
+get_signed 0 s                 | unsupported | usage       |
+explain a                      | unsupported | ok          |
 clear                          | usage       | usage       | DELETE ?prefix=
 clear e --force                | ok          | usage       | DELETE ?prefix=e&force
 clear a                        | ok          | ok          | DELETE ?prefix=a

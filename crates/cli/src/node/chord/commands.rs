@@ -4,24 +4,23 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use rs2p_base::NodeId;
 use rs2p_chord::{
-    ChordError, ChordStatus, Membership, NotServing, Partition, Unavailable, WriteError,
-    WriteOptions,
+    ChordError, ChordStatus, LockError, Membership, NotServing, Partition, ReadError, Unavailable,
+    WriteError, WriteOptions,
 };
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
-use super::place::{NO_RING, standing};
-use crate::model::classify::Classify as _;
+use super::place::standing;
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
 use crate::model::error::{Error, ErrorKind};
-use crate::model::key::parse_key;
+use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
-use crate::model::words;
-use crate::node::dictionary::withheld::{self, Decision};
+use crate::node::dictionary::withheld;
 use crate::node::dictionary::{
     Conditional, Dictionary, Item, Replicas, Reply, duration, on, on_key, read, written,
 };
@@ -66,8 +65,8 @@ const fn plain(name: &'static str, help: &'static str) -> CommandSpec {
 
 impl ChordNode {
     /// `withheld [drop|offer]`
-    pub(super) async fn withheld(&self, words: &[String]) -> Answer {
-        let Some(decision) = Decision::parse(words)? else {
+    pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
+        let Some(decision) = decision else {
             return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
         };
         Ok(decision.done(match decision {
@@ -76,19 +75,15 @@ impl ChordNode {
         }))
     }
 
-    pub(super) async fn set_signed(&self, words: &[String]) -> Answer {
-        let (name, value) = (parse_key(&words[0])?, words::value(&words[2])?);
-        let sequence = words[1].parse().map_err(|_| expected("a sequence number", &words[1]))?;
-        let ack = self.socket.set_signed(&name, sequence, value).await.map_err(refused)?;
-        Ok(written(on("set_signed", &name), "set", Some(ack.replicas)))
+    pub(super) async fn set_signed(&self, name: &[u8], sequence: u64, value: Value) -> Answer {
+        let ack = self.socket.set_signed(name, sequence, value).await.map_err(refused)?;
+        Ok(written(on("set_signed", name), "set", Some(ack.replicas)))
     }
 
-    pub(super) async fn get_signed(&self, words: &[String]) -> Answer {
-        let author = words[0].parse().map_err(|_| expected("the full id of a node", &words[0]))?;
-        let name = parse_key(&words[1])?;
-        let signed = self.socket.get_signed(author, &name).await.map_err(refused)?;
+    pub(super) async fn get_signed(&self, author: NodeId, name: &[u8]) -> Answer {
+        let signed = self.socket.get_signed(author, name).await.map_err(refused)?;
         let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
-        let output = read(on("get_signed", &name).field("sequence", sequence), value.as_ref());
+        let output = read(on("get_signed", name).field("sequence", sequence), value.as_ref());
         Ok(match sequence {
             Some(sequence) => output.line([done(&format!("sequence number {sequence}"))]),
             None => output,
@@ -276,9 +271,16 @@ pub(super) fn gap(status: &ChordStatus) -> Option<String> {
 }
 
 pub(super) fn refused(error: ChordError) -> Error {
-    // The library's advice does not name the options of this program.
-    let text = error.to_string().replace(&Unavailable::NoRoute.to_string(), NO_RING);
-    Error::new(error.kind(), text)
+    match error {
+        ChordError::Read(ReadError::Unavailable { reason, .. })
+        | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
+        | ChordError::Lock(LockError::Unavailable { reason, .. })
+            if reason == Unavailable::NoRoute =>
+        {
+            Error::from(error).map_text(|it| format!("{it} (start the first node with --create)"))
+        }
+        _ => error.into(),
+    }
 }
 
 fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error> {
@@ -290,10 +292,6 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
         )));
     }
     Ok(expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after))
-}
-
-fn expected(what: &str, word: &str) -> Error {
-    Error::usage(format!("`{word}` is not {what}"))
 }
 
 fn done(text: &str) -> (Style, String) {

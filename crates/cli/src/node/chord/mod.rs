@@ -15,10 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use rs2p_base::Endpoint;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordEvent, ChordSocket, ChordStartError, Partition,
-    Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordEvent, ChordSocket, ChordStartError, Discovery,
+    Partition, Watch,
 };
 use rs2p_mesh::{AnyEvent, Handle};
 use rs2p_store::StoreError;
@@ -27,11 +28,13 @@ use tokio::time::timeout;
 
 use crate::config::options::ChordOptions;
 use crate::model::error::Error;
+use crate::model::operation::{Operation, RingOperation};
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::{self, Dictionary};
-use crate::node::layer::{Call, Changes, Interest, Layer};
+use crate::node::layer::{Changes, Interest, Layer};
 use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
+use crate::term::progress::Progress;
 
 /// A node of a DHT, with the mesh that it stands on.
 pub(crate) struct ChordNode {
@@ -40,8 +43,7 @@ pub(crate) struct ChordNode {
     is_seed: bool,
     /// Whether it stores from the start.
     joins: bool,
-    /// Whether it creates the ring if the bootstrap network lists no other node.
-    creates_if_first: bool,
+    discovery: Discovery,
     /// Whether it has [caught up](ChordSocket::caught_up) since its start.
     is_caught_up: Arc<AtomicBool>,
     store: Option<PathBuf>,
@@ -53,17 +55,13 @@ impl ChordNode {
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
         let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
-        // Discovery can miss an existing ring. Two rings merge like the sides of a partition, which
-        // only availability permits.
-        let is_available = *partition == Partition::Availability;
-        let creates_if_first = mesh.connect.is_empty() && is_available;
-        let discovers = !mesh.bootstrap.is_empty() || mesh.lan && !is_available;
-        let creates = match mesh.connect.is_empty() {
-            _ if *create => Some(true),
-            true if discovers => Some(false),
-            _ if is_available => Some(mesh.connect.is_empty()),
-            _ => None,
+        let discovery = Discovery {
+            partition: *partition,
+            has_seeds: !mesh.connect.is_empty(),
+            uses_bootstrap: !mesh.bootstrap.is_empty(),
+            uses_lan: mesh.lan,
         };
+        let creates = create.then_some(true).or(discovery.creates());
         let config =
             ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
         let mut chord_options = rs2p_chord::ChordOptions::default();
@@ -96,17 +94,15 @@ impl ChordNode {
             mesh,
             is_seed: command == "seed",
             joins: !no_join,
-            creates_if_first,
+            discovery,
             is_caught_up: Arc::new(AtomicBool::new(*no_join)),
             store,
         })
     }
 
-    async fn bootstrap(&self, call: Call<'_>) -> Answer {
-        let output = self.mesh.run(call).await?;
-        // The list is updated atomically, so only one of several new nodes finds it empty.
-        if self.creates_if_first
-            && output.get("found").is_some_and(|found| found == 0)
+    async fn bootstrap(&self, seeds: Vec<Endpoint>) -> Answer {
+        let (output, found) = self.mesh.bootstrap(seeds).await?;
+        if self.discovery.creates_after_bootstrap(found)
             && let Some(chord) = self.chord()
         {
             chord.with(|chord, _| chord.allow_creation())?;
@@ -156,7 +152,7 @@ impl Layer for ChordNode {
 
     fn begun(&self) {
         if self.joins {
-            // That the node has stopped is output elsewhere.
+            // The session reports a node that has stopped.
             let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
             if let Some(Ok(Err(error))) = joining {
                 tracing::warn!("{error}");
@@ -187,22 +183,24 @@ impl Layer for ChordNode {
     /// Requests go to the owner of their key, so they need not wait until this node has joined.
     async fn caught_up(&self) {}
 
-    async fn run(&self, call: Call<'_>) -> Answer {
-        let words = call.words;
-        match call.name {
-            "set_signed" => self.set_signed(words).await,
-            "get_signed" => self.get_signed(words).await,
-            "bootstrap" => self.bootstrap(call).await,
-            "join" => self.join().await,
-            "unjoin" => self.unjoin().await,
-            "recover" => self.recover(words).await,
-            "withheld" => self.withheld(words).await,
-            "explain" => self.explain(words).await,
-            "ring" => self.ring(),
-
-            "status" => self.status().await,
-            "backup" => super::transfer::backup(self, words[0].as_ref()).await,
-            _ => self.mesh.run(call).await,
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Ring(operation) => match operation {
+                RingOperation::SetSigned { name, value, sequence } => {
+                    self.set_signed(&name, sequence, value).await
+                }
+                RingOperation::GetSigned { author, name } => self.get_signed(author, &name).await,
+                RingOperation::Join => self.join().await,
+                RingOperation::Unjoin => self.unjoin().await,
+                RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
+                RingOperation::Explain(key) => self.explain(&key).await,
+                RingOperation::Position => self.ring(),
+            },
+            Operation::Bootstrap(seeds) => self.bootstrap(seeds).await,
+            Operation::Withheld(decision) => self.withheld(decision).await,
+            Operation::Status => self.status().await,
+            Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
+            operation => self.mesh.run(operation, progress).await,
         }
     }
 

@@ -5,14 +5,12 @@ use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Path, di
 use serde_json::{Value as Json, json};
 
 use super::ChordNode;
-use crate::model::key::parse_key;
 use crate::model::output::{Answer, Output, Span, Style, name, row};
 use crate::node::dictionary::{self, withheld};
 
 impl ChordNode {
-    pub(super) async fn explain(&self, words: &[String]) -> Answer {
-        let key = parse_key(&words[0])?;
-        let paths = self.socket.explain(&key).await?;
+    pub(super) async fn explain(&self, key: &[u8]) -> Answer {
+        let paths = self.socket.explain(key).await?;
         let list: Json = paths
             .iter()
             .map(|path| {
@@ -24,7 +22,7 @@ impl ChordNode {
                 })
             })
             .collect();
-        let output = dictionary::on("explain", &key).field("paths", list);
+        let output = dictionary::on("explain", key).field("paths", list);
         Ok(paths.iter().fold(output, |output, path| output.line(self.way(path))))
     }
 
@@ -327,6 +325,3 @@ pub(super) fn place(id: NodeId) -> f64 {
 fn percent(share: f64) -> String {
     format!("{:.2} %", share * 100.0)
 }
-
-pub(super) const NO_RING: &str =
-    "no storing node is reachable: connect to one, or start the first node with --create";

@@ -18,8 +18,8 @@ pub(super) const COMMAND: CommandSpec = CommandSpec::new(
 );
 
 impl ChordNode {
-    pub(super) async fn recover(&self, words: &[String]) -> Answer {
-        if words != ["--accept-loss"] {
+    pub(super) async fn recover(&self, accepts_loss: bool) -> Answer {
+        if !accepts_loss {
             return Err(Error::usage(WARNING));
         }
         let Ok(recovered) = timeout(LONGEST, self.socket.recover()).await else {

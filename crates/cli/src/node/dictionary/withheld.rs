@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde_json::Value as Json;
 
 use super::remark;
-use crate::model::error::Error;
 use crate::model::key;
+use crate::model::operation::Decision;
 use crate::model::output::{Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 
@@ -18,26 +18,7 @@ pub(crate) const COMMAND: CommandSpec = CommandSpec::new(
 )
 .needs_network();
 
-#[derive(Clone, Copy)]
-pub(crate) enum Decision {
-    Drop,
-    Offer,
-}
-
 impl Decision {
-    /// `None` if the keys are to be listed.
-    pub(crate) fn parse(words: &[String]) -> Result<Option<Self>, Error> {
-        match words.first().map(String::as_str) {
-            None => Ok(None),
-            Some("drop") => Ok(Some(Self::Drop)),
-            Some("offer") => Ok(Some(Self::Offer)),
-            Some(word) => {
-                let text = format!("`{word}` is not an option of `withheld`: use drop or offer");
-                Err(Error::usage(text))
-            }
-        }
-    }
-
     pub(crate) fn done(self, count: usize) -> Output {
         let (field, done) = match self {
             Self::Drop => ("dropped", "deleted on this node"),

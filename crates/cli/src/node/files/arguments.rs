@@ -7,15 +7,6 @@ use rs2p_files::Link;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::words::SCHEME;
 
-/// The arguments of `share`: whether they ask for hidden files, and the path.
-pub(crate) fn of_share<'a>(words: &'a [String], usage: &str) -> Result<(bool, &'a str), Error> {
-    match words {
-        [path] if path != HIDDEN => Ok((false, path)),
-        [flag, path] | [path, flag] if flag == HIDDEN => Ok((true, path)),
-        _ => Err(Error::failed(format!("usage: {usage}; quote a path with spaces"))),
-    }
-}
-
 /// Removes what mail programs and chats put around a link.
 pub(crate) fn unwrapped(word: &str) -> &str {
     word.trim_matches(|it: char| it.is_whitespace() || matches!(it, '<' | '>' | '"'))
@@ -72,9 +63,6 @@ pub(crate) fn word(path: &Path) -> Option<String> {
     let text = path.to_str()?;
     (crate::model::words::quote(text) == text).then(|| text.to_owned())
 }
-
-/// Makes `share` of a `kad` node include hidden files.
-pub(crate) const HIDDEN: &str = "--hidden";
 
 /// Entries of a directory that are looked at for completion.
 const LOOKED_AT: usize = 10_000;

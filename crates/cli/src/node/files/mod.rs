@@ -13,9 +13,9 @@ use serde_json::{Value as Json, json};
 use crate::model::classify::Classify as _;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::{CANCEL, WAIT};
+use crate::model::operation::FileOperation;
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::spec::{CommandSpec, Completes};
-use crate::node::layer::Call;
 use crate::term::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
@@ -69,13 +69,13 @@ impl FilesPart {
     }
 
     /// Runs a command of [`COMMANDS`].
-    pub(crate) async fn run(&self, Call { name, words, progress }: Call<'_>) -> Answer {
-        match name {
-            "share" => self.share(words, progress).await,
-            "unshare" => self.unshare(&words[0]).await,
-            "shared" => self.shared(),
-            "fetch" => self.fetch(words, progress).await,
-            other => Err(Error::failed(format!("there is no command `{other}`"))),
+    pub(crate) async fn run(&self, operation: FileOperation, progress: &Progress) -> Answer {
+        match operation {
+            // Hidden files are always shared, but scripts for `kad` may ask for them.
+            FileOperation::Share { path, .. } => self.share(&path, progress).await,
+            FileOperation::Unshare(path) => self.unshare(&path).await,
+            FileOperation::Shared => self.shared(),
+            FileOperation::Fetch { link, to } => self.fetch(&link, &to, progress).await,
         }
     }
 
@@ -100,9 +100,7 @@ impl FilesPart {
         self.socket.as_ref().ok_or_else(|| Error::new(ErrorKind::Unsupported, text))
     }
 
-    async fn share(&self, words: &[String], progress: &Progress) -> Answer {
-        // Hidden files are always shared, but scripts for `kad` may ask for them.
-        let (_, word) = arguments::of_share(words, "share PATH")?;
+    async fn share(&self, word: &str, progress: &Progress) -> Answer {
         let (path, hashing) = (place(word), Hashing::new(progress));
         let shared = self.socket()?.share(&path, hashing.of_bytes(&path)).await;
         Ok(replies::shared(word, &shared?))
@@ -125,9 +123,8 @@ impl FilesPart {
         Ok(replies::listing(output, all.iter().map(|it| (&*it.path, it.size, it.link.to_string()))))
     }
 
-    async fn fetch(&self, words: &[String], progress: &Progress) -> Answer {
-        let link = arguments::link(&words[0])?;
-        let to = place(words.get(1).map_or(".", String::as_str));
+    async fn fetch(&self, link: &str, to: &str, progress: &Progress) -> Answer {
+        let (link, to) = (arguments::link(link)?, place(to));
         if link.invitation().is_some() {
             return fetch_directly(&link, &to, self.relay.as_deref(), progress).await;
         }

@@ -18,8 +18,7 @@ use crate::node::files::replies::{self, Skipped, files};
 use crate::term::progress::Progress;
 
 impl KadNode {
-    pub(super) async fn share(&self, words: &[String], progress: &Progress) -> Answer {
-        let (hidden, path) = arguments::of_share(words, "share [--hidden] PATH")?;
+    pub(super) async fn share(&self, path: &str, hidden: bool, progress: &Progress) -> Answer {
         let preview = self.node.preview(ScanRoot { path: place(path), hidden }).await?;
         let before = skipped(&preview.found.notes, preview.found.notes_left_out);
         if preview.found.files > 0 {
@@ -99,9 +98,9 @@ impl KadNode {
         }
     }
 
-    pub(super) async fn unshare(&self, words: &[String]) -> Answer {
-        let was_shared = self.node.unshare(place(&words[0])).await?;
-        replies::unshared(&words[0], was_shared, "other nodes delete their copies within a day")
+    pub(super) async fn unshare(&self, path: &str) -> Answer {
+        let was_shared = self.node.unshare(place(path)).await?;
+        replies::unshared(path, was_shared, "other nodes delete their copies within a day")
     }
 
     pub(super) fn shared(&self) -> Answer {
@@ -123,10 +122,10 @@ impl KadNode {
         Ok(replies::listing(output, all))
     }
 
-    pub(super) async fn fetch(&self, words: &[String], progress: &Progress) -> Answer {
-        let to = place(words.get(1).map_or(".", String::as_str));
-        if arguments::is_private(&words[0]) {
-            let link = arguments::link(&words[0])?;
+    pub(super) async fn fetch(&self, word: &str, to: &str, progress: &Progress) -> Answer {
+        let to = place(to);
+        if arguments::is_private(word) {
+            let link = arguments::link(word)?;
             if link.invitation().is_some() {
                 return crate::node::files::fetch_directly(&link, &to, None, progress).await;
             }
@@ -134,7 +133,7 @@ impl KadNode {
                         that has its key";
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
-        let magnet = link(&words[0])?;
+        let magnet = link(word)?;
         let mut progress_bar = StageProgress::new(progress, "fetch", "fetching");
         let fetched = self.node.fetch(&magnet, to, |at| {
             progress_bar.at(&Step {

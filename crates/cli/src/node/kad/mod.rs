@@ -23,11 +23,14 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::config::options::KadOptions;
 use crate::model::error::Error;
+use crate::model::names::HIDDEN;
+use crate::model::operation::{FileOperation, KadOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::files::arguments;
-use crate::node::layer::{self, Call, Layer};
+use crate::node::layer::{self, Layer};
 use crate::node::mesh::listen_failure;
+use crate::term::progress::Progress;
 
 /// A node of a Kademlia DHT.
 pub(crate) struct KadNode {
@@ -149,7 +152,7 @@ impl Layer for KadNode {
     }
 
     fn first_commands(&self) -> Vec<Vec<String>> {
-        let flag = self.share_hidden.then_some(arguments::HIDDEN);
+        let flag = self.share_hidden.then_some(HIDDEN);
         let words = |path: &String| {
             ["share"].into_iter().chain(flag).chain([&**path]).map(str::to_owned).collect()
         };
@@ -167,27 +170,31 @@ impl Layer for KadNode {
 
     async fn caught_up(&self) {}
 
-    async fn run(&self, Call { name, words, progress }: Call<'_>) -> Answer {
-        match name {
-            "ping" => self.ping(words).await,
-            "join" => self.join(words).await,
-            "put" => self.put(words).await,
-            "get" => self.get(words).await,
-            "find" => self.find(words).await,
-            "values" => self.values(words).await,
-            "withdraw" => self.withdraw(words),
-            "share" => self.share(words, progress).await,
-            "unshare" => self.unshare(words).await,
-            "shared" => self.shared(),
-            "fetch" => self.fetch(words, progress).await,
-            "table" => self.table(),
-            "backup" => self.backup(words).await,
-            "status" => self.status(),
-            "id" => {
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Kad(operation) => match operation {
+                KadOperation::Ping(node) => self.ping(&node).await,
+                KadOperation::Put(value) => self.put(&value).await,
+                KadOperation::Get(key, index) => self.get(key, index).await,
+                KadOperation::Find(key) => self.find(key).await,
+                KadOperation::Values(key) => self.values(key).await,
+                KadOperation::Withdraw(key, index) => self.withdraw(key, index),
+                KadOperation::Table => self.table(),
+            },
+            Operation::Files(operation) => match operation {
+                FileOperation::Share { path, hidden } => self.share(&path, hidden, progress).await,
+                FileOperation::Unshare(path) => self.unshare(&path).await,
+                FileOperation::Shared => self.shared(),
+                FileOperation::Fetch { link, to } => self.fetch(&link, &to, progress).await,
+            },
+            Operation::Connect(nodes) => self.join(nodes).await,
+            Operation::Backup(path) => self.backup(&path).await,
+            Operation::Status => self.status(),
+            Operation::Id => {
                 let id = self.node.id().to_string();
                 Ok(Output::reply("id").field("id", &*id).line([(Style::Name, id)]))
             }
-            other => Err(Error::failed(format!("there is no command `{other}`"))),
+            _ => Err(layer::unsupported()),
         }
     }
 
@@ -292,11 +299,6 @@ fn failure(error: DhtStartError) -> Error {
         }
         error => Error::failed(error),
     }
-}
-
-/// A key as it was typed.
-fn parse_key(word: &str) -> Result<Key, Error> {
-    word.parse().map_err(|error| Error::failed(format!("`{word}` is {error}")))
 }
 
 /// The name of the command, of the network, and of the kind of stored data.

@@ -2,21 +2,20 @@
 
 use std::io;
 
-use rs2p_base::Time;
-use rs2p_bytestag::{Contact, DhtError, PROTOCOL_VERSION};
+use rs2p_base::{Endpoint, Time};
+use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::{KadNode, parse_key};
+use super::KadNode;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Span, Style, row};
-use crate::model::values::dial_address;
 use crate::node::dictionary::bytes;
 use crate::node::files::arguments::place;
 
 impl KadNode {
-    pub(super) async fn ping(&self, words: &[String]) -> Answer {
-        let address = address(&words[0]).await?;
+    pub(super) async fn ping(&self, node: &Endpoint) -> Answer {
+        let address = address(node).await?;
         let sent = Instant::now();
         let contact = self.node.ping(address).await?;
         let ms = (sent.elapsed().as_secs_f64() * 1e6).round() / 1e3;
@@ -27,18 +26,14 @@ impl KadNode {
             .line([(Style::Name, id), (Style::Plain, format!("  answers within {ms} ms"))]))
     }
 
-    pub(super) async fn join(&self, words: &[String]) -> Answer {
-        let mut addresses = Vec::new();
-        for word in words {
-            addresses.push(dial_address(word).map_err(Error::failed)?);
-        }
+    pub(super) async fn join(&self, addresses: Vec<Endpoint>) -> Answer {
         let contacts = self.node.join(addresses).await?;
         let text = format!("joined; {} known", nodes(contacts));
         Ok(Output::reply("join").field("contacts", contacts).line([(Style::Good, text)]))
     }
 
-    pub(super) async fn find(&self, words: &[String]) -> Answer {
-        let found = self.node.find(parse_key(&words[0])?).await?;
+    pub(super) async fn find(&self, key: Key) -> Answer {
+        let found = self.node.find(key).await?;
         let output =
             Output::reply("find").field("nodes", found.nodes.iter().map(to_json).collect::<Json>());
         if found.nodes.is_empty() {
@@ -65,11 +60,10 @@ impl KadNode {
         Ok(if table.iter().all(Vec::is_empty) { output.line([nobody()]) } else { output })
     }
 
-    pub(super) async fn backup(&self, words: &[String]) -> Answer {
-        let path = &words[0];
+    pub(super) async fn backup(&self, path: &str) -> Answer {
         let size = self.node.backup(place(path)).await?;
         let text = format!("copied the store to {path}: {}", bytes(size));
-        let output = Output::reply("backup").field("path", &**path).field("size", size);
+        let output = Output::reply("backup").field("path", path).field("size", size);
         Ok(output.line([(Style::Good, text)]))
     }
 
@@ -182,11 +176,9 @@ impl KadNode {
     }
 }
 
-async fn address(word: &str) -> Result<std::net::SocketAddr, Error> {
-    let failed = |error| Error::failed(format!("{word}: {error}"));
-    let found = rs2p_base::net::resolve(&dial_address(word).map_err(Error::failed)?)
-        .await
-        .map_err(failed)?;
+async fn address(node: &Endpoint) -> Result<std::net::SocketAddr, Error> {
+    let failed = |error| Error::failed(format!("{node}: {error}"));
+    let found = rs2p_base::net::resolve(node).await.map_err(failed)?;
     let ipv4 = found.iter().find(|address| address.is_ipv4());
     ipv4.or(found.first()).copied().ok_or_else(|| failed(io::ErrorKind::NotFound.into()))
 }

@@ -6,15 +6,15 @@ use bytes::Bytes;
 use rs2p_bytestag::{Copies, DhtError, Key, MAX_VALUE, PutError, ValueId};
 use serde_json::{Value as Json, json};
 
+use super::KadNode;
 use super::nodes::{explained, nodes};
-use super::{KadNode, parse_key};
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
 use crate::node::dictionary::bytes;
 
 impl KadNode {
-    pub(super) async fn put(&self, words: &[String]) -> Answer {
-        let value = value_of(&words[0]).await?;
+    pub(super) async fn put(&self, word: &str) -> Answer {
+        let value = value_of(word).await?;
         if value.len() > MAX_VALUE {
             let length = value.len();
             let text = format!(
@@ -52,8 +52,7 @@ impl KadNode {
         Ok(output.line([(Style::Bold, id.key.to_string()), (Style::Plain, text)]))
     }
 
-    pub(super) async fn get(&self, words: &[String]) -> Answer {
-        let (key, index) = parse_id(words)?;
+    pub(super) async fn get(&self, key: Key, index: Option<Key>) -> Answer {
         let got = self.node.get(key, index).await.map_err(explained)?;
         let output = Output::reply("get")
             .field("key", got.id.key.to_string())
@@ -63,9 +62,8 @@ impl KadNode {
         Ok(shown(output, &got.value))
     }
 
-    pub(super) async fn values(&self, words: &[String]) -> Answer {
-        let Some(word) = words.first() else { return self.values_here() };
-        let key = parse_key(word)?;
+    pub(super) async fn values(&self, key: Option<Key>) -> Answer {
+        let Some(key) = key else { return self.values_here() };
         let found = self.node.find_value(key, None).await.map_err(explained)?;
         let list: Json = found
             .values
@@ -110,8 +108,7 @@ impl KadNode {
         })
     }
 
-    pub(super) fn withdraw(&self, words: &[String]) -> Answer {
-        let (key, index) = parse_id(words)?;
+    pub(super) fn withdraw(&self, key: Key, index: Option<Key>) -> Answer {
         let id = ValueId { key, index: index.unwrap_or(key) };
         if !self.node.withdraw(id)? {
             let text = format!("no value of {key} with the index {} is here", id.index);
@@ -133,11 +130,6 @@ impl KadNode {
         };
         self.node.machine().call(keys).unwrap_or_default()
     }
-}
-
-fn parse_id(words: &[String]) -> Result<(Key, Option<Key>), Error> {
-    let index = words.get(1).map(|word| parse_key(word)).transpose()?;
-    Ok((parse_key(&words[0])?, index))
 }
 
 /// What `put` is to store: text, the contents of `@FILE`, or with `@@` text that begins with an `@`.

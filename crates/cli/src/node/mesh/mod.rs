@@ -19,9 +19,11 @@ use tokio::sync::watch;
 
 use crate::config::options::MeshOptions;
 use crate::model::error::Error;
+use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
-use crate::node::layer::{Call, Layer};
+use crate::node::layer::Layer;
+use crate::term::progress::Progress;
 use part::COMMANDS;
 
 pub(crate) use part::MeshPart;
@@ -82,8 +84,8 @@ impl Layer for PlainMesh {
 
     async fn caught_up(&self) {}
 
-    async fn run(&self, call: Call<'_>) -> Answer {
-        self.0.run(call).await
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        self.0.run(operation, progress).await
     }
 
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {

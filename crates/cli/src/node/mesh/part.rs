@@ -25,12 +25,13 @@ use crate::config::key_file::read_key;
 use crate::config::network;
 use crate::config::options::MeshOptions;
 use crate::model::error::Error;
+use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
 use crate::model::spec::{CommandSpec, Completes};
-use crate::model::values::dial_address;
 use crate::model::words;
 use crate::node::files::{self, FilesPart};
-use crate::node::layer::{self, Call};
+use crate::node::layer::{self, unsupported};
+use crate::term::progress::Progress;
 
 /// The commands of a mesh, which layers above a mesh have, too.
 pub(super) const COMMANDS: &[CommandSpec] = &[
@@ -120,9 +121,9 @@ pub(crate) struct MeshPart {
 struct Memory {
     /// The message that `reply` answers.
     last: Option<Received>,
-    /// Nodes that peers have output of, to be completed to.
+    /// Addresses from the lists of peers, for completion.
     found: BTreeSet<Endpoint>,
-    /// Peers that were output of.
+    /// Peers whose connection has been reported.
     connected: BTreeSet<NodeId>,
     /// Peers that were there before anybody listened to events.
     early: Vec<PeerInfo>,
@@ -200,7 +201,7 @@ impl MeshPart {
         })
     }
 
-    /// What is output once the node listens.
+    /// The event `ready`.
     pub(crate) fn ready(&self) -> Output {
         let (id, listen) = (self.socket.id().to_string(), self.listen());
         let websocket = self.websocket();
@@ -239,32 +240,35 @@ impl MeshPart {
     }
 
     /// Runs a command of [`COMMANDS`], or one for files.
-    pub(crate) async fn run(&self, call: Call<'_>) -> Answer {
-        let Call { name, words, .. } = call;
-        let packets = || words::values(words);
-        match name {
-            "connect" => self.connect(&words[0]).await,
-            "peers" => self.peers(),
-            "send" => Ok(sent("send", self.socket.send(packets()?).await?)),
-            "whisper" => Ok(sent("whisper", self.socket.whisper(packets()?).await?)),
-            "reply" => self.reply(packets()?).await,
-            "disconnect" => self.disconnect(&words[0]),
-            "request_peers" => {
-                self.socket.request_peers()?;
-                let output = Output::reply("request_peers");
-                Ok(output.line([(Style::Faint, "asked all peers whom they know".to_owned())]))
-            }
-            "bootstrap" => self.bootstrap(words).await,
-            "status" => self.status(Ok),
-            "id" => {
+    pub(crate) async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Connect(to) => self.connect(to.first().ok_or_else(unsupported)?).await,
+            Operation::Bootstrap(seeds) => self.bootstrap(seeds).await.map(|(output, _)| output),
+            Operation::Status => self.status(Ok),
+            Operation::Id => {
                 let id = self.socket.id().to_string();
                 Ok(Output::reply("id").field("id", &*id).line([(Style::Name, id)]))
             }
-            _ => self.files.run(call).await,
+            Operation::Files(operation) => self.files.run(operation, progress).await,
+            Operation::Mesh(operation) => match operation {
+                MeshOperation::Peers => self.peers(),
+                MeshOperation::Send(packets) => Ok(sent("send", self.socket.send(packets).await?)),
+                MeshOperation::Whisper(packets) => {
+                    Ok(sent("whisper", self.socket.whisper(packets).await?))
+                }
+                MeshOperation::Reply(packets) => self.reply(packets).await,
+                MeshOperation::Disconnect(peer) => self.disconnect(&peer),
+                MeshOperation::RequestPeers => {
+                    self.socket.request_peers()?;
+                    let output = Output::reply("request_peers");
+                    Ok(output.line([(Style::Faint, "asked all peers whom they know".to_owned())]))
+                }
+            },
+            _ => Err(unsupported()),
         }
     }
 
-    /// The next event. `tell` says what those of protocols are output as, if at all.
+    /// The next event. `tell` formats those of protocols, or drops them.
     pub(crate) async fn next_event(
         &self,
         tell: impl Fn(&AnyEvent) -> Option<Output> + Send,
@@ -362,10 +366,9 @@ impl MeshPart {
         }
     }
 
-    async fn connect(&self, word: &str) -> Answer {
-        let to = dial_address(word).map_err(Error::failed)?;
+    async fn connect(&self, to: &Endpoint) -> Answer {
         let peer = self.socket.connect(to.clone()).await;
-        let peer = peer.map_err(|error| connect_error(&to, &error, self.network))?;
+        let peer = peer.map_err(|error| connect_error(to, &error, self.network))?;
         Ok(Output::reply("connect").field("peer", peer.to_string()).line([
             (Style::Good, "connected".to_owned()),
             (Style::Plain, format!(" to {to}, which is ")),
@@ -373,11 +376,9 @@ impl MeshPart {
         ]))
     }
 
-    async fn bootstrap(&self, words: &[String]) -> Answer {
-        let seeds = words.iter().map(|word| dial_address(word));
-        let mut bootstrap = Bootstrap::new(
-            seeds.collect::<Result<Vec<Endpoint>, String>>().map_err(Error::failed)?,
-        );
+    /// Also returns the number of other nodes that the seeds have listed.
+    pub(crate) async fn bootstrap(&self, seeds: Vec<Endpoint>) -> Result<(Output, usize), Error> {
+        let mut bootstrap = Bootstrap::new(seeds);
         if let Some((_, key)) = &self.key {
             bootstrap = bootstrap.key(key.clone());
         }
@@ -396,7 +397,7 @@ impl MeshPart {
             }
         };
         let output = Output::reply("bootstrap").field("found", found).field("connected", connected);
-        Ok(output.line([(Style::Faint, text)]))
+        Ok((output.line([(Style::Faint, text)]), found))
     }
 
     fn peers(&self) -> Answer {
@@ -498,7 +499,7 @@ impl MeshPart {
         Ok(output)
     }
 
-    /// What an event is output as, if at all.
+    /// Formats an event, unless it is of no interest to users.
     fn tell(&self, event: &MeshEvent) -> Option<Output> {
         match event {
             MeshEvent::Connected(peer) => {

@@ -20,12 +20,14 @@ use tokio::sync::watch;
 
 use crate::config::options::SyncOptions;
 use crate::model::error::{Error, ErrorKind};
+use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::model::values::Lease;
 use crate::node::dictionary::{self, Dictionary};
-use crate::node::layer::{Call, Changes, Layer};
+use crate::node::layer::{Changes, Layer};
 use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
+use crate::term::progress::Progress;
 
 /// A node of a replicated dictionary, with the mesh that it stands on.
 pub(crate) struct SyncNode {
@@ -116,14 +118,12 @@ impl Layer for SyncNode {
         let _ = self.socket.caught_up().await;
     }
 
-    async fn run(&self, call: Call<'_>) -> Answer {
-        let words = call.words;
-        match call.name {
-            "withheld" => self.withheld(words).await,
-
-            "status" => self.status().await,
-            "backup" => super::transfer::backup(self, words[0].as_ref()).await,
-            _ => self.mesh.run(call).await,
+    async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
+        match operation {
+            Operation::Withheld(decision) => self.withheld(decision).await,
+            Operation::Status => self.status().await,
+            Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
+            operation => self.mesh.run(operation, progress).await,
         }
     }
 

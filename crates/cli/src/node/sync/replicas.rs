@@ -4,13 +4,14 @@ use rs2p_sync::{Difference, SyncStatus};
 use serde_json::{Value as Json, json};
 
 use super::SyncNode;
+use crate::model::operation::Decision;
 use crate::model::output::{Answer, Output, row};
-use crate::node::dictionary::withheld::{self, Decision};
+use crate::node::dictionary::withheld;
 
 impl SyncNode {
     /// `withheld [drop|offer]`
-    pub(super) async fn withheld(&self, words: &[String]) -> Answer {
-        let Some(decision) = Decision::parse(words)? else {
+    pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
+        let Some(decision) = decision else {
             return Ok(withheld::list(&self.socket.withheld(usize::MAX)?));
         };
         let result = match decision {
@@ -46,13 +47,4 @@ pub(super) fn with_lines(mut output: Output, status: &SyncStatus) -> Output {
         output = output.line(row("differs", format!("{it}; {}", it.cause.remedy())));
     }
     output
-}
-
-/// What `doctor` finds in the field `sync` of `status`, with the remedies.
-pub(crate) fn problems(sync: &Json) -> Vec<(String, String)> {
-    let withheld = sync["withheld"].as_u64().filter(|count| *count > 0);
-    let differences = sync["differences"].as_array().into_iter().flatten();
-    let differences = differences.filter(|it| withheld.is_none() || it["local"] != true);
-    let texts = |it: &Json| Some((it["what"].as_str()?.into(), it["remedy"].as_str()?.into()));
-    withheld.map(withheld::problem).into_iter().chain(differences.filter_map(texts)).collect()
 }

@@ -14,6 +14,7 @@ use super::process::{DIRECTORY, Process};
 use super::{Kind, Options};
 use crate::model::error::Error;
 use crate::model::output::Answer;
+use crate::model::replies::Status;
 
 /// Dropping it kills all nodes, and then removes their files.
 pub(super) struct Cluster<'a> {
@@ -196,9 +197,8 @@ impl<'a> Cluster<'a> {
 
 impl Node {
     async fn of(mut process: Process) -> Result<Self, Error> {
-        let status = ask(&mut process, &["status"]).await?;
-        let text = |field| status.get(field).and_then(Json::as_str).unwrap_or_default().to_owned();
-        let (id, address, url) = (text("id"), text("listen"), text("http"));
+        let Status { id, listen: address, http: url, .. } =
+            ask(&mut process, &["status"]).await?.read()?;
         Ok(Self { process: Some(process), id, address, url })
     }
 }

@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
-use serde_json::Value as Json;
 
+use super::Report;
 use super::remote::UPGRADE;
-use super::{Finding, Report};
 use crate::client::connection::Connection;
 use crate::config::home::Places;
-use crate::model::output::Output;
-use crate::node::dictionary::bytes;
+use crate::model::replies::{DictionaryStatus, Readiness, Recent, Status};
+use crate::node::dictionary::{bytes, withheld};
 
 pub(super) async fn check(report: &mut Report, limit: Duration) {
     let places = Places::of_this_machine();
@@ -38,14 +37,16 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
     }));
     for (name, answer) in names.iter().zip(answers.await) {
         match answer {
-            Ok((layer, status, health)) if status.kind().is_none() => {
-                check_node(report, name, &layer, &status);
-                check_health(report, name, &health);
-            }
-            Ok((_, error, _)) => {
-                let text = error.get("error").and_then(Json::as_str).unwrap_or("`status` fails");
-                report.wrong(name, text, "restart the node");
-            }
+            Ok((layer, status, health)) => match status.check().and_then(|it| it.read()) {
+                Ok(status) => {
+                    check_node(report, name, &layer, &status);
+                    // Earlier releases have only the status.
+                    if let Ok(health) = health.read() {
+                        check_health(report, name, &status, health);
+                    }
+                }
+                Err(error) => report.wrong(name, error.text, "restart the node"),
+            },
             Err(failure) => {
                 let text = failure.text().unwrap_or("it does not answer");
                 report.wrong(name, text, "resume its process, or restart it");
@@ -103,13 +104,10 @@ fn room(directory: &Path) -> Option<u64> {
     }
 }
 
-fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
-    let text = |key: &str| status.get(key).and_then(Json::as_str).unwrap_or_default();
-    let number = |key: &str| status.get(key).and_then(Json::as_u64);
-    let listen = text("listen");
-    let peers = number("peers").or(number("contacts")).unwrap_or_default();
+fn check_node(report: &mut Report, name: &str, layer: &str, status: &Status) {
+    let (listen, peers) = (&status.listen, status.peers);
     let running = format!("`rs2p {layer}` on {listen}");
-    if status.get("excluded").and_then(Json::as_bool) == Some(true) {
+    if status.excluded == Some(true) {
         let advice = "its data is unchanged; to join again, start a node with a new --name and the current key";
         return report.wrong(name, format!("{running} runs, but {}", CloseReason::Revoked), advice);
     }
@@ -129,67 +127,63 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Output) {
             text,
             format!("for others, start it with --listen 0.0.0.0:PORT{key}"),
         );
-    } else if peers > 0 && !text("encryption").is_empty() {
-        check_reach(report, name, listen, text("observed"), text("reached_from"));
+    } else if peers > 0 && status.encryption.is_some() {
+        let [observed, from] =
+            [&status.observed, &status.reached_from].map(|it| it.as_deref().unwrap_or_default());
+        check_reach(report, name, listen, observed, from);
     }
-    let off = status.get("clock_offset").and_then(Json::as_i64).unwrap_or_default();
+    let off = status.clock_offset.unwrap_or_default();
     if off != 0 {
         let (by, which) = (off.unsigned_abs(), if off < 0 { "ahead of" } else { "behind" });
         let text = format!("this machine's clock is {by} s {which} that of most peers");
         report.wrong(name, text, "set it, for example by turning on time synchronisation");
     }
-    let own = status.get(layer).and_then(|own| own.get("store_problem"));
-    let problem = own.or(status.get("store_problem")).and_then(Json::as_str);
-    if let Some(problem) = problem {
+    if let Some(problem) = store_problem(status) {
         let advice = "data is kept in memory until it can be written";
         report.wrong(name, format!("data is not saved: {problem}"), advice);
     }
-    for (text, advice) in status
-        .get("sync")
-        .or(status.get("chord"))
-        .map(crate::node::sync::replicas::problems)
-        .unwrap_or_default()
+    check_dictionary(report, name, &status.dictionary);
+    for refused in &status.incompatible {
+        report.wrong(name, &refused.what, UPGRADE);
+    }
+    if let Some(Recent::Mesh { what: last }) = status.problems.last()
+        && status.incompatible.iter().all(|it| it.what != *last)
     {
-        report.wrong(name, text, advice);
-    }
-    if let Some(chord) = status.get("chord") {
-        check_ring(report, name, chord);
-    }
-    let refused = status.get("incompatible").and_then(Json::as_array).into_iter().flatten();
-    let refused: Vec<_> = refused.filter_map(|it| it.get("what")?.as_str()).collect();
-    for text in &refused {
-        report.wrong(name, *text, UPGRADE);
-    }
-    let problems = status.get("problems").and_then(Json::as_array).into_iter().flatten();
-    let last = problems.last().and_then(|it| it.get("what")?.as_str());
-    if let Some(last) = last.filter(|last| !refused.contains(last)) {
         report.doubtful(name, last, format!("`rs2p status -n {name}` shows more"));
     }
 }
 
-/// Reports why a node cannot serve, unless its status has shown that. Earlier releases have only the status.
-fn check_health(report: &mut Report, name: &str, health: &Output) {
-    let text = |key| health.get(key).and_then(Json::as_str);
-    let Some((reason, remedy)) = text("reason").zip(text("remedy")) else { return };
-    let mut wrong = report.0.iter().filter(|it| it.subject == name && it.finding == Finding::Wrong);
-    if !wrong.any(|it| it.text.contains(reason)) {
+fn store_problem(status: &Status) -> Option<&String> {
+    status.dictionary.store_problem.as_ref().or(status.store_problem.as_ref())
+}
+
+/// Reports why a node cannot serve, unless its status has shown that.
+fn check_health(report: &mut Report, name: &str, status: &Status, health: Readiness) {
+    let is_shown = status.dictionary.problem.is_some()
+        || match &*health.state {
+            "disk_failing" => store_problem(status).is_some(),
+            "refused" => status.excluded == Some(true) || !status.incompatible.is_empty(),
+            _ => false,
+        };
+    if let Some((reason, remedy)) = health.reason.zip(health.remedy).filter(|_| !is_shown) {
         report.wrong(name, reason, remedy);
     }
 }
 
-/// Whether a node of a DHT can serve, and whether it has met another ring.
-fn check_ring(report: &mut Report, name: &str, chord: &Json) {
-    let others = chord["other_rings"].as_array().into_iter().flatten();
-    let mut problems: Vec<_> = std::iter::once(&chord["problem"])
-        .chain(others)
-        .filter_map(|it| it["what"].as_str().zip(it["remedy"].as_str()))
-        .collect();
-    problems.dedup();
-    for (text, advice) in problems {
+fn check_dictionary(report: &mut Report, name: &str, status: &DictionaryStatus) {
+    if status.withheld > 0 {
+        let (text, advice) = withheld::problem(status.withheld);
         report.wrong(name, text, advice);
     }
-    let silent = chord["waits_for"].as_array().map_or(0, Vec::len);
-    if silent > 0 && chord["serves"] == true {
+    // Records that a node withholds make it differ from every peer.
+    let differences = status.differences.iter().filter(|it| status.withheld == 0 || !it.local);
+    let mut problems: Vec<_> = status.problem.iter().chain(differences).collect();
+    problems.dedup();
+    for problem in problems {
+        report.wrong(name, &problem.what, &problem.remedy);
+    }
+    let silent = status.waits_for.len();
+    if silent > 0 && status.serves {
         let text =
             format!("a majority of the replicas of its range answers, but not {silent} of them");
         report.doubtful(name, text, format!("`rs2p status -n {name}` names them"));
