@@ -324,7 +324,12 @@ impl Node {
                 self.handoff.on_completed(cx, &mut self.calls, &mut self.replica, &call)
             }
             Caller::Mirrors => self.mirrors.on_completed(cx, &mut self.replica, call),
-            Caller::Watch => self.watches.on_completed(cx, call, self.legacy.is_present()),
+            Caller::Watch => self.watches.on_completed(
+                cx,
+                call,
+                self.legacy.is_present(),
+                self.replica.lacks_records(),
+            ),
             Caller::Fingers => self.fingers.on_completed(cx, &mut self.peers, &call),
             Caller::Locator => Locator::on_completed(cx, &mut self.member, &mut self.peers, call),
         }

@@ -68,6 +68,8 @@ pub(crate) struct Replica {
     assigned: Option<Range>,
     /// The predecessor, from the moment at which this node joins until it has a lease.
     inherits_from: Option<NodeId>,
+    /// Whether its last claim has heard no other node, and included ranges of which it was no replica.
+    lacks_records: bool,
     store: Store,
     claimant: Claimant,
     /// `None` without a lease.
@@ -139,6 +141,12 @@ impl Replica {
     pub(crate) fn recover(&mut self, cx: &mut Cx<'_>) {
         self.claimant.recovery.begin(cx);
         self.claimant.on_recovery();
+    }
+
+    /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
+    pub(crate) fn lacks_records(&self) -> bool {
+        self.lacks_records
+            && self.owner.as_ref().is_some_and(|it| it.lease.range.from == it.lease.range.to)
     }
 
     pub(crate) fn is_recovering(&self) -> bool {
@@ -507,6 +515,11 @@ impl Replica {
         let parts = reports.parts(claim.range);
         let inherited = parts.iter().filter(|part| !reports.has_owners(part));
         let lost = parts.iter().filter(|part| !reports.has_survivors(part));
+        let is_replica = parts.iter().all(|part| part.groups.iter().any(|it| it.contains(cx.id)));
+        // With consistency, an operator has decided that this is all there is.
+        let is_forced = cx.counts.forced > 0 && cx.config.partition == Partition::Availability;
+        self.lacks_records =
+            is_forced && reports.0.len() == 1 && (self.lacks_records || !is_replica);
         self.intake.notices.push_back(Notice::Leased {
             inherited: inherited.map(|part| part.range).collect(),
             lost: lost.map(|part| part.range).collect(),

@@ -28,6 +28,9 @@ pub struct ChordStatus {
     pub waits_for: Vec<NodeId>,
     /// Whether its disk is so slow that the other members avoid it.
     pub is_slow: bool,
+    /// Whether it is the last member of an [available](Partition::Availability) ring, and has taken over ranges without
+    /// their records. Keys can then appear absent. That ends when another member joins, or this one restarts.
+    pub lacks_records: bool,
     /// The member before this one.
     pub predecessor: Option<NodeId>,
     /// The next members, the nearest first.

@@ -93,8 +93,15 @@ impl Watches {
     }
 
     /// While the network has legacy peers, their announcements cause the events for keys.
-    pub(crate) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed, has_legacy: bool) {
+    pub(crate) fn on_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        call: Completed,
+        has_legacy: bool,
+        lacks_records: bool,
+    ) {
         if let Some(subscription) = self.all().find(|it| it.awaits(call.number)) {
+            subscription.set_partial(lacks_records);
             subscription.on_completed(cx, call, has_legacy);
         }
     }

@@ -115,6 +115,7 @@ impl Chord {
             replicas: replica.replicas().into_iter().filter(|id| self.node.stores(*id)).collect(),
             waits_for: self.node.waits_for(),
             is_slow: self.node.standing.is_slow(replica),
+            lacks_records: replica.lacks_records(),
             predecessor: self.ring().and_then(Ring::predecessor),
             successors: self.ring().map_or(Vec::new(), |ring| ring.successors().to_vec()),
             fingers: fingers.linked(peers),

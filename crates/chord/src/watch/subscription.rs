@@ -72,6 +72,10 @@ impl Subscription {
         self.polls.contains_key(&call) || self.reads.contains_key(&call)
     }
 
+    pub(super) fn set_partial(&mut self, is_partial: bool) {
+        self.needs_review |= mem::replace(&mut self.reporter.is_partial, is_partial) != is_partial;
+    }
+
     pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed, is_muted: bool) {
         self.reporter.is_muted = is_muted;
         let sender = call.result.as_ref().ok().and_then(|reply| reply.route.hops.last().copied());
@@ -230,10 +234,11 @@ impl Subscription {
         if start.is_some() && mem::replace(&mut self.start, start) != self.start {
             self.reporter.wake(cx);
         }
+        let gap = failure.map(|error| format!("a part of the ring does not answer: {error}"));
+        let gap = gap.or_else(|| self.reporter.is_partial.then(|| PARTIAL.to_owned()));
         if !self.parts.values().all(|part| part.is_in_sync || part.failure.is_some()) {
             self.reported = None;
-        } else if self.reported.replace(failure.is_some()) != Some(failure.is_some()) {
-            let gap = failure.map(|error| format!("a part of the ring does not answer: {error}"));
+        } else if self.reported.replace(gap.is_some()) != Some(gap.is_some()) {
             if let Some(gap) = gap.as_ref().filter(|_| self.reporter.wants_values()) {
                 tracing::warn!("a watch is delayed, because {gap}");
             }
@@ -275,5 +280,6 @@ fn max_size(cx: &Cx<'_>) -> usize {
     cx.config.max_value.max(cx.limits().items as usize).saturating_add(cx.config.max_key)
 }
 
+const PARTIAL: &str = "this node has lost all other members, and lacks their records";
 const MAX_READS: usize = 32;
 const MAX_PARTS: usize = 16_384;

@@ -252,9 +252,9 @@ impl Dictionary for ChordNode {
         matches!(problem, NotServing::NoMajority { .. }).then(|| problem.to_string())
     }
 
-    /// The owner of a key answers for it. With availability, that is also the last member of a ring.
     fn lack(&self) -> Result<Option<String>, Error> {
-        Ok(None)
+        let text = "this node has lost all other members and their records (if that is for good, restart it)";
+        Ok(self.socket.status()?.lacks_records.then(|| text.to_owned()))
     }
 
     async fn gap(&self) -> Result<Option<String>, Error> {

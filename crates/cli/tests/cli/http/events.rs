@@ -2,10 +2,11 @@
 
 use std::io::{BufReader, Write as _};
 
-use rs2p_testkit::Response;
+use rs2p_testkit::{Http, Response};
 use serde_json::json;
 
 use super::client::start;
+use crate::node::Node;
 
 #[test]
 fn a_watch_sends_the_current_values_and_then_the_changes_of_its_prefix() {
@@ -77,12 +78,12 @@ fn watchers_that_share_a_prefix_each_get_all_keys_and_changes() {
 #[test]
 #[cfg(unix)]
 fn a_watch_reports_an_outage_and_is_caught_up_only_with_all_keys() {
-    let mut ring = crate::node::Node::chord_ring_with(
+    let mut ring = Node::chord_ring_with(
         2,
         &["--memory", "--http", "0", "--partition", "consistency", "--timeout", "2s"],
     );
     ring[0].ask_until("update a 1 b 1 c 1 d 1 e 1 f 1", |it| it["reply"] == "update");
-    let client = rs2p_testkit::Http::of(&ring[0]);
+    let client = Http::of(&ring[0]);
     let keys_before = |name: &str, watch: &mut rs2p_testkit::Events| {
         let events =
             std::iter::repeat_with(|| watch.next().unwrap()).take_while(|it| it["event"] != name);
@@ -97,4 +98,24 @@ fn a_watch_reports_an_outage_and_is_caught_up_only_with_all_keys() {
     ring[1].signal("SIGCONT");
     assert_eq!(listed + keys_before("caught_up", &mut late), 6);
     keys_before("resumed", &mut early);
+}
+
+#[test]
+fn the_last_member_does_not_report_the_keys_of_the_others_as_absent() {
+    let options = ["--memory", "--http", "0", "--replicas", "1", "--no-mirrors"];
+    let mut last = Node::start_chord(&options);
+    let mut other = Node::start_chord(&[&options[..], &["--connect", &last.address]].concat());
+    other.ask_until("health", |it| it["ready"] == true);
+    let pairs: Vec<_> = (0..40).map(|it| format!("k{it} 1")).collect();
+    last.ask_until(&format!("update {}", pairs.join(" ")), |it| it["reply"] == "update");
+    let client = Http::of(&last);
+    let mut watch = client.events("/v1/watch?current", &[]);
+    assert!(watch.any(|it| it["event"] == "caught_up"));
+    other.kill();
+    last.ask_until("get none", |it| it["kind"] == "incomplete");
+    client.send("DELETE /v1/kv?prefix=k", &[], b"").assert_error(503, "may be missing");
+    let mut late = client.events("/v1/watch?current", &[]);
+    assert_eq!(late.find(|it| it["event"] != "update").unwrap()["event"], "stale");
+    client.put("/v1/kv/end", "1");
+    assert!(watch.take_while(|it| it["key"] != "end").all(|it| it["event"] != "delete"));
 }
