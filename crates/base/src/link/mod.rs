@@ -360,6 +360,13 @@ impl Link {
         }
     }
 
+    /// When the peer was pinged, if it has sent nothing since.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unanswered_since(&self) -> Option<Time> {
+        self.is_pinged.then_some(self.cold.pinged)
+    }
+
     /// Pings an rs2p peer now, without waiting for
     /// [`LinkConfig::keepalive_interval`](crate::LinkConfig::keepalive_interval). The peer responds
     /// with a [`Pong`](MainFlag::Pong).

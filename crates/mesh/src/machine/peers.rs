@@ -126,6 +126,18 @@ impl Mesh {
         self.cx.links.get(link)
     }
 
+    /// Pings the peers that owe no answer. Returns since when all peers have owed one, if they all did.
+    #[doc(hidden)]
+    pub fn probe_peers(&mut self, now: Time) -> Option<Time> {
+        let links = self.membership.peers().links(&self.cx.links);
+        let links: Vec<_> = links.map(|it| (it.id(), it.unanswered_since())).collect();
+        for (link, _) in links.iter().filter(|(_, since)| since.is_none()) {
+            self.cx.links.ping(now, *link);
+        }
+        self.drain(now);
+        links.iter().map(|(_, since)| *since).reduce(|one, other| Some(one?.max(other?)))?
+    }
+
     /// Requests the peers list from all peers.
     pub fn request_peers(&mut self, now: Time) {
         self.membership.request_peers(&mut self.cx, now);

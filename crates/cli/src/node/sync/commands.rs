@@ -337,8 +337,14 @@ impl Dictionary for SyncNode {
     }
 
     fn outage(&self) -> Option<String> {
-        self.socket.mesh().status().ok()?.0.isolated_since?;
-        Some("this node has lost all its peers".to_owned())
+        let mesh = self.socket.mesh();
+        if mesh.status().ok()?.0.isolated_since.is_some() {
+            return Some("this node has lost all its peers".to_owned());
+        }
+        let silence = mesh
+            .node()
+            .call(|node, now| node.with(now, |_, cx| Some(now.since(cx.mesh().probe_peers(now)?))));
+        (silence.ok()?? >= SILENCE).then(|| "no peer of this node answers".to_owned())
     }
 
     /// A replica sorts the keys of maps.
@@ -376,3 +382,6 @@ const PAGE_BYTES: usize = 4 << 20;
 const CATCHING_UP: Duration = Duration::from_secs(5);
 
 const NO_LEASES: &str = "this network has no leases (--no-leasing): every node may write every key";
+
+/// After this time without an answer of any peer, watches are stale.
+const SILENCE: Duration = Duration::from_secs(5);

@@ -119,3 +119,17 @@ fn the_last_member_does_not_report_the_keys_of_the_others_as_absent() {
     client.put("/v1/kv/end", "1");
     assert!(watch.take_while(|it| it["key"] != "end").all(|it| it["event"] != "delete"));
 }
+
+#[test]
+#[cfg(unix)]
+fn a_watch_of_a_dictionary_notices_frozen_peers_before_their_connections_end() {
+    let (mut node, client) = start("sync", &["--memory"]);
+    let peer = Node::start_sync(&["--memory", "--connect", &node.address]);
+    node.event("connect");
+    let mut watch = client.events("/v1/watch", &[]);
+    peer.signal("SIGSTOP");
+    assert_eq!(watch.next().unwrap()["event"], "stale");
+    assert_eq!(node.ask("status")["peers"], 1);
+    peer.signal("SIGCONT");
+    assert_eq!(watch.next().unwrap()["event"], "resumed");
+}
