@@ -19,7 +19,8 @@ use crate::term::input::MAX_LINE;
 /// Whether a file that begins so is of etcd or Consul.
 pub(super) fn is_foreign(beginning: &[u8]) -> bool {
     let text: String = String::from_utf8_lossy(beginning).split_whitespace().collect();
-    text.starts_with(r#"{"header":{"#)
+    text == "[]"
+        || text.starts_with(r#"{"header":{"#)
         || text.starts_with(r#"[{"key":"#) && text.contains(r#"","flags":"#)
 }
 
@@ -31,6 +32,7 @@ pub(super) fn convert(input: impl Read, drops_leases: bool) -> io::Result<(File,
         allowance,
         drops_leases,
         is_etcd: false,
+        has_values: false,
         records: 0,
         flags: 0,
     };
@@ -59,6 +61,7 @@ struct Converter<'a> {
     allowance: &'a Cell<usize>,
     drops_leases: bool,
     is_etcd: bool,
+    has_values: bool,
     records: u64,
     flags: u64,
 }
@@ -74,6 +77,7 @@ impl Converter<'_> {
                 "{key:.64} ends with a lease of etcd: --drop-expiry makes it permanent"
             ));
         }
+        self.has_values |= value.is_some();
         let value = String::from_utf8(decode(value.unwrap_or_default())?);
         let value = value.map_or_else(|it| Value::Binary(it.into_bytes()), Value::from);
         self.records += 1;
@@ -116,6 +120,10 @@ impl<'de> Visitor<'de> for &mut Converter<'_> {
                 "header" | "more" => _ = fields.next_value::<IgnoredAny>()?,
                 _ => return Err(A::Error::custom(format!("etcd writes no field {name:.64}"))),
             }
+        }
+        if self.records > 1 && !self.has_values {
+            // Nobody may read remarks.
+            let _ = writeln!(io::stderr(), "warning: all values are empty, as after --keys-only");
         }
         if count > self.records {
             let records = self.records;

@@ -8,6 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, FromArgMatches, Subco
 use super::value::value_word;
 use super::verbs::{Target, path_word};
 use crate::model::error::Error;
+use crate::model::key;
 use crate::model::names::{CANCEL, EXPORT_PAGE, IMPORT_LINES, ITEMS_PAGE, LS_PAGE, SET_IF, WAIT};
 use crate::model::spec::CommandSpec;
 use crate::node::{LAYERS, commands_of};
@@ -31,6 +32,8 @@ impl Prompted {
         for (argument, placeholder) in self.arguments.iter().zip(placeholders.iter().cycle()) {
             words.push(match (*placeholder, argument.strip_prefix('@')) {
                 ("VALUE", _) => value_word(argument.clone())?,
+                // The node would take it for a flag.
+                ("PREFIX", _) if argument.starts_with("--") => key::to_hex(argument.as_bytes()),
                 ("PATH" | "FILE", _) => path_word(argument.as_ref())?,
                 ("@FILE", Some(path)) if !path.starts_with('@') => {
                     format!("@{}", path_word(path.as_ref())?)
@@ -210,6 +213,7 @@ mod tests {
         assert_eq!(words("rs2p unshare a").0, ["unshare", &file]);
         assert_eq!(words("rs2p put @a").0[1], format!("@{file}"));
         assert_eq!(words("rs2p put @@a").0[1], "@@a");
+        assert_eq!(words("rs2p clear -- --all").0, ["clear", "hex:2d2d616c6c"]);
         let (update, is_json) = words("rs2p update @a -1 @b 2 --json");
         assert_eq!(update, ["update", "@a", "-1", "@b", "2"]);
         assert!(is_json);

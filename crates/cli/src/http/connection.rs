@@ -20,7 +20,8 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::guard::{Access, Guard};
+use super::caller::{Caller, Socket};
+use super::guard::{Access, Guard, bearer};
 use super::limit::Limit;
 use super::places::Place;
 use super::reply::{self, Problem};
@@ -74,7 +75,7 @@ impl Service {
                 () = self.api.stopped() => return,
             };
             match opened {
-                Ok(Some(transport)) => self.exchange(transport, &place).await,
+                Ok(Some((transport, socket))) => self.exchange(transport, socket, &place).await,
                 Ok(None) => {}
                 Err(_) => Limit::SLOW_REQUEST.count(),
             }
@@ -86,14 +87,15 @@ impl Service {
     }
 
     /// Completes the TLS handshake, if the node has a certificate.
-    async fn open(&self, stream: TcpStream) -> Option<Box<dyn Transport>> {
+    async fn open(&self, stream: TcpStream) -> Option<(Box<dyn Transport>, Socket)> {
         stream.set_nodelay(true).ok()?;
         // Heartbeats to a client that has vanished never fill the buffer, but stay unacknowledged.
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&stream)
             .set_tcp_user_timeout(Some(self.timeout.max(Duration::from_secs(30))));
         let Some(tls) = &self.tls else {
-            return Some(Box::new(StallLimit::new(stream, self.timeout)));
+            let socket = Socket::new(stream);
+            return Some((Box::new(StallLimit::new(socket.clone(), self.timeout)), socket));
         };
         let mut first = [0];
         if stream.peek(&mut first).await.ok()? == 0 {
@@ -104,20 +106,26 @@ impl Service {
             self.close(Box::new(stream), Some(problem)).await;
             return None;
         }
-        let accepted = tls.acceptor().accept(StallLimit::new(stream, self.timeout)).await;
+        let socket = Socket::new(stream);
+        let accepted = tls.acceptor().accept(StallLimit::new(socket.clone(), self.timeout)).await;
         let stream = accepted.inspect_err(|error| {
             tracing::debug!(%error, "a TLS handshake failed");
             Limit::TLS.count();
         });
-        Some(Box::new(stream.ok()?))
+        Some((Box::new(stream.ok()?), socket))
     }
 
     /// Answers requests until the client or the server ends the connection.
-    async fn exchange(self: &Arc<Self>, transport: Box<dyn Transport>, place: &Arc<Place>) {
-        let shared = (self.clone(), place.clone());
+    async fn exchange(
+        self: &Arc<Self>,
+        transport: Box<dyn Transport>,
+        socket: Socket,
+        place: &Arc<Place>,
+    ) {
+        let shared = (self.clone(), socket, place.clone());
         let respond = service_fn(move |request: Request<Incoming>| {
-            let (service, place) = shared.clone();
-            async move { Ok::<_, Infallible>(service.respond(request, &place).await) }
+            let (service, socket, place) = shared.clone();
+            async move { Ok::<_, Infallible>(service.respond(request, socket, &place).await) }
         });
         let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
@@ -154,11 +162,22 @@ impl Service {
         self.close(parts.io.into_inner(), problem).await;
     }
 
-    async fn respond(&self, mut request: Request<Incoming>, place: &Place) -> Response {
+    async fn respond(
+        &self,
+        mut request: Request<Incoming>,
+        socket: Socket,
+        place: &Place,
+    ) -> Response {
         let start = Instant::now();
         let admitted = self.guard.check(&request).and_then(|access| match access {
             Access::Public => Ok(None),
             _ => {
+                let token = bearer(request.headers()).unwrap_or_default().to_vec();
+                request.extensions_mut().insert(Caller {
+                    socket,
+                    tokens: self.guard.token.clone(),
+                    token,
+                });
                 request.extensions_mut().insert(access);
                 place.authorize().and_then(|()| self.api.begin_request().map(Some))
             }

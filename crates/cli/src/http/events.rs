@@ -6,13 +6,14 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use futures_util::{StreamExt as _, stream};
 
+use super::caller::Caller;
 use super::query::Query;
 use super::reply::Problem;
 use super::{Api, Routes};
@@ -25,25 +26,31 @@ pub(super) fn routes() -> Routes {
 
 async fn changes(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let query = Query::parse(&uri, &["prefix", "current"])?;
     let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
     let outputs = api.host.watch_keys(prefix, query.switch("current")?).await?;
-    Ok(respond(&api, outputs, &headers))
+    Ok(respond(&api, &caller, outputs, &headers))
 }
 
-async fn events(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Result<Response, Problem> {
+async fn events(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     Query::parse(&uri, &[])?;
-    Ok(respond(&api, api.host.watch_events()?, &headers))
+    Ok(respond(&api, &caller, api.host.watch_events()?, &headers))
 }
 
 /// Marks a response whose connection serves nothing else.
 #[derive(Clone)]
 pub(super) struct Watching;
 
-fn respond(api: &Api, outputs: Subscription, headers: &HeaderMap) -> Response {
+fn respond(api: &Api, caller: &Caller, outputs: Subscription, headers: &HeaderMap) -> Response {
     // A client that has seen an id sends it when it reconnects, which reveals the gap.
     let mut first = vec![event(&Output::event("watching")).id("0")];
     if headers.contains_key("last-event-id") {
@@ -56,12 +63,17 @@ fn respond(api: &Api, outputs: Subscription, headers: &HeaderMap) -> Response {
         event(&Output::event("end").field("reason", reason))
     };
     let events = stream::iter(first)
-        .chain(outputs.take_until(api.draining()).map(|output| event(&output)))
+        .chain(
+            outputs
+                .take_until(api.draining())
+                .take_until(caller.revoked())
+                .map(|output| event(&output)),
+        )
         .chain(stream::once(last));
     let keep_alive = KeepAlive::new().interval(HEARTBEAT);
     let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive);
     // nginx would otherwise delay events until its buffer is full.
-    ([("x-accel-buffering", "no"), ("connection", "close")], axum::Extension(Watching), events)
+    ([("x-accel-buffering", "no"), ("connection", "close")], Extension(Watching), events)
         .into_response()
 }
 

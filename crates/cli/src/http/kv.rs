@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::ETAG;
 use axum::http::request::Parts;
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use rs2p_wire::Value;
@@ -128,8 +128,11 @@ async fn list(State(api): State<Api>, uri: Uri) -> Response {
     api.on_dictionary(handler).await
 }
 
-async fn clear(State(api): State<Api>, uri: Uri) -> Response {
+async fn clear(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
     let handler = async {
+        if precondition::parse(&headers)?.is_some() {
+            return Err(Problem::usage("a condition applies to one key, not to a prefix"));
+        }
         let query = Query::parse(&uri, &["prefix", "all", "force"])?;
         let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
         let command = Command::clear(prefix, query.switch("all")?, query.switch("force")?)?;

@@ -1,10 +1,11 @@
 //! `/v1/locks`: locks that their clients renew.
 
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::get;
 
+use super::caller::Caller;
 use super::query::{self, Query};
 use super::reply::{self, Problem};
 use super::{Api, Routes};
@@ -15,7 +16,12 @@ pub(super) fn routes() -> Routes {
     vec![("/v1/locks/{*key}", get(on_lock).post(on_lock).put(on_lock).delete(on_lock))]
 }
 
-async fn on_lock(State(api): State<Api>, method: Method, uri: Uri) -> Response {
+async fn on_lock(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    method: Method,
+    uri: Uri,
+) -> Response {
     let missing = |name| Problem::usage(format!("the parameter `{name}` is missing"));
     let token = || {
         Query::parse(&uri, &["token"])?.value("token", lock_token)?.ok_or_else(|| missing("token"))
@@ -32,10 +38,15 @@ async fn on_lock(State(api): State<Api>, method: Method, uri: Uri) -> Response {
             Method::DELETE => LockStep::Release(token()?),
             _ => Query::parse(&uri, &[]).map(|_| LockStep::Holder)?,
         };
-        Ok(reply::json(
-            StatusCode::OK,
-            &api.execute(Command::Lock(key, step)).await?.finish().await?,
-        ))
+        let waits = matches!(step, LockStep::Acquire(_, wait) if !wait.is_zero());
+        let reply = tokio::select! {
+            reply = api.execute(Command::Lock(key, step)) => reply?,
+            // Nobody would release the lock.
+            () = caller.left(), if waits => {
+                return Err(Problem::usage("keep the connection open while you wait for a lock"));
+            }
+        };
+        Ok(reply::json(StatusCode::OK, &reply.finish().await?))
     };
     api.on_dictionary(handler).await
 }

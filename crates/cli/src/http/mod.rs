@@ -8,6 +8,7 @@
 
 mod api;
 mod body;
+mod caller;
 mod client;
 mod connection;
 mod dashboard;

@@ -20,6 +20,10 @@ impl Query {
                 let text = format!("unknown parameter `{name:.64}`: this request has {known}");
                 return Err(Problem::usage(text));
             };
+            // An unset variable of a script must not switch these on.
+            if ["all=", "values=", "verbatim="].contains(&pair) {
+                return Err(no_switch(name));
+            }
             if values.insert(*name, decode(&value.replace('+', " "))?).is_some() {
                 return Err(Problem::usage(format!("the parameter `{name}` is given twice")));
             }
@@ -50,9 +54,13 @@ impl Query {
         match self.bytes(name) {
             None | Some(b"false") => Ok(false),
             Some(b"" | b"true") => Ok(true),
-            Some(_) => Err(Problem::usage(format!("the parameter `{name}` is true or false"))),
+            Some(_) => Err(no_switch(name)),
         }
     }
+}
+
+fn no_switch(name: &str) -> Problem {
+    Problem::usage(format!("the parameter `{name}` is true or false"))
 }
 
 /// Decodes percent escapes. A stray `%` is an error, because the client has not encoded its text.

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use subtle::ConstantTimeEq as _;
 use tokio::sync::watch;
@@ -46,16 +47,23 @@ impl Token {
         Ok(Self { secrets, file: std::path::absolute(&file).unwrap_or(file), is_temporary })
     }
 
-    /// Takes the same time wherever a candidate differs.
+    /// Takes the same time wherever a candidate differs. A token that is listed twice has the lesser rights.
     pub(super) fn access(&self, candidate: &[u8]) -> Option<Access> {
         let secrets = self.secrets.borrow();
-        secrets.iter().find(|it| it.0.as_bytes().ct_eq(candidate).into()).map(|it| it.1)
+        let listed = secrets.iter().filter(|it| it.0.as_bytes().ct_eq(candidate).into());
+        listed.map(|it| it.1).min_by_key(|it| *it == Access::Write)
+    }
+
+    pub(super) async fn revoked(self: Arc<Self>, token: Vec<u8>) {
+        let mut secrets = self.secrets.subscribe();
+        while self.access(&token).is_some() && secrets.changed().await.is_ok() {}
     }
 
     pub(super) fn reload(&self) -> Result<(), Error> {
         // The system may clean up the directory of a temporary file.
         if !self.is_temporary {
-            self.secrets.send_replace(read(&self.file)?);
+            let new = read(&self.file)?;
+            self.secrets.send_if_modified(|old| std::mem::replace(old, new) != *old);
         }
         Ok(())
     }
@@ -84,8 +92,14 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, Access)>, Error> {
             && token.bytes().all(|it| it.is_ascii_graphic());
         is_valid.then(|| (token.to_owned(), access))
     };
-    let tokens: Option<Vec<_>> =
-        text.lines().map(str::trim).filter(|it| !it.is_empty()).map(token).collect();
+    let lines: Vec<_> = text.lines().map(str::trim).filter(|it| !it.is_empty()).collect();
+    // A file of one line has no comments, so that any token works.
+    let tokens: Option<Vec<_>> = lines
+        .iter()
+        .copied()
+        .filter(|it| lines.len() == 1 || !it.starts_with('#'))
+        .map(token)
+        .collect();
     tokens.filter(|all| !all.is_empty()).ok_or_else(|| {
         failed(format!(
             "a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, such as the \

@@ -8,7 +8,7 @@ mod metered;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};
@@ -17,6 +17,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
+use super::caller::Caller;
 use super::guard::{Access, READ_ONLY};
 use super::limit::Limit;
 use super::reply::Problem;
@@ -37,11 +38,13 @@ pub(super) const PROTOCOL: &str = "rs2p-control";
 
 pub(super) fn routes() -> Routes {
     let places = Arc::new(Semaphore::new(MAX_TUNNELS));
-    let open = |State(api): State<Api>, request: Request| async move { open(api, places, request) };
+    let open = |State(api): State<Api>, Extension(caller), request: Request| async move {
+        open(api, &caller, places, request)
+    };
     vec![(PATH, get(open))]
 }
 
-fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
+fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> Response {
     let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|it| it != PROTOCOL) {
         let text = format!("this path needs `Upgrade: {PROTOCOL}`, which a proxy has to pass on");
@@ -53,6 +56,7 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
     let may_write = request.extensions().get() == Some(&Access::Write);
+    let revoked = caller.revoked();
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
         let seat = Seat::new(place);
@@ -74,6 +78,7 @@ fn open(api: Api, places: Arc<Semaphore>, request: Request) -> Response {
         tokio::select! {
             () = serve_process(api.host.clone(), seat, Inputs::new(admitted), writer) => {}
             () = pass_on => {}
+            () = revoked => {}
         }
     });
     (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()

@@ -76,7 +76,11 @@ impl Host {
                 return self.grants.renew("lock_renew", &(key, token)).map(Reply::Done);
             }
             Command::Lock(key, LockStep::Release(token)) => {
-                return self.grants.release(&(key, token)).await.map(Reply::Done);
+                return self.release(&(key, token)).await.map(Reply::Done);
+            }
+            Command::Clear(ref prefix, _) => {
+                self.check_unlocked(prefix).await?;
+                return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await;
             }
             _ => return dictionary::run(self.dictionary()?, command, self.is_cut_off()).await,
         };

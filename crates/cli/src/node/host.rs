@@ -234,6 +234,16 @@ impl Host {
         self.is_closing.load(Ordering::SeqCst)
     }
 
+    /// The keys whose locks processes on this machine hold or wait for.
+    pub(super) fn locked_keys(&self) -> Vec<Vec<u8>> {
+        let locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks
+            .iter()
+            .filter(|(_, lock)| Arc::strong_count(lock) > 1)
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// What the command `lock` takes exclusively. `hold` shares it, so that the two exclude each other.
     pub(crate) fn local_lock(&self, key: &[u8]) -> Arc<RwLock<()>> {
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);

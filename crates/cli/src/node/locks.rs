@@ -78,6 +78,37 @@ impl Host {
         Ok(Held { guard: Some(guard), warning, _local: local })
     }
 
+    /// On `sync`, a lock rests on the lease of its key, so the library would leave that key out of a deletion.
+    pub(super) async fn check_unlocked(&self, prefix: &[u8]) -> Result<(), Error> {
+        for key in self.locked_keys() {
+            if self.layer.name() == "sync"
+                && key.starts_with(prefix)
+                && self.dictionary()?.get(&key).await?.is_some()
+            {
+                let text =
+                    format!("nothing was deleted: release the lock {} first", key::to_word(&key));
+                return Err(Error::new(ErrorKind::Conflict, text));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn release(&self, id: &Id) -> Answer {
+        let held = self.grants.table().remove(id).ok_or_else(|| not_held(id))?.held;
+        let was_held = held.guard.as_ref().is_some_and(LockGuard::is_held);
+        held.release().await;
+        if !was_held {
+            return Err(not_held(id));
+        }
+        // A guard does not report whether its release has reached the network.
+        let holder = self.dictionary()?.holder(&id.0).await;
+        if holder.is_ok_and(|it| it.is_none_or(|(_, token)| token != Some(id.1))) {
+            return Ok(on("lock_release", &id.0));
+        }
+        let text = "the release is not confirmed: the lock ends with its lease at the latest";
+        Err(Error::new(ErrorKind::Timeout, text))
+    }
+
     pub(super) async fn acquire(
         &self,
         key: Vec<u8>,
@@ -119,13 +150,6 @@ impl Grants {
         Ok(on(command, &id.0)
             .field("token", id.1.to_string())
             .field("left_ms", left.as_millis() as u64))
-    }
-
-    pub(super) async fn release(&self, id: &Id) -> Answer {
-        let held = self.table().remove(id).ok_or_else(|| not_held(id))?.held;
-        let was_held = held.guard.as_ref().is_some_and(LockGuard::is_held);
-        held.release().await;
-        if was_held { Ok(on("lock_release", &id.0)) } else { Err(not_held(id)) }
     }
 
     /// Lets all leases run out, because their holders may still be at work.

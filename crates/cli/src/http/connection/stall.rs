@@ -6,31 +6,31 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use crate::http::caller::Socket;
 use crate::http::limit::Limit;
 
 pub(super) struct StallLimit {
-    stream: TcpStream,
+    stream: Socket,
     timeout: Duration,
     /// Runs while a write waits.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl StallLimit {
-    pub(super) fn new(stream: TcpStream, timeout: Duration) -> Self {
+    pub(super) fn new(stream: Socket, timeout: Duration) -> Self {
         Self { stream, timeout, deadline: None }
     }
 }
 
 impl AsyncRead for StallLimit {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        self.stream.with(|it| Pin::new(it).poll_read(cx, buffer))
     }
 }
 
@@ -48,7 +48,9 @@ impl AsyncWrite for StallLimit {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write_vectored(cx, slices) {
+        if let Poll::Ready(written) =
+            self.stream.with(|it| Pin::new(it).poll_write_vectored(cx, slices))
+        {
             self.deadline = None;
             return Poll::Ready(written);
         }
@@ -63,11 +65,11 @@ impl AsyncWrite for StallLimit {
         true
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream.with(|it| Pin::new(it).poll_flush(cx))
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream.with(|it| Pin::new(it).poll_shutdown(cx))
     }
 }

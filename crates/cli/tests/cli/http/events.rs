@@ -133,3 +133,18 @@ fn a_watch_of_a_dictionary_notices_frozen_peers_before_their_connections_end() {
     peer.signal("SIGCONT");
     assert_eq!(watch.next().unwrap()["event"], "resumed");
 }
+
+#[test]
+fn a_token_that_is_commented_out_loses_its_watches() {
+    let (file, old) = (tempfile::NamedTempFile::new().unwrap(), "old-token-0123456789");
+    std::fs::write(&file, old).unwrap();
+    let (_node, client) =
+        start("sync", &["--memory", "--http-token", file.path().to_str().unwrap()]);
+    let mut watch = client.events("/v1/watch", &[]);
+    let new = "new-token-0123456789";
+    std::fs::write(&file, format!("#{old}\n{new}\n{new} read-only")).unwrap();
+    assert_eq!(watch.next().unwrap()["event"], "end");
+    let client = client.with_token(&format!("#{old}"));
+    assert_eq!(client.get("/v1/kv").status, 401);
+    assert_eq!(client.with_token(new).put("/v1/kv/a", "1").status, 403);
+}

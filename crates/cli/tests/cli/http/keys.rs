@@ -225,32 +225,10 @@ fn a_prefix_is_read_in_byte_order_and_deleted() {
 }
 
 #[test]
-fn a_lock_ends_unless_its_client_renews_it_and_tokens_rise() {
-    for layer in ["sync", "chord"] {
-        let (mut node, client) = start(layer, &["--memory"]);
-        let acquire = |lease| {
-            until("the lock", || {
-                let granted =
-                    client.send(&format!("POST /v1/locks/a?lease={lease}&wait=10s"), &[], b"");
-                granted.json()["token"].as_str()?.parse::<u64>().ok()
-            })
-        };
-        let (first, second) = (acquire("2s"), acquire("1h"));
-        assert!(first < second);
-        assert_eq!(client.get("/v1/locks/a").json()["node"], node.id);
-        for line in [
-            format!("lock_renew a {first}"),
-            format!("lock_release a {first}"),
-            "lock_acquire a 1h".into(),
-        ] {
-            assert_eq!(node.ask(&line)["kind"], "conflict", "{line}");
-        }
-        let left = node.ask(&format!("lock_renew a {second}"))["left_ms"].as_u64().unwrap();
-        assert!((1..=3_600_000).contains(&left));
-        assert_eq!(node.ask(&format!("lock_release a {second}"))["reply"], "lock_release");
-        until("a free lock", || client.get("/v1/locks/a").status == 404);
-        assert!(acquire("1h") > second);
-        node.say("quit");
-        assert!(node.end().0.success());
-    }
+fn neither_an_empty_switch_nor_a_condition_deletes_a_prefix() {
+    let (_node, client) = start("sync", &["--memory"]);
+    client.put("/v1/kv/a", "1");
+    client.send("DELETE /v1/kv?all=", &[], b"").assert_error(400, "true or false");
+    client.send("DELETE /v1/kv?prefix=a", &["If-Match: \"00\""], b"").assert_error(400, "one key");
+    assert_eq!(client.get("/v1/kv/a").status, 200);
 }

@@ -5,6 +5,7 @@ pub(crate) mod client;
 mod events;
 mod keys;
 mod limits;
+mod locks;
 #[cfg(target_os = "linux")]
 mod manual;
 mod openapi;

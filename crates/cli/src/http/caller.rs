@@ -1,0 +1,52 @@
+//! What a request that lasts can learn of its client.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+use super::token::Token;
+
+/// The socket of a connection, which its requests share with the server.
+#[derive(Clone)]
+pub(super) struct Socket(Arc<Mutex<TcpStream>>);
+
+impl Socket {
+    pub(super) fn new(stream: TcpStream) -> Self {
+        Self(Arc::new(stream.into()))
+    }
+
+    pub(super) fn with<R>(&self, act: impl FnOnce(&mut TcpStream) -> R) -> R {
+        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// Each request of `/v1` has it as an extension.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) socket: Socket,
+    pub(super) tokens: Arc<Token>,
+    pub(super) token: Vec<u8>,
+}
+
+impl Caller {
+    /// Completes soon after the client has closed its side, but not at once: it may still read a prompt answer.
+    pub(super) async fn left(&self) {
+        loop {
+            tokio::time::sleep(GLANCE).await;
+            let ready = self.socket.with(|it| it.ready(Interest::READABLE).now_or_never());
+            if ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed())) {
+                return;
+            }
+        }
+    }
+
+    /// Completes when the client's token has been removed.
+    pub(super) fn revoked(&self) -> impl Future<Output = ()> + use<> {
+        self.tokens.clone().revoked(self.token.clone())
+    }
+}
+
+const GLANCE: Duration = Duration::from_millis(250);

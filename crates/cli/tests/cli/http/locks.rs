@@ -1,0 +1,76 @@
+//! Locks of clients without a lasting connection.
+
+use std::io::{BufReader, Write as _};
+use std::net::Shutdown;
+
+use rs2p_testkit::{Response, until};
+
+use super::client::start;
+use crate::node::Node;
+
+#[test]
+fn a_lock_ends_unless_its_client_renews_it_and_tokens_rise() {
+    for layer in ["sync", "chord"] {
+        let (mut node, client) = start(layer, &["--memory"]);
+        let acquire = |lease| {
+            until("the lock", || {
+                let granted =
+                    client.send(&format!("POST /v1/locks/a?lease={lease}&wait=10s"), &[], b"");
+                granted.json()["token"].as_str()?.parse::<u64>().ok()
+            })
+        };
+        let (first, second) = (acquire("2s"), acquire("1h"));
+        assert!(first < second);
+        assert_eq!(client.get("/v1/locks/a").json()["node"], node.id);
+        for line in [
+            format!("lock_renew a {first}"),
+            format!("lock_release a {first}"),
+            "lock_acquire a 1h".into(),
+        ] {
+            assert_eq!(node.ask(&line)["kind"], "conflict", "{line}");
+        }
+        let left = node.ask(&format!("lock_renew a {second}"))["left_ms"].as_u64().unwrap();
+        assert!((1..=3_600_000).contains(&left));
+        assert_eq!(node.ask(&format!("lock_release a {second}"))["reply"], "lock_release");
+        until("a free lock", || client.get("/v1/locks/a").status == 404);
+        assert!(acquire("1h") > second);
+        node.say("quit");
+        assert!(node.end().0.success());
+    }
+}
+
+#[test]
+fn a_client_that_has_left_does_not_get_the_lock() {
+    let (mut node, client) = start("chord", &["--memory"]);
+    let token = acquire(&mut node);
+    let mut waiter = client.connect();
+    waiter.write_all(&client.request("POST /v1/locks/a?lease=1h&wait=1m", &[], b"")).unwrap();
+    waiter.shutdown(Shutdown::Write).unwrap();
+    Response::read(&mut BufReader::new(waiter)).unwrap().assert_error(400, "connection open");
+    assert_eq!(node.ask(&format!("lock_release a {token}"))["reply"], "lock_release");
+    until("a free lock", || client.get("/v1/locks/a").status == 404);
+}
+
+#[test]
+fn a_release_without_a_majority_is_no_success() {
+    let mut ring =
+        Node::chord_ring_with(2, &["--memory", "--partition", "consistency", "--timeout", "2s"]);
+    let token = acquire(&mut ring[0]);
+    ring.pop().unwrap().kill();
+    assert_eq!(ring[0].ask(&format!("lock_release a {token}"))["kind"], "timeout");
+}
+
+#[test]
+fn the_deletion_of_a_prefix_does_not_pass_over_a_locked_key() {
+    let (mut node, client) = start("sync", &["--memory"]);
+    client.put("/v1/kv/a", "1");
+    let token = acquire(&mut node);
+    client.send("DELETE /v1/kv?prefix=a", &[], b"").assert_error(409, "release the lock a");
+    node.ask(&format!("lock_release a {token}"));
+    assert_eq!(node.ask("clear a")["deleted"], 1);
+}
+
+fn acquire(node: &mut Node) -> String {
+    let granted = node.ask_until("lock_acquire a 1h 10s", |it| it["token"].is_string());
+    granted["token"].as_str().unwrap().to_owned()
+}
