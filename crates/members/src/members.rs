@@ -45,6 +45,8 @@ pub struct Member {
 pub struct MemberInfo {
     /// The address that it advertises.
     pub addr: Option<String>,
+    /// The name that its operator has given it.
+    pub name: Option<String>,
     /// Whether it stores data.
     pub role: Option<MemberRole>,
     /// The version of its program.

@@ -1,5 +1,8 @@
 //! The reasons for which the server refuses a client, each with a counter.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
 use axum::http::StatusCode;
 
 use super::reply::Problem;
@@ -75,11 +78,19 @@ impl Limit {
     pub(super) fn count(self) {
         tracing::debug!(limit = self.name, "refused an HTTP client");
         self.add(1);
+        *COUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(self.name).or_default() += 1;
+    }
+
+    /// The refusals so far, by limit.
+    pub(super) fn counts() -> serde_json::Value {
+        serde_json::json!(COUNTS)
     }
 
     fn add(self, count: u64) {
         metrics::counter!(REFUSALS, "limit" => self.name).increment(count);
     }
 }
+
+static COUNTS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());
 
 const REFUSALS: &str = "rs2p_http_refusals_total";

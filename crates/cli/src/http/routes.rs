@@ -7,6 +7,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 
+use super::limit::Limit;
 use super::reply::{self, Problem};
 use super::{Api, dashboard, events, kv, locks, metrics, probes, tunnel};
 use crate::model::error::ErrorKind;
@@ -36,7 +37,10 @@ fn all() -> Routes {
 }
 
 async fn status(State(api): State<Api>) -> Result<Response, Problem> {
-    Ok(reply::json(StatusCode::OK, &api.run("status", &[]).await?))
+    Ok(reply::json(
+        StatusCode::OK,
+        &api.run("status", &[]).await?.field("http_refusals", Limit::counts()),
+    ))
 }
 
 async fn unknown_path(uri: Uri) -> Problem {

@@ -61,6 +61,7 @@ impl Host {
 
     pub(super) fn describe(&self) -> MemberInfo {
         let mut info = self.layer.describe();
+        info.name = Some(self.name.clone()).filter(|it| !it.starts_with(self.layer.name()));
         info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
         info.state = self.health().state().name().into();
         info

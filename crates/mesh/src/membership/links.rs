@@ -234,7 +234,10 @@ impl Membership {
                 if let CloseReason::OtherVersion(mismatch) = &reason {
                     self.on_other_version(cx, now, origin, mismatch);
                 }
-                if !is_expected(&reason) {
+                // Clients come and go, as does each node that asks for its place in a ring.
+                let has_client_left = reason == CloseReason::PeerClosed
+                    && peer.as_ref().is_some_and(|it| it.address.is_none());
+                if !is_expected(&reason) && !has_client_left {
                     cx.problems.note(now, format_args!("{remote}: {reason}"));
                 }
                 self.forget_link(cx, now, link, origin, peer.map(|peer| peer.id), reason);

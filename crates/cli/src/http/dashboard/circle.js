@@ -1,7 +1,7 @@
 // What the drawings of the ring and the mesh share: members on a circle, and links across it.
 
 import { svg } from "./dom.js";
-import { shortId, words } from "./format.js";
+import { labelOf, shortId, words } from "./format.js";
 import { isLive, toneOf } from "./roster.js";
 
 /** @import { Known, Scene } from "./types.js" */
@@ -119,5 +119,5 @@ export function marker(member, { x, y }, size, selected) {
 /** @type {(member: Known, x: number, y: number) => SVGElement} */
 export function label(member, x, y) {
   const kind = `label ${toneOf(member)}${member.self ? " self" : ""}`;
-  return svg("text", { class: kind, x, y }, member.self ? "this node" : shortId(member.id));
+  return svg("text", { class: kind, x, y }, labelOf(member));
 }

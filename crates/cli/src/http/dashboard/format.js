@@ -15,6 +15,15 @@ export function printable(text) {
 export const shortId = (id) => id.slice(0, 6);
 
 /**
+ * A name replaces the id if it fits into the same room.
+ * @param {{ id: string, self: boolean, name?: string | null }} member
+ */
+export function labelOf({ id, self, name }) {
+  if (self) return "this node";
+  return name && name.length <= 8 ? printable(name) : shortId(id);
+}
+
+/**
  * A key as commands take it. Text that an input field would alter is given as bytes.
  * @param {Key} key
  */

@@ -2,7 +2,7 @@
 
 import { byDistance, distance, drawBuckets } from "./buckets.js";
 import { element, html, show } from "./dom.js";
-import { count, number, percent, shortId, words } from "./format.js";
+import { count, labelOf, number, percent, shortId, words } from "./format.js";
 import { drawMesh } from "./mesh.js";
 import { HOME, drawRing } from "./ring.js";
 import { isLive, pointOf, toneOf } from "./roster.js";
@@ -121,7 +121,7 @@ export class NetworkCard {
  * @param {Known} member
  */
 export function nameOf(member) {
-  const name = member.self ? "this node" : shortId(member.id);
+  const name = labelOf(member);
   return html("span", { class: `name ${member.colour}`, title: member.id }, name);
 }
 

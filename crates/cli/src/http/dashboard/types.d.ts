@@ -26,6 +26,7 @@ export interface Status {
   traffic?: Counts;
   problems: (string | { time: number; what: string })[];
   limits: { limit: string; count: number }[];
+  http_refusals?: Counts;
   incompatible?: { time: number; what: string }[];
   sync?: { keys: number; bytes: number; counts: Counts; differences: Advice[] };
   chord?: {
@@ -55,6 +56,7 @@ export interface Health {
 export interface Member {
   id: string;
   addr: string | null;
+  name?: string | null;
   self: boolean;
   role: "member" | "client" | null;
   version: string | null;

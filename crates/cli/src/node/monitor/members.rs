@@ -51,6 +51,7 @@ fn to_json(member: &Member) -> Json {
     json!({
         "id": member.id,
         "addr": it.addr,
+        "name": it.name,
         "self": member.is_self,
         "peer": member.is_peer,
         "role": it.role,

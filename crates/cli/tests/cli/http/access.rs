@@ -155,3 +155,11 @@ fn status_by_tls(client: &Http, certificate: CertificateDer<'static>) -> Respons
     stream.write_all(&client.request("GET /v1/status", &[], b"")).unwrap();
     Response::read(&mut BufReader::new(stream)).unwrap()
 }
+
+#[test]
+fn the_dashboard_gets_the_refusals_and_the_names_of_the_members() {
+    let (_node, client) = start("sync", &["--name", "north"]);
+    assert_eq!(client.send("GET /v1/kv", &["Origin: http://other.test"], b"").status, 403);
+    assert_eq!(client.get("/v1/status").json()["http_refusals"]["origin"], 1);
+    assert_eq!(client.get("/v1/members").json()["members"][0]["name"], "north");
+}
