@@ -237,5 +237,5 @@ pub(crate) const VALUES: &str = "{prefix:10} [{bar:16}] {pos}/{len} values, {eta
 /// How often a bar is drawn.
 const PER_SECOND: u8 = 10;
 
-/// How long programs are output nothing after they were output something.
+/// The shortest time between two progress events for programs.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_bytestag::{
-    DhtEvent, DhtNode, DhtStartError, Key, PortMapping, PortMappingChanges, PortMappingConfig,
+    DhtEvent, DhtNode, DhtStartError, PortMapping, PortMappingChanges, PortMappingConfig,
 };
 use rs2p_store::StoreError;
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -36,7 +36,7 @@ use crate::term::progress::Progress;
 pub(crate) struct KadNode {
     node: DhtNode,
     events: AsyncMutex<EventStream<DhtEvent>>,
-    /// Whether it was output that the node is in a network, and it has not been isolated since.
+    /// Whether the node has reported that it is in a network, and has not been isolated since.
     joined: AsyncMutex<bool>,
     /// The number of contacts, if the node had joined before anything listened to its events.
     joined_early: AsyncMutex<Option<usize>>,

@@ -1,4 +1,4 @@
-//! What people and programs are output of a DHT as it happens.
+//! Formats the events of a `kad` node.
 
 use rs2p_bytestag::{DhtEvent, PortMappingState, ValueId};
 
@@ -11,7 +11,7 @@ pub(super) fn joined(contacts: usize) -> Output {
     Output::event("joined").field("contacts", contacts).line([(Style::Good, text)])
 }
 
-/// What an event of the DHT is output as, if at all. People are not output of each value that comes and
+/// Formats an event, if it is of interest. People see no line for each value that comes and
 /// goes: a single file is many.
 pub(super) fn event(event: &DhtEvent) -> Option<Output> {
     match event {
@@ -53,7 +53,7 @@ pub(super) fn event(event: &DhtEvent) -> Option<Output> {
     }
 }
 
-/// What is output of the router's port.
+/// Formats the state of the router's port.
 pub(super) fn forwarding(state: &PortMappingState) -> Option<Output> {
     match state {
         PortMappingState::Mapped(mapped) => {

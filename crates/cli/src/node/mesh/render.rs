@@ -1,4 +1,4 @@
-//! What people and programs are output of a mesh.
+//! Formats the messages and peers of a mesh.
 
 use rs2p_mesh::{PeerInfo, Receipt, Received};
 use rs2p_wire::{MainFlag, Value};

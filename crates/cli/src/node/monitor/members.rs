@@ -7,7 +7,7 @@ use crate::model::output::{Output, Style, name};
 
 pub(crate) fn to_output(listing: &Members) -> Output {
     let output = Output::reply("members")
-        .field("members", listing.members.iter().map(to_json).collect::<Json>())
+        .field("members", listing.members.iter().map(|it| to_json(it, listing)).collect::<Json>())
         .field("links", json!(listing.links));
     let rows: Vec<_> = listing.members.iter().map(cells).collect();
     let titles = ["id", "address", "version", "state", "share", "records"].map(str::to_owned);
@@ -46,12 +46,13 @@ pub(crate) fn to_output(listing: &Members) -> Output {
     ))
 }
 
-fn to_json(member: &Member) -> Json {
+fn to_json(member: &Member, all: &Members) -> Json {
     let it = &member.description;
+    let namesakes = all.members.iter().filter(|other| other.description.name == it.name);
     json!({
         "id": member.id,
         "addr": it.addr,
-        "name": it.name,
+        "name": it.name.as_ref().filter(|_| namesakes.count() == 1),
         "self": member.is_self,
         "peer": member.is_peer,
         "role": it.role,
