@@ -143,12 +143,6 @@ impl Replica {
         self.claimant.on_recovery();
     }
 
-    /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
-    pub(crate) fn lacks_records(&self) -> bool {
-        self.lacks_records
-            && self.owner.as_ref().is_some_and(|it| it.lease.range.from == it.lease.range.to)
-    }
-
     pub(crate) fn is_recovering(&self) -> bool {
         self.claimant.recovery.is_active()
     }

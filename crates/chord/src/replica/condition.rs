@@ -24,6 +24,12 @@ use crate::context::Cx;
 use crate::ring::Peers;
 
 impl Replica {
+    /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
+    pub(crate) fn lacks_records(&self) -> bool {
+        self.lacks_records
+            && self.owner.as_ref().is_some_and(|it| it.lease.range.from == it.lease.range.to)
+    }
+
     /// Whether the ring assigns a range to this node.
     pub(crate) fn is_assigned(&self) -> bool {
         self.assigned.is_some()
