@@ -168,9 +168,8 @@ fn a_key_that_the_node_may_lack_is_neither_absent_nor_free() {
             "POST /v1/locks/a?lease=1s",
         ] {
             scope.spawn(|| {
-                client
-                    .send(request, &["If-None-Match: *"], b"")
-                    .assert_error(503, "has not reached")
+                let condition = request.starts_with("PUT").then_some("If-None-Match: *");
+                client.send(request, condition.as_slice(), b"").assert_error(503, "has not reached")
             });
         }
         for line in ["get a", "entry a", "del a", "pop a", "popitem"] {
