@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use socket2::{Domain, SockAddr, SockRef, Socket, Type};
+use socket2::{Domain, Socket, Type};
 #[cfg(target_os = "linux")]
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -85,7 +85,7 @@ impl Udp {
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;
         #[cfg(target_os = "linux")]
-        let offload = linux::Offload::enable(&socket);
+        let offload = linux::Offload::enable(&socket, address);
         let socket = UdpSocket::from_std(socket.into())?;
         let address = socket.local_addr()?;
         Ok(Self {
@@ -116,9 +116,12 @@ impl Udp {
                 Ok(()) => return (datagrams.len(), Ok(())),
             }
         }
-        let (socket, to) = (SockRef::from(&self.socket), SockAddr::from(to));
         for (sent, datagram) in datagrams.iter().enumerate() {
-            if let Err(error) = socket.send_to(datagram, &to) {
+            #[cfg(target_os = "linux")]
+            let result = self.offload.send(&self.socket, to, std::slice::from_ref(datagram));
+            #[cfg(not(target_os = "linux"))]
+            let result = socket2::SockRef::from(&self.socket).send_to(datagram, &to.into());
+            if let Err(error) = result {
                 return (sent, Err(error));
             }
         }
@@ -142,14 +145,17 @@ impl Udp {
 
 #[cfg(target_os = "linux")]
 mod linux {
+    use std::collections::BTreeMap;
     use std::io::{self, IoSlice, IoSliceMut};
     use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
     use std::os::fd::AsRawFd;
     use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::{Mutex, MutexGuard, PoisonError};
 
     use bytes::Bytes;
     use nix::cmsg_space;
     use nix::errno::Errno;
+    use nix::libc::{in_pktinfo, in6_pktinfo};
     use nix::sys::socket::{
         ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg,
         setsockopt, sockopt,
@@ -161,13 +167,42 @@ mod linux {
     #[derive(Debug)]
     pub(super) struct Offload {
         sends: AtomicBool,
+        /// Where the latest senders, and those before them, have reached this socket. Their routers drop an answer from any
+        /// other address of this machine.
+        sources: Mutex<[BTreeMap<SocketAddr, Source>; 2]>,
     }
 
+    #[derive(Clone, Copy, Debug)]
+    enum Source {
+        V4(in_pktinfo),
+        V6(in6_pktinfo),
+    }
+
+    const MAX_SOURCES: usize = 4_096;
+
     impl Offload {
-        pub(super) fn enable(socket: &socket2::Socket) -> Self {
+        pub(super) fn enable(socket: &socket2::Socket, address: SocketAddr) -> Self {
             // Older systems hand over one datagram at a time.
             let _ = setsockopt(socket, sockopt::UdpGroSegment, &true);
-            Self { sends: AtomicBool::new(true) }
+            // Without it, the system chooses the source of each answer.
+            let _ = match address {
+                _ if !address.ip().is_unspecified() => Ok(()),
+                SocketAddr::V4(_) => setsockopt(socket, sockopt::Ipv4PacketInfo, &true),
+                SocketAddr::V6(_) => setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true),
+            };
+            Self { sends: AtomicBool::new(true), sources: Mutex::default() }
+        }
+
+        fn sources(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, Source>; 2]> {
+            self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+        }
+
+        fn remember(&self, sender: SocketAddr, source: Source) {
+            let mut sources = self.sources();
+            if sources[0].len() >= MAX_SOURCES {
+                sources[1] = std::mem::take(&mut sources[0]);
+            }
+            sources[0].insert(sender, source);
         }
 
         pub(super) fn sends(&self) -> bool {
@@ -186,13 +221,26 @@ mod linux {
                 *slice = IoSlice::new(datagram);
             }
             let segment = datagrams.first().map_or(0, Bytes::len) as u16;
-            let control = [ControlMessage::UdpGsoSegments(&segment)];
-            let to = SockaddrStorage::from(to);
-            match sendmsg(socket.as_raw_fd(), slices, &control, MsgFlags::empty(), Some(&to)) {
+            let source = self.sources().iter().find_map(|it| it.get(&to).copied());
+            let from = source.as_ref().map(|it| match it {
+                Source::V4(info) => ControlMessage::Ipv4PacketInfo(info),
+                Source::V6(info) => ControlMessage::Ipv6PacketInfo(info),
+            });
+            let split = (datagrams.len() > 1).then_some(ControlMessage::UdpGsoSegments(&segment));
+            let (control, address) =
+                (Vec::from_iter(split.into_iter().chain(from)), SockaddrStorage::from(to));
+            match sendmsg(socket.as_raw_fd(), slices, &control, MsgFlags::empty(), Some(&address)) {
                 Ok(_) => Ok(()),
+                // The machine may have lost that address.
+                Err(Errno::EINVAL | Errno::ENETUNREACH) if source.is_some() => {
+                    self.sources().iter_mut().for_each(|it| _ = it.remove(&to));
+                    self.send(socket, to, datagrams)
+                }
                 Err(error) => {
                     // So say old systems, and network cards that cannot do it.
-                    if matches!(error, Errno::EINVAL | Errno::EIO | Errno::EOPNOTSUPP) {
+                    if split.is_some()
+                        && matches!(error, Errno::EINVAL | Errno::EIO | Errno::EOPNOTSUPP)
+                    {
                         self.sends.store(false, Ordering::Relaxed);
                     }
                     Err(error.into())
@@ -205,7 +253,7 @@ mod linux {
             socket: &impl AsRawFd,
             buffer: &mut [u8],
         ) -> io::Result<Received> {
-            let mut control = cmsg_space!(i32);
+            let mut control = cmsg_space!(i32, in6_pktinfo);
             let mut slices = [IoSliceMut::new(buffer)];
             let flags = MsgFlags::empty();
             let received = recvmsg::<SockaddrStorage>(
@@ -214,14 +262,24 @@ mod linux {
                 Some(&mut control),
                 flags,
             )?;
-            let from = received.address.as_ref().and_then(address);
-            let segments = received.cmsgs()?.find_map(|message| match message {
-                ControlMessageOwned::UdpGroSegments(segment) => usize::try_from(segment).ok(),
-                _ => None,
-            });
+            let from =
+                received.address.as_ref().and_then(address).ok_or(io::ErrorKind::InvalidData)?;
+            let mut segments = None;
+            // The routes choose the interface of an answer.
+            for message in received.cmsgs()? {
+                match message {
+                    ControlMessageOwned::UdpGroSegments(it) => segments = usize::try_from(it).ok(),
+                    ControlMessageOwned::Ipv4PacketInfo(it) => {
+                        self.remember(from, Source::V4(in_pktinfo { ipi_ifindex: 0, ..it }))
+                    }
+                    ControlMessageOwned::Ipv6PacketInfo(it) => {
+                        self.remember(from, Source::V6(in6_pktinfo { ipi6_ifindex: 0, ..it }))
+                    }
+                    _ => {}
+                }
+            }
             let length = received.bytes;
             let segment = segments.filter(|segment| *segment > 0).unwrap_or(length);
-            let from = from.ok_or(io::ErrorKind::InvalidData)?;
             Ok(Received { from, length, segment })
         }
     }
@@ -235,6 +293,24 @@ mod linux {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn an_answer_comes_from_the_address_that_was_asked() {
+        use rs2p_testkit::Namespace;
+        if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
+            return;
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+        runtime.block_on(async {
+            let [server, client] =
+                ["0.0.0.0:4447", "127.0.0.1:0"].map(|it| Udp::bind(it.parse().unwrap()).unwrap());
+            let (asked, datagram) = ("127.0.0.9:4447".parse().unwrap(), [Bytes::from("x")]);
+            client.send(asked, &datagram).1.unwrap();
+            server.send(server.receive(&mut [0; 8]).await.unwrap().from, &datagram).1.unwrap();
+            assert_eq!(client.receive(&mut [0; 8]).await.unwrap().from, asked);
+        });
+    }
 
     #[tokio::test]
     async fn datagrams_arrive_as_they_were_sent_together() {
