@@ -13,7 +13,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId};
-use rs2p_mesh::Context;
+use rs2p_mesh::{Context, PeerKind};
 
 pub(crate) use self::download::Complete;
 use self::download::Download;
@@ -35,9 +35,16 @@ pub(crate) struct Fetches {
     stepping: BTreeMap<RequestId, Topic>,
     /// The number of the next request to any holder.
     number: u64,
+    /// Whether the only peer is the sharer of a temporary share.
+    is_direct: bool,
 }
 
 impl Fetches {
+    #[cfg(feature = "net")]
+    pub(crate) fn direct() -> Self {
+        Self { is_direct: true, ..Self::default() }
+    }
+
     pub(crate) fn begin(
         &mut self,
         cx: &mut Context<'_, impl Host>,
@@ -75,7 +82,7 @@ impl Fetches {
     pub(crate) fn on_have(&mut self, peer: NodeId, topic: &Topic, head: &[u8]) {
         for download in self.downloads.values_mut().filter(|it| it.access().topic == *topic) {
             if download.on_have(peer, head) {
-                self.holders.entry(peer).or_insert_with(Holder::new);
+                self.holders.entry(peer).or_insert_with(|| Holder::new(self.is_direct));
             }
         }
     }
@@ -212,5 +219,14 @@ fn seek(cx: &mut Context<'_, impl Host>, download: &mut Download) {
     if let Some(odds) = download.next_round() {
         // A later round repeats it.
         let _ = cx.broadcast(Message::Seek { access: download.access(), odds }.to_values());
+        // Peers drop a broadcast if this node's clock is behind.
+        if odds == 0 && download.search().holders().next().is_none() {
+            let peers = Vec::from_iter(cx.peers().filter(|it| it.kind == PeerKind::Rs2p));
+            for peer in peers {
+                if cx.mesh().has_room_for(peer.id) {
+                    Message::Seek { access: download.access(), odds }.send(cx, peer.id);
+                }
+            }
+        }
     }
 }

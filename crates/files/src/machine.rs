@@ -50,6 +50,13 @@ impl Files {
         Self { config, ..Self::default() }
     }
 
+    /// The protocol of a temporary node.
+    #[cfg(feature = "net")]
+    pub(crate) fn temporary() -> Self {
+        let config = FilesConfig { serves_fetched: false, ..FilesConfig::default() };
+        Self { config, fetches: Fetches::direct(), ..Self::default() }
+    }
+
     /// Serves the stream of a manifest to all nodes that have the returned link. Nothing is sent.
     ///
     /// It ends an earlier share of the same `path`. A node with the same identity gives the same link for the same

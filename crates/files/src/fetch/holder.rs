@@ -29,8 +29,8 @@ impl Holder {
     const MAX_SILENCE: u64 = ticks(Duration::from_secs(10));
     const MAX_AGE: u64 = ticks(Duration::from_secs(30));
 
-    pub(super) const fn new() -> Self {
-        Self { window: Window::new(), requests: VecDeque::new(), silent: 0, last: None }
+    pub(super) fn new(is_alone: bool) -> Self {
+        Self { window: Window::new(is_alone), requests: VecDeque::new(), silent: 0, last: None }
     }
 
     pub(super) const fn last(&self) -> Option<RequestId> {

@@ -15,6 +15,18 @@ pub(super) struct Window {
     /// The shortest round trip in milliseconds, in the previous and in the current period.
     shortest: [Option<u64>; 2],
     period: u64,
+    /// The round trip of the last answer, and its jumps in the same two periods.
+    last: Option<u64>,
+    jumps: [Jumps; 2],
+    /// Whether the connection carries nothing else.
+    is_alone: bool,
+}
+
+/// Changes of the round trip that are too sudden for the receiver's own queue, which changes by one piece at a time.
+#[derive(Clone, Copy, Default)]
+struct Jumps {
+    count: u32,
+    highest: u64,
 }
 
 impl Window {
@@ -23,10 +35,23 @@ impl Window {
     const MAX: usize = 8 << 20;
     /// The delay that the queue may add, unless a quarter of the round trip is more.
     const QUEUE_MILLIS: u64 = 20;
+    /// The same without other messages. It only keeps requests within their time limit.
+    const DEEP_QUEUE_MILLIS: u64 = 1_000;
+    /// From this many jumps on, the path itself varies.
+    const UNEVEN: u32 = 4;
+    const MAX_NOISE_MILLIS: u64 = 250;
     const PERIOD_SECONDS: u64 = 5;
 
-    pub(super) const fn new() -> Self {
-        Self { size: 4 * Self::MIN, requested: 0, shortest: [None; 2], period: 0 }
+    pub(super) fn new(is_alone: bool) -> Self {
+        Self {
+            size: 4 * Self::MIN,
+            requested: 0,
+            shortest: [None; 2],
+            period: 0,
+            last: None,
+            jumps: Default::default(),
+            is_alone,
+        }
     }
 
     /// The length of the next request, if there is room for one. Small pieces keep a slow link responsive.
@@ -47,6 +72,14 @@ impl Window {
         self.begin_period(network_time.as_secs() / Self::PERIOD_SECONDS);
         let taken = (round_trip.as_millis() as u64).max(1);
         self.shortest[1] = Some(self.shortest[1].map_or(taken, |it| it.min(taken)));
+        let last = self.last.replace(taken).unwrap_or(taken);
+        let jump = taken.abs_diff(last);
+        // A piece itself takes up to its share of the round trip.
+        let own = taken.max(last) * length as u64 / (self.requested + length).max(1) as u64;
+        if jump > Self::QUEUE_MILLIS.max(own) {
+            let Jumps { count, highest } = self.jumps[1];
+            self.jumps[1] = Jumps { count: count + 1, highest: highest.max(jump) };
+        }
         let (_, allowed) = self.times();
         let step = (length as u64 * allowed.abs_diff(taken) / taken) as usize;
         if taken > allowed {
@@ -59,17 +92,68 @@ impl Window {
     /// Lets the queue drain, so that the shortest round trip of each period does not include it. Periods follow
     /// the network's time, so all transfers that share a queue drain it together.
     fn begin_period(&mut self, period: u64) {
-        if std::mem::replace(&mut self.period, period) == period || self.shortest[1].is_none() {
+        if self.is_alone
+            || std::mem::replace(&mut self.period, period) == period
+            || self.shortest[1].is_none()
+        {
             return;
         }
         let (shortest, allowed) = self.times();
         self.size = ((self.size as u64 * shortest / allowed * 3 / 4) as usize).max(Self::MIN);
         self.shortest = [self.shortest[1], None];
+        self.jumps = [self.jumps[1], Jumps::default()];
     }
 
     /// The round trip without a queue, and with the allowed one.
     fn times(&self) -> (u64, u64) {
         let shortest = self.shortest.into_iter().flatten().min().unwrap_or(0);
-        (shortest, shortest + Self::QUEUE_MILLIS.max(shortest / 4))
+        if self.is_alone {
+            return (shortest, 2 * shortest + Self::DEEP_QUEUE_MILLIS);
+        }
+        // A smaller window would not shorten the delays of an uneven path.
+        let [earlier, current] = self.jumps;
+        let is_uneven = earlier.count + current.count >= Self::UNEVEN;
+        let noise = if is_uneven { 2 * earlier.highest.max(current.highest) } else { 0 };
+        let empty = shortest + noise.min(Self::MAX_NOISE_MILLIS);
+        (empty, empty + Self::QUEUE_MILLIS.max(shortest / 4))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    /// The used share of 20 Mbit/s. The round trip gains up to `varies` milliseconds, drawn ten times a second.
+    fn used(is_alone: bool, round_trip: u64, varies: u64) -> f64 {
+        let (mut window, mut requests) = (Window::new(is_alone), VecDeque::new());
+        let (mut busy_micros, mut bytes) = (0, 0);
+        for now in 0..40_000_u64 {
+            while let Some((_, sent, length)) = requests.pop_front_if(|(due, ..)| *due <= now) {
+                window.on_answer(
+                    Time::from_secs(now / 1_000),
+                    length,
+                    Duration::from_millis(now - sent),
+                );
+                bytes += if now >= 10_000 { length } else { 0 };
+            }
+            while let Some(length) = window.room() {
+                window.on_request(length);
+                busy_micros = busy_micros.max(now * 1_000) + length as u64 * 2 / 5;
+                let draw = blake3::hash(&(busy_micros / 100_000).to_be_bytes()).as_bytes()[0];
+                let due = busy_micros / 1_000 + round_trip + varies * u64::from(draw) / 255;
+                requests.push_back((due, now, length));
+            }
+        }
+        bytes as f64 / 30.0 / 2.5e6
+    }
+
+    #[test]
+    fn a_window_fills_a_long_or_uneven_path() {
+        for (round_trip, varies) in [(40, 0), (40, 20), (40, 40), (40, 80), (200, 0)] {
+            let used = [false, true].map(|is_alone| used(is_alone, round_trip, varies));
+            assert!(used.iter().all(|it| *it > 0.9), "{round_trip} + {varies} ms: {used:?}");
+        }
     }
 }

@@ -12,7 +12,6 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::{FilesSocket, Shared};
-use crate::config::FilesConfig;
 use crate::error::{FetchError, ShareError};
 use crate::event::Fetched;
 use crate::link::{Invitation, Link};
@@ -170,7 +169,7 @@ async fn join(mesh: MeshBuilder, invitation: &Invitation) -> Result<FilesSocket,
     let key = invitation.key().map_err(|error| StartError::Transport(io::Error::other(error)))?;
     // Peers are strangers, so the node does not dial the addresses that they list.
     let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
-    let files = Files::new(FilesConfig { serves_fetched: false, ..FilesConfig::default() });
+    let files = Files::temporary();
     Ok(FilesSocket::new(mesh.subnet(SUBNET).key(key).mesh_config(config).host(files).await?))
 }
 
