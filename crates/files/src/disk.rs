@@ -5,20 +5,27 @@
 
 mod compare;
 mod destination;
+mod earlier;
 mod layout;
 mod link_target;
+mod listing;
 mod rules;
 mod scan;
+mod selection;
 mod sink;
 mod skipped;
 mod source;
 mod space;
 mod staging;
 mod tree;
+mod update;
 
 pub use destination::destination;
 pub use scan::{Scanned, scan};
+pub use selection::Selection;
 pub use skipped::{SkipReason, Skipped};
+#[cfg(feature = "net")]
+pub(crate) use {destination::updating, scan::scan_all};
 
 #[cfg(test)]
 #[cfg(unix)]

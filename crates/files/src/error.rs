@@ -9,6 +9,7 @@ use rs2p_mesh::ConnectError;
 use thiserror::Error;
 
 use crate::manifest::ManifestError;
+use crate::paths::Paths;
 
 /// Why something cannot be shared.
 #[derive(Clone, Debug, Error)]
@@ -88,6 +89,18 @@ pub enum FetchError {
     /// The remaining holders cannot read their files, or send other bytes than the link names.
     #[error("the shared files have changed, or their holder cannot read them: ask for a new link")]
     Changed,
+    /// Some files have changed, or their sharer cannot read them. The copy has all others.
+    #[error("{path:?} lacks {} of the files, such as {:?}, which the sharer has changed or cannot read: ask for a new link", .missing.count, .missing.first)]
+    #[non_exhaustive]
+    Incomplete {
+        /// The copy.
+        path: PathBuf,
+        /// What it lacks.
+        missing: Paths,
+    },
+    /// The sharer of a temporary share has stopped.
+    #[error("the share has ended: ask for a new link, whose fetch keeps what has arrived")]
+    Ended,
     /// The link names a manifest that is invalid, or exceeds a limit.
     #[error("the link is refused, and nothing was written: {0}")]
     Manifest(#[from] ManifestError),

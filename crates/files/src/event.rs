@@ -6,6 +6,7 @@ use rs2p_base::{NodeId, RequestId};
 
 use crate::error::{FetchError, ShareError};
 use crate::link::Link;
+use crate::paths::Paths;
 use crate::storage::Progress;
 
 /// An event of [`Files`](crate::Files).
@@ -36,6 +37,12 @@ pub enum FilesEvent {
         /// The file that has changed.
         reason: ShareError,
     },
+    /// A file of a [`Selection`](crate::disk::Selection) has changed or cannot be read. Receivers get the others.
+    #[non_exhaustive]
+    LeftOut {
+        /// The file, and the cause.
+        reason: ShareError,
+    },
     /// Jobs wait for [`Files::take_jobs`](crate::Files::take_jobs). A node with a `FilesSocket` never emits it.
     Jobs,
 }
@@ -54,6 +61,10 @@ pub struct Fetched {
     pub received: u64,
     /// The number of entries whose name this system cannot hold, and which got another one.
     pub renamed: u64,
+    /// What the sharer could not read when it made the link, which therefore lacks it.
+    pub missing: Paths,
+    /// What an updated copy has besides the shared entries. An update deletes nothing.
+    pub extra: Paths,
 }
 
 /// Something that a node serves, because it has shared or fetched it.

@@ -25,6 +25,7 @@ use crate::error::FetchError;
 use crate::event::FilesEvent;
 use crate::link::{Secret, Topic};
 use crate::message::{Access, Message, Refusal, Want};
+use crate::paths::Paths;
 use crate::storage::{Destination, Progress};
 
 #[derive(Default)]
@@ -79,11 +80,23 @@ impl Fetches {
         self.downloads.get(&request).map(Download::progress)
     }
 
-    pub(crate) fn on_have(&mut self, peer: NodeId, topic: &Topic, head: &[u8]) {
+    pub(crate) fn on_have(&mut self, peer: NodeId, topic: &Topic, head: &[u8], missing: &Paths) {
         for download in self.downloads.values_mut().filter(|it| it.access().topic == *topic) {
-            if download.on_have(peer, head) {
+            if download.on_have(peer, head, missing) {
                 self.holders.entry(peer).or_insert_with(|| Holder::new(self.is_direct));
             }
+        }
+    }
+
+    pub(crate) fn on_lacks(&mut self, peer: NodeId, topic: &Topic, entries: &[u8]) {
+        for download in self.downloads.values_mut().filter(|it| it.access().topic == *topic) {
+            download.on_lacks(peer, entries);
+        }
+    }
+
+    pub(crate) fn on_ended(&mut self) {
+        if self.is_direct {
+            self.downloads.values_mut().for_each(Download::on_ended);
         }
     }
 

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rs2p_base::NodeId;
 
 use crate::link::Secret;
 use crate::manifest::Manifest;
@@ -43,6 +44,20 @@ impl Head {
         hasher.update(self.content()).update(path.as_os_str().as_encoded_bytes());
         let bytes = [hasher.finalize().as_bytes(), self.content()].concat();
         Self { bytes: bytes.into(), length: self.length }
+    }
+
+    /// Names the sharer in the second half of the salt, so that the link proves who that is.
+    pub(crate) fn by(&self, sharer: NodeId) -> Self {
+        let nonce = &self.bytes[..Self::SALT / 2];
+        let mark = blake3::derive_key("rs2p files 1 sharer", &[nonce, &sharer.to_bytes()].concat());
+        Self {
+            bytes: [nonce, &mark[..Self::SALT / 2], self.content()].concat().into(),
+            length: self.length,
+        }
+    }
+
+    pub(crate) fn is_by(&self, node: NodeId) -> bool {
+        self.by(node).bytes == self.bytes
     }
 
     /// All but the salt, which identifies the manifest.

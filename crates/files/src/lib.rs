@@ -70,6 +70,7 @@ mod message;
 #[cfg(feature = "net")]
 mod net;
 #[cfg(feature = "protocol")]
+mod paths;
 mod serve;
 #[cfg(feature = "protocol")]
 mod storage;
@@ -80,10 +81,11 @@ pub use {
     error::{FetchError, ShareError},
     event::{Fetched, FilesEvent, Held, Upload},
     job::{Done, Job},
-    link::{Invitation, Link, LinkError},
+    link::{Invitation, Link, LinkError, Reach},
     machine::Files,
     manifest::{Entry, EntryKind, Manifest, ManifestError},
     memory::Memory,
+    paths::Paths,
     storage::{Destination, Opened, Progress, Sink, Source, Stored},
 };
 

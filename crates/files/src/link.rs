@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rs2p_base::{Endpoint, NodeId};
+use rs2p_base::{Endpoint, IpScope, NodeId};
 use thiserror::Error;
 
 /// Names a shared file or directory, and grants access to it.
@@ -29,6 +29,21 @@ pub struct Link {
 pub struct Invitation {
     key: [u8; 32],
     addresses: Vec<Endpoint>,
+    relay: Option<String>,
+}
+
+/// Who can reach the addresses of an [`Invitation`], unless a firewall is in the way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Reach {
+    /// The sharer's machine.
+    Machine,
+    /// Its local networks and VPNs. That includes an address behind a provider's NAT.
+    Network,
+    /// Also machines with IPv6. Most home routers refuse their connections.
+    Ipv6,
+    /// Every machine.
+    Anyone,
 }
 
 /// Why a text is not a [`Link`].
@@ -51,6 +66,27 @@ impl Link {
         Self { secret, invitation: None }
     }
 
+    /// Finds a link in text as mail and chat programs deliver it: in quotes or a sentence, wrapped, or capitalised.
+    ///
+    /// # Errors
+    /// The text has no whole link.
+    pub fn find(text: &str) -> Result<Self, LinkError> {
+        let mut error = LinkError::Scheme;
+        for (start, _) in text.to_ascii_lowercase().match_indices(SCHEME).take(4) {
+            let body = text[start + SCHEME.len()..]
+                .chars()
+                .filter(|it| it.is_ascii_alphanumeric() || "-_".contains(*it));
+            let body: String = SCHEME.chars().chain(body).take(MAX_TEXT).collect();
+            // The checksum shows where it ends.
+            let mut results = (SCHEME.len()..=body.len()).rev().map(|end| body[..end].parse());
+            if let Some(result) = results.find(|it| *it != Err(LinkError::Damaged)) {
+                return result;
+            }
+            error = LinkError::Damaged;
+        }
+        Err(error)
+    }
+
     pub(crate) const fn secret(&self) -> Secret {
         self.secret
     }
@@ -66,16 +102,24 @@ impl Link {
         Self { invitation: Some(invitation), ..self }
     }
 
-    fn decode(mut bytes: &[u8]) -> Option<Self> {
+    fn decode(mut bytes: &[u8], has_relay: bool) -> Option<Self> {
+        let mut relay = None;
+        if has_relay {
+            let length = usize::from(u16::from_be_bytes(take(&mut bytes)?));
+            let url = bytes.split_off(..length).filter(|it| it.iter().all(u8::is_ascii_graphic))?;
+            relay = Some(str::from_utf8(url).ok()?.to_owned());
+        }
         let secret = Secret(take(&mut bytes)?);
-        if bytes.is_empty() {
+        if bytes.is_empty() && !has_relay {
             return Some(Self::new(secret));
         }
         let (key, mut addresses) = (take(&mut bytes)?, Vec::new());
         while !bytes.is_empty() && addresses.len() < Invitation::MAX_ADDRESSES {
             addresses.push(read_address(&mut bytes)?);
         }
-        bytes.is_empty().then_some(Self { secret, invitation: Some(Invitation { key, addresses }) })
+        bytes
+            .is_empty()
+            .then_some(Self { secret, invitation: Some(Invitation { key, addresses, relay }) })
     }
 }
 
@@ -86,13 +130,45 @@ impl Invitation {
     #[cfg(any(feature = "net", test))]
     pub(crate) fn new(key: [u8; 32], mut addresses: Vec<Endpoint>) -> Self {
         addresses.truncate(Self::MAX_ADDRESSES);
-        Self { key, addresses }
+        Self { key, addresses, relay: None }
     }
 
     /// The same key, with other addresses.
     #[cfg(feature = "net")]
     pub(crate) fn at(&self, addresses: Vec<Endpoint>) -> Self {
-        Self::new(self.key, addresses)
+        Self { relay: self.relay.clone(), ..Self::new(self.key, addresses) }
+    }
+
+    /// `None` if a link cannot hold the URL.
+    #[cfg(any(feature = "net", test))]
+    pub(crate) fn with_relay(self, relay: Option<String>) -> Option<Self> {
+        let fits = |url: &String| url.len() <= 1_024 && url.bytes().all(|it| it.is_ascii_graphic());
+        relay.as_ref().is_none_or(fits).then_some(Self { relay, ..self })
+    }
+
+    /// The URL of the sharer's own relay, for the transport iroh.
+    #[must_use]
+    pub fn relay(&self) -> Option<&str> {
+        self.relay.as_deref()
+    }
+
+    /// Who can reach the sharer.
+    #[must_use]
+    pub fn reach(&self) -> Reach {
+        let of = |address: &Endpoint| match (address.host().parse::<IpAddr>(), address.host()) {
+            (Ok(ip), _) => match IpScope::of(ip) {
+                IpScope::Machine => Reach::Machine,
+                scope if scope.is_local() => Reach::Network,
+                _ if ip.is_ipv6() => Reach::Ipv6,
+                _ => Reach::Anyone,
+            },
+            (_, name) if name == "localhost" => Reach::Machine,
+            (_, name) => match name.rsplit_once('.') {
+                None | Some((_, "local" | "lan" | "internal" | "arpa")) => Reach::Network,
+                _ => Reach::Anyone,
+            },
+        };
+        self.addresses.iter().map(of).max().unwrap_or(Reach::Machine)
     }
 
     /// The key of a network that trusts its members.
@@ -111,8 +187,14 @@ impl Invitation {
 
 impl fmt::Display for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut bytes = [&[FORMAT][..], &self.secret.0].concat();
-        if let Some(Invitation { key, addresses }) = &self.invitation {
+        let mut bytes = match self.invitation().and_then(Invitation::relay) {
+            Some(url) => {
+                [&[WITH_RELAY][..], &(url.len() as u16).to_be_bytes(), url.as_bytes()].concat()
+            }
+            None => vec![FORMAT],
+        };
+        bytes.extend(self.secret.0);
+        if let Some(Invitation { key, addresses, .. }) = &self.invitation {
             bytes.extend(key);
             addresses.iter().for_each(|address| write_address(&mut bytes, address));
         }
@@ -129,7 +211,9 @@ impl FromStr for Link {
         let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| LinkError::Damaged)?;
         let checked = bytes.split_last_chunk().filter(|(body, sum)| checksum(body) == **sum);
         match checked.and_then(|(body, _)| body.split_first()) {
-            Some((&FORMAT, rest)) => Self::decode(rest).ok_or(LinkError::Damaged),
+            Some((&format @ (FORMAT | WITH_RELAY), rest)) => {
+                Self::decode(rest, format == WITH_RELAY).ok_or(LinkError::Damaged)
+            }
             Some((&format, _)) => Err(LinkError::Format(format)),
             None => Err(LinkError::Damaged),
         }
@@ -225,6 +309,9 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
 
 const SCHEME: &str = "rs2p:";
 const FORMAT: u8 = 1;
+const WITH_RELAY: u8 = 2;
+/// More characters than a link has.
+const MAX_TEXT: usize = 8_192;
 const NAME: u8 = 0;
 const IPV4: u8 = 4;
 const IPV6: u8 = 6;
@@ -273,7 +360,34 @@ mod tests {
 
     #[test]
     fn a_later_format_is_named() {
-        assert_eq!(text_of(&[2; 40]).parse::<Link>(), Err(LinkError::Format(2)));
+        assert_eq!(text_of(&[3; 40]).parse::<Link>(), Err(LinkError::Format(3)));
+    }
+
+    #[test]
+    fn links_of_format_2_name_a_relay() {
+        let text = text_of(&[&b"\x02\0\x08http://r"[..], &[1; 32], &[2; 32]].concat());
+        let invitation = Invitation::new([2; 32], Vec::new()).with_relay(Some("http://r".into()));
+        let link = Link::new(Secret([1; 32])).with_invitation(invitation.unwrap());
+        assert_eq!((link.to_string(), text.parse()), (text, Ok(link)));
+    }
+
+    #[test]
+    fn a_link_is_found_in_a_quoted_mail() {
+        let text = invited().to_string();
+        let mail = format!("Use rs2p: \u{201c}R{}\r\n> {}\u{201d}. Bye", &text[1..40], &text[40..]);
+        assert_eq!(Link::find(&mail), Ok(invited()));
+        assert_eq!(Link::find(&text[..90]), Err(LinkError::Damaged));
+    }
+
+    #[test]
+    fn only_a_public_address_reaches_anyone() {
+        let reach = |host| Invitation::new([2; 32], vec![Endpoint::new(host, 1).unwrap()]).reach();
+        assert_eq!(["::1", "localhost"].map(reach), [Reach::Machine; 2]);
+        assert_eq!(["100.64.3.4", "169.254.1.1", "nas.local"].map(reach), [Reach::Network; 3]);
+        assert_eq!(
+            ["192.0.2.1", "example.org", "2001:db8::1"].map(reach),
+            [Reach::Anyone, Reach::Anyone, Reach::Ipv6]
+        );
     }
 
     #[test]

@@ -70,18 +70,20 @@ impl Files {
         source: Arc<dyn Source>,
         path: PathBuf,
     ) -> Result<Link, ShareError> {
-        self.share_hashed(&Head::of(&manifest), manifest, source, path)
+        self.share_hashed(&Head::of(&manifest), None, manifest, source, path)
     }
 
     /// As [`share`](Self::share), for a caller that has hashed the manifest outside the node's lock.
     pub(crate) fn share_hashed(
         &mut self,
         head: &Head,
+        sharer: Option<NodeId>,
         manifest: Arc<Manifest>,
         source: Arc<dyn Source>,
         path: PathBuf,
     ) -> Result<Link, ShareError> {
         let head = head.salted(self.salting.as_ref().ok_or(ShareError::NoKey)?, &path);
+        let head = sharer.map(|it| head.by(it)).unwrap_or(head);
         Ok(self.shelf.share(Item::new(head, manifest, source, path)))
     }
 
@@ -118,7 +120,7 @@ impl Files {
         let secret = link.secret();
         let request = self.fetches.begin(cx, secret, to);
         if let Some(item) = self.shelf.get(&secret.topic()) {
-            self.fetches.on_have(cx.id(), &secret.topic(), item.head.as_bytes());
+            self.fetches.on_have(cx.id(), &secret.topic(), item.head.as_bytes(), &item.missing);
         }
         Ok(request)
     }
@@ -145,9 +147,18 @@ impl Files {
             Finished::Read(read) => self.uploads.on_read(cx, &mut self.shelf, read),
             Finished::Step(request, outcome) => {
                 let Some(complete) = self.fetches.on_step(cx, request, outcome) else { return };
-                let Complete { fetched, head, manifest, stored } = complete;
+                let Complete { fetched, head, manifest, stored, is_whole } = complete;
+                if !is_whole {
+                    let result = Err(FetchError::Incomplete {
+                        path: fetched.path,
+                        missing: fetched.missing,
+                    });
+                    return cx.emit(FilesEvent::Fetched { request, result });
+                }
                 if self.config.serves_fetched {
-                    self.shelf.keep(Item::new(head, manifest, stored.source, stored.real_path));
+                    let mut item = Item::new(head, manifest, stored.source, stored.real_path);
+                    item.missing = fetched.missing.clone();
+                    self.shelf.keep(item);
                 }
                 cx.emit(FilesEvent::Fetched { request, result: Ok(fetched) });
             }
@@ -159,12 +170,30 @@ impl Files {
         match message {
             Message::Seek { access, odds } => offers.on_seek(cx, shelf, from, &access, odds),
             Message::Call(access) => fetches.on_call(cx, from, &access),
-            Message::Have { topic, head } => fetches.on_have(from, &topic, &head),
+            Message::Have { topic, head, missing } => {
+                fetches.on_have(from, &topic, &head, &missing)
+            }
+            Message::Lacks { topic, entries } => fetches.on_lacks(from, &topic, &entries),
+            Message::Ended => fetches.on_ended(),
             Message::Want(want) => uploads.on_want(cx, shelf, from, want),
             Message::Data { number, bytes } => fetches.on_answer(cx, from, number, Ok(bytes)),
             Message::Refused { number, reason } => fetches.on_answer(cx, from, number, Err(reason)),
             Message::Done(access) => uploads.on_done(cx, shelf, from, &access),
         }
+    }
+
+    /// Informs the peers of a temporary node that its links end.
+    #[cfg(feature = "net")]
+    pub(crate) fn announce_end(cx: &mut Cx<'_>) {
+        for peer in Vec::from_iter(cx.peers()) {
+            Message::Ended.send(cx, peer.id);
+        }
+    }
+
+    /// The sharer of a temporary share has stopped without a message.
+    #[cfg(feature = "net")]
+    pub(crate) fn on_sharer_gone(&mut self) {
+        self.fetches.on_ended();
     }
 
     pub(crate) const fn has_key(&self) -> bool {

@@ -7,6 +7,7 @@ use rs2p_wire::{Element, Limits, MessageWriter, Value};
 
 use crate::layout::{Area, Head};
 use crate::link::{Token, Topic};
+use crate::paths::Paths;
 use crate::storage::Progress;
 
 /// The most bytes that one request can ask for.
@@ -24,6 +25,7 @@ pub(crate) enum Message {
     Have {
         topic: Topic,
         head: Bytes,
+        missing: Paths,
     },
     /// Asks those who seek to connect to this holder, which cannot reach them.
     Call(Access),
@@ -39,6 +41,13 @@ pub(crate) enum Message {
     },
     /// The sender has stored all of a share.
     Done(Access),
+    /// Precedes `Data` that has zeros for the files of these entries, of four bytes each.
+    Lacks {
+        topic: Topic,
+        entries: Vec<u8>,
+    },
+    /// The sharer of a temporary share stops.
+    Ended,
 }
 
 /// A share, and the proof that the sender knows its link.
@@ -92,6 +101,7 @@ impl Message {
             HAVE => Self::Have {
                 topic: array(packets)?,
                 head: shared(bytes(packets, Head::MAX_BYTES)?),
+                missing: paths(packets),
             },
             CALL => Self::Call(access(packets)?),
             WANT => Self::Want(Want {
@@ -113,6 +123,11 @@ impl Message {
                 },
             },
             DONE => Self::Done(access(packets)?),
+            LACKS => Self::Lacks {
+                topic: array(packets)?,
+                entries: bytes(packets, 4 * MAX_PIECE)?.to_vec(),
+            },
+            ENDED => Self::Ended,
             _ => return None,
         })
     }
@@ -148,7 +163,17 @@ impl Message {
             Self::Seek { access: Access { topic, token }, odds } => {
                 vec![Number(SEEK), Binary(topic), Binary(token), Number((*odds).into())]
             }
-            Self::Have { topic, head } => vec![Number(HAVE), Binary(topic), Binary(head)],
+            Self::Have { topic, head, missing } => {
+                let count = (missing.count > 0).then_some(Number(missing.count));
+                let paths = missing.first.iter().map(|it| Binary(it.as_bytes()));
+                [Number(HAVE), Binary(topic), Binary(head)]
+                    .into_iter()
+                    .chain(count)
+                    .chain(paths)
+                    .collect()
+            }
+            Self::Lacks { topic, entries } => vec![Number(LACKS), Binary(topic), Binary(entries)],
+            Self::Ended => vec![Number(ENDED)],
             Self::Call(Access { topic, token }) => vec![Number(CALL), Binary(topic), Binary(token)],
             Self::Want(Want { access, number, area, offset, length, done }) => {
                 let head = [Number(WANT), Binary(&access.topic), Binary(&access.token)];
@@ -209,6 +234,14 @@ fn access(packets: &mut dyn Iterator<Item = Element<'_>>) -> Option<Access> {
     Some(Access { topic: array(packets)?, token: array(packets)? })
 }
 
+fn paths(packets: &mut dyn Iterator<Item = Element<'_>>) -> Paths {
+    let (count, mut paths) = (number(packets).unwrap_or(0), Paths::default());
+    std::iter::from_fn(|| bytes(packets, Paths::LONGEST))
+        .take(Paths::NAMED)
+        .for_each(|it| paths.add(it));
+    Paths { count: paths.count.max(count), ..paths }
+}
+
 /// Bytes of a frame besides its data, up to which the data is not copied.
 const MAX_OVERHEAD: usize = 256;
 
@@ -219,3 +252,5 @@ const WANT: u64 = 3;
 const DATA: u64 = 4;
 const REFUSED: u64 = 5;
 const DONE: u64 = 6;
+const LACKS: u64 = 7;
+const ENDED: u64 = 8;

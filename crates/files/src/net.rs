@@ -13,7 +13,7 @@ use rs2p_base::net::{EventStream, StopCause, Stopped, on_runtime};
 use rs2p_mesh::{Handle, MeshSocket};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::disk::{self, Scanned, Skipped};
+use crate::disk::{self, Scanned, Selection, Skipped};
 use crate::error::{FetchError, ShareError};
 use crate::event::{Fetched, FilesEvent, Held, Upload};
 use crate::fs::real_path;
@@ -21,7 +21,7 @@ use crate::job::Job;
 use crate::layout::Head;
 use crate::link::Link;
 use crate::machine::Files;
-use crate::storage::Progress;
+use crate::storage::{Destination, Progress};
 
 pub use direct::{TemporaryBuilder, TemporaryNode};
 
@@ -90,16 +90,27 @@ impl FilesSocket {
     pub async fn share(
         &self,
         path: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        self.serve(Selection::new([path.as_ref()]), false, progress).await
+    }
+
+    /// With `is_tolerant`, files fail alone, and the link names this node as the one that may report that.
+    async fn serve(
+        &self,
+        selection: Selection,
+        is_tolerant: bool,
         mut progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Shared, ShareError> {
         if !self.handle.read(Files::has_key)? {
             return Err(ShareError::NoKey);
         }
-        let (path, is_dropped) = (path.as_ref().to_owned(), Arc::new(AtomicBool::new(false)));
+        let (sharer, is_dropped) =
+            (is_tolerant.then(|| self.mesh().id()), Arc::new(AtomicBool::new(false)));
         let flag = is_dropped.clone();
         let _guard = OnDrop(move || flag.store(true, Relaxed));
         let scan = move || {
-            let scanned = disk::scan(&path, &mut |at| {
+            let scanned = disk::scan_all(&selection, is_tolerant, &mut |at| {
                 if is_dropped.load(Relaxed) {
                     return ControlFlow::Break(());
                 }
@@ -110,8 +121,9 @@ impl FilesSocket {
         };
         let (head, Scanned { path, manifest, source, skipped }) = self.blocking(scan).await??;
         let (size, files) = (manifest.size(), manifest.files());
-        let link =
-            self.handle.with(|it, _| it.share_hashed(&head, manifest, source, path.clone()))??;
+        let link = self
+            .handle
+            .with(|it, _| it.share_hashed(&head, sharer, manifest, source, path.clone()))??;
         Ok(Shared { link, path, size, files, skipped })
     }
 
@@ -171,7 +183,7 @@ impl FilesSocket {
         let fetch = async {
             match link.invitation() {
                 Some(_) => TemporaryNode::builder().fetch(link, to, progress).await,
-                None => self.fetch_in_network(link, to.as_ref(), progress).await,
+                None => self.fetch_in_network(link, disk::destination(to.as_ref()), progress).await,
             }
         };
         on_runtime(self.mesh().node().runtime(), fetch).await
@@ -185,10 +197,10 @@ impl FilesSocket {
     async fn fetch_in_network(
         &self,
         link: &Link,
-        to: &Path,
+        destination: Box<dyn Destination>,
         mut progress: impl FnMut(Progress) + Send,
     ) -> Result<Fetched, FetchError> {
-        let (destination, request) = (disk::destination(to), OnceLock::<RequestId>::new());
+        let request = OnceLock::<RequestId>::new();
         let _guard = OnDrop(|| {
             if let Some(&request) = request.get() {
                 self.handle.on_drop(move |files, cx| _ = files.cancel(cx, request));

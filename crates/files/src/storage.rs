@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use crate::error::{FetchError, ShareError};
 use crate::manifest::Manifest;
+use crate::paths::Paths;
 
 /// The stream of something that a node holds.
 pub trait Source: Debug + Send + Sync {
@@ -17,6 +18,22 @@ pub trait Source: Debug + Send + Sync {
     /// # Errors
     /// [`ShareError::Changed`] ends the share. Other errors fail only this request.
     fn read(&self, offset: u64, into: &mut [u8]) -> Result<(), ShareError>;
+
+    /// As `read`, but single files may fail. Returns their entries; their bytes are zeros.
+    #[doc(hidden)]
+    fn read_rest(
+        &self,
+        offset: u64,
+        into: &mut [u8],
+    ) -> Result<Vec<(u32, ShareError)>, ShareError> {
+        self.read(offset, into).map(|()| Vec::new())
+    }
+
+    /// What should be in the manifest, and is not.
+    #[doc(hidden)]
+    fn missing(&self) -> Paths {
+        Paths::default()
+    }
 }
 
 /// Where a fetch stores its result.
@@ -54,6 +71,12 @@ pub trait Sink: Debug + Send {
     /// The copy cannot be written.
     fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), FetchError>;
 
+    /// Leaves the file of an entry out of the copy. Returns `false` if it cannot.
+    #[doc(hidden)]
+    fn omit(&mut self, _entry: u32) -> bool {
+        false
+    }
+
     /// Makes the complete copy durable, and gives it its name.
     ///
     /// # Errors
@@ -73,13 +96,15 @@ pub struct Stored {
     pub source: Arc<dyn Source>,
     /// The number of entries whose name this system cannot hold, and which got another one.
     pub renamed: u64,
+    /// What an updated copy has besides the shared entries.
+    pub(crate) extra: Paths,
 }
 
 impl Stored {
     /// A copy at a real path, in which all entries have their names.
     #[must_use]
     pub fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
-        Self { real_path: path.clone(), path, source, renamed: 0 }
+        Self { real_path: path.clone(), path, source, renamed: 0, extra: Paths::default() }
     }
 }
 

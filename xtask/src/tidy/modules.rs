@@ -100,7 +100,7 @@ const FILES: Layers = &[
     &["config", "event", "layout"],
     &["link", "storage"],
     &["error"],
-    &["manifest"],
+    &["manifest", "paths"],
     &["fs"],
 ];
 

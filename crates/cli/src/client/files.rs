@@ -4,22 +4,24 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
-use rs2p_files::Link;
+use rs2p_files::{Link, LinkError};
 
 use super::ask::{ask, ask_on};
+use super::pipes::is_dash;
 use super::temporary::{self, TemporaryOptions};
 use super::verbs::{Target, path_word};
 use crate::config::home::Places;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::names::HIDDEN;
-use crate::node::files::arguments;
+use crate::node::files::{STAGED, arguments};
 use crate::term::signals::Signals;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShareOptions {
-    /// The file or folder
-    path: PathBuf,
+    /// The file or folder; - for standard input. Several arrive in a folder `files`, and imply --temporary
+    #[arg(required = true, value_name = "PATH")]
+    paths: Vec<PathBuf>,
 
     /// On a node of `rs2p kad`: share hidden files and folders as well, as all other nodes do
     #[arg(long)]
@@ -34,24 +36,28 @@ pub(crate) struct FetchOptions {
     /// The link that `share` printed; - reads it from standard input
     link: String,
 
-    /// A directory to put it in, or a new path
+    /// A directory to put it in, or a new path; - writes a file to standard output
     #[arg(default_value = ".")]
     path: PathBuf,
 
-    /// The relay of a sharer with --transport iroh [default: the public ones of iroh's authors]
-    #[cfg_attr(feature = "nat", arg(long, env = "RS2P_RELAY", value_name = "URL"))]
-    #[cfg_attr(not(feature = "nat"), arg(skip))]
+    /// PATH is an earlier copy: receive what differs, and replace its files. Only for a temporary share
+    #[arg(long, requires = "path")]
+    update: bool,
+
+    /// The relay of a sharer with --transport iroh whose link names none [default: the public ones of iroh's authors]
+    #[arg(long, env = "RS2P_RELAY", value_name = "URL")]
     relay: Option<String>,
 }
 
 pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(), Error> {
-    let ShareOptions { path, hidden, temporary_node } = options;
-    if temporary_node.is_asked_for() && target.node.is_some() {
-        let text = "--temporary and the options of a temporary node cannot be used with --node";
+    let ShareOptions { paths, hidden, temporary_node } = options;
+    let is_temporary = temporary_node.is_asked_for() || paths.len() > 1 || is_dash(&paths[0]);
+    if is_temporary && target.node.is_some() {
+        let text = "several paths, -, --temporary and the options of a temporary node cannot be used with --node";
         return Err(Error::usage(text));
     }
-    if temporary_node.is_asked_for() || has_no_node(target) {
-        return temporary::share(target, temporary_node, path).await;
+    if is_temporary || has_no_node(target) {
+        return temporary::share(target, temporary_node, paths).await;
     }
     let node = target.connect().await.map_err(|failure| match failure.kind {
         ErrorKind::Usage => {
@@ -59,16 +65,28 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         }
         _ => failure,
     })?;
-    if node.layer == "kad" && !target.quiet && io::stderr().is_terminal() {
+    if node.layer == "kad" && !target.quiet {
         let text =
             "is in the public network, where everybody can read this; --temporary shares privately";
         // A terminal that is gone is no reason to stop the command.
         let _ = writeln!(io::stderr(), "the node `{}` {text}", node.node);
+        // Whoever has named the node knows what it is.
+        if target.node.is_none() && io::stdin().is_terminal() && io::stderr().is_terminal() {
+            confirm()?;
+        }
     }
     let flag = hidden.then(|| HIDDEN.to_owned());
     let words: Vec<_> =
-        ["share".to_owned()].into_iter().chain(flag).chain([path_word(path)?]).collect();
+        ["share".to_owned()].into_iter().chain(flag).chain([path_word(&paths[0])?]).collect();
     ask_on(node, target, &words).await
+}
+
+fn confirm() -> Result<(), Error> {
+    write!(io::stderr(), "Publish it? This cannot be undone. [y/N] ")?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    let is_yes = ["y", "yes"].contains(&&*answer.trim().to_lowercase());
+    if is_yes { Ok(()) } else { Err(Error::failed("nothing was published")) }
 }
 
 pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(), Error> {
@@ -84,14 +102,21 @@ pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(),
         biased;
         done = fetch_private(target, &link, options) => done,
         signal = signals.next() => {
-            Err(temporary::unfinished(signal, "the fetch was interrupted: the same command resumes it"))
+            Err(temporary::unfinished(signal, &format!("the fetch was interrupted: the same command resumes it. {STAGED}")))
         }
     }
 }
 
 async fn fetch_private(target: &Target, link: &Link, options: &FetchOptions) -> Result<(), Error> {
     if link.invitation().is_some() {
-        return temporary::fetch(target, link, &options.path, options.relay.as_deref()).await;
+        return temporary::fetch(
+            target,
+            link,
+            &options.path,
+            options.relay.as_deref(),
+            options.update,
+        )
+        .await;
     }
     let lack = "this link works only within its network. Start a node with the key of that network, or ask \
                 for a link of `rs2p share --temporary`";
@@ -106,6 +131,11 @@ async fn ask_node(
     lack: &str,
 ) -> Result<(), Error> {
     target.require_local()?;
+    if options.update || is_dash(&options.path) {
+        return Err(Error::usage(
+            "--update and - need the link of a temporary share: fetch into a directory",
+        ));
+    }
     if has_no_node(target) {
         return Err(Error::unreachable(format!("no node is running here, and {lack}")));
     }
@@ -116,13 +146,17 @@ fn has_no_node(target: &Target) -> bool {
     target.node.is_none() && Places::of_this_machine().running().is_empty()
 }
 
-/// The first line: a sharer that writes into the pipe keeps it open.
+/// Reads only until the link is whole: a sharer that writes into the pipe keeps it open.
 fn read_link() -> Result<String, Error> {
     let mut line = String::new();
-    let read = io::stdin().lock().take(MAX_LINK).read_line(&mut line);
-    read.map_err(|error| {
-        Error::failed(format!("cannot read the link from standard input: {error}"))
-    })?;
+    for next in io::stdin().lock().take(MAX_LINK).lines() {
+        line += &next.map_err(|error| {
+            Error::failed(format!("cannot read the link from standard input: {error}"))
+        })?;
+        if Link::find(&line) != Err(LinkError::Damaged) || line.len() > MAX_WRAPPED {
+            break;
+        }
+    }
     match line.trim_start_matches('\u{feff}').trim() {
         "" => Err(Error::usage("standard input has no link on its first line")),
         link => Ok(link.to_owned()),
@@ -131,3 +165,6 @@ fn read_link() -> Result<String, Error> {
 
 /// More bytes than any link has.
 const MAX_LINK: u64 = 64 << 10;
+
+/// Bytes of lines after which a wrapped link counts as damaged.
+const MAX_WRAPPED: usize = 2 << 10;

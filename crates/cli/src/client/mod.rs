@@ -17,6 +17,7 @@ mod foreign;
 mod health;
 mod import;
 mod lock;
+mod pipes;
 mod progress;
 pub(crate) mod prompt;
 mod search;

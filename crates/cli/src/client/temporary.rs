@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,10 +10,14 @@ use clap::Args;
 use indicatif::MultiProgress;
 use rs2p_base::net::{EventStream, RecvError};
 use rs2p_base::{Endpoint, NodeId};
-use rs2p_files::{FilesEvent, Link, Shared, TemporaryBuilder, TemporaryNode, Upload};
+use rs2p_files::disk::Selection;
+use rs2p_files::{
+    FilesEvent, Invitation, Link, Reach, Shared, TemporaryBuilder, TemporaryNode, Upload,
+};
 use rs2p_mesh::PortMapping;
 
 use super::ask;
+use super::pipes::{self, is_dash};
 use super::progress::Bar;
 use super::verbs::Target;
 use crate::config::network;
@@ -55,27 +59,37 @@ pub(super) struct TemporaryOptions {
     #[arg(long, conflicts_with_all = ["node", "advertise"], help_heading = HEADING)]
     port_forwarding: bool,
 
-    /// iroh also connects two machines behind routers; the receiver needs a build with it, too [default: tcp]
-    #[cfg_attr(
-        feature = "nat",
-        arg(long, value_name = "NAME", value_parser = ["tcp", IROH], conflicts_with = "node", help_heading = HEADING)
-    )]
-    #[cfg_attr(not(feature = "nat"), arg(skip))]
+    /// iroh reaches anyone, also behind routers: directly if it can, and else through a relay [default: tcp]
+    #[arg(long, value_name = "NAME", value_parser = ["tcp", IROH], conflicts_with = "node", help_heading = HEADING)]
     transport: Option<String>,
 
-    /// Relay for --transport iroh, which the receiver has to name, too [default: the public ones of iroh's authors]
-    #[cfg_attr(
-        feature = "nat",
-        arg(long, env = "RS2P_RELAY", value_name = "URL", help_heading = HEADING)
-    )]
-    #[cfg_attr(not(feature = "nat"), arg(skip))]
+    /// Your own relay for --transport iroh; the link names it [default: the public ones of iroh's authors]
+    #[arg(long, env = "RS2P_RELAY", value_name = "URL", help_heading = HEADING)]
     relay: Option<String>,
+
+    /// Leave out what has this name or path, such as .git, '*.log' or build/cache; separate several by commas
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',', conflicts_with = "node", help_heading = HEADING)]
+    exclude: Vec<String>,
+
+    /// End when one receiver has its copy
+    #[arg(long, conflicts_with = "node", help_heading = HEADING)]
+    once: bool,
+
+    /// After a file has changed, serve the others to later receivers too, instead of ending
+    #[arg(long, conflicts_with_all = ["node", "once"], help_heading = HEADING)]
+    keep_going: bool,
 }
 
 impl TemporaryOptions {
     pub(super) fn is_asked_for(&self) -> bool {
         let has_address = self.listen.is_some() || !self.advertise.is_empty();
-        self.temporary || has_address || self.port_forwarding || self.transport.is_some()
+        self.once
+            || self.keep_going
+            || !self.exclude.is_empty()
+            || self.temporary
+            || has_address
+            || self.port_forwarding
+            || self.transport.is_some()
     }
 
     fn is_iroh(&self) -> bool {
@@ -92,6 +106,7 @@ impl TemporaryOptions {
             let text = "--advertise cannot be used with --transport iroh, whose address is a key";
             return Err(Error::usage(text));
         }
+        let builder = self.relay.iter().fold(builder, TemporaryBuilder::relay);
         Ok(builder.transport(network::iroh(self.relay.as_deref(), self.port_forwarding)?))
     }
 }
@@ -100,7 +115,7 @@ impl TemporaryOptions {
 pub(super) async fn share(
     target: &Target,
     options: &TemporaryOptions,
-    path: &Path,
+    paths: &[PathBuf],
 ) -> Result<(), Error> {
     let mut signals = Signals::new().map_err(Error::failed)?;
     start_for_temporary_node();
@@ -110,18 +125,24 @@ pub(super) async fn share(
     let mapping = maps_port.then(|| PortMapping::open(node.files().mesh()));
     let run = async {
         let events = node.files().events().map_err(Error::failed)?;
-        let shared = tokio::select! {
-            shared = hash(target, &node, mapping.as_ref(), path) => shared?,
+        let path = if let [path] = paths { path } else { Path::new("files") };
+        let prepare = async {
+            let (paths, spool) = pipes::spool(paths).await?;
+            let selection = options.exclude.iter().fold(Selection::new(paths), Selection::exclude);
+            Ok::<_, Error>((hash(target, &node, mapping.as_ref(), selection, path).await?, spool))
+        };
+        let (shared, _spool) = tokio::select! {
+            prepared = prepare => prepared?,
             signal = signals.next() => return Err(unfinished(signal, "interrupted before the link was ready")),
         };
-        let reply = announce(target, path, &shared)?;
+        let mut failure = announce(target, options, path, &shared)?.kind().map(Error::printed);
         tokio::select! {
-            failure = serve(target, &node, events) => Err(failure),
-            _ = signals.next() => match reply.kind() {
-                None => Ok(()),
-                Some(kind) => Err(Error::printed(kind)),
+            served = serve(target, options, &node, events, &mut failure) => served?,
+            signal = signals.next() => if options.once {
+                return Err(unfinished(signal, "interrupted before a receiver had its copy"));
             },
         }
+        failure.map_or(Ok(()), Err)
     };
     let result = run.await;
     node.close().await;
@@ -135,6 +156,7 @@ async fn hash(
     target: &Target,
     node: &TemporaryNode,
     mapping: Option<&PortMapping>,
+    selection: Selection,
     path: &Path,
 ) -> Result<Shared, Error> {
     if let Some(mapping) = mapping {
@@ -142,16 +164,25 @@ async fn hash(
         mapping.settled().await;
     }
     let hashing = Hashing::new(&progress(target));
-    let shared = node.share(path, hashing.of_bytes(path)).await;
+    let shared = node.share_all(selection, hashing.of_bytes(path)).await;
     shared.map_err(Error::from)
 }
 
 /// Prints the link on standard output, and its explanation on standard error. Returns the reply.
-fn announce(target: &Target, path: &Path, shared: &Shared) -> Answer {
+fn announce(target: &Target, options: &TemporaryOptions, path: &Path, shared: &Shared) -> Answer {
     let addresses = shared.link.invitation().map(|it| it.addresses()).unwrap_or_default();
     let names: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let path = path.to_string_lossy();
-    let reply = replies::shared(&path, shared).field("addresses", names.clone());
+    let (reach, who) = match shared.link.invitation().map(Invitation::reach) {
+        Some(Reach::Anyone) => ("anyone", "Anyone"),
+        Some(Reach::Ipv6) => {
+            ("ipv6", "Anyone in this network, or with IPv6 if your router lets them in,")
+        }
+        Some(Reach::Network) => ("network", "Anyone in this network"),
+        _ => ("machine", "Anyone on this machine"),
+    };
+    let reply =
+        replies::shared(&path, shared).field("reach", reach).field("addresses", names.clone());
     if target.json {
         return stdout::write(reply.to_json()).map(|()| reply);
     }
@@ -161,43 +192,63 @@ fn announce(target: &Target, path: &Path, shared: &Shared) -> Answer {
     // Also with --quiet: the exit status comes too late to warn anybody.
     let _ = io::stderr().write_all(skipped.as_bytes());
     stdout::write(link)?;
-    let is_local = |it: &Endpoint| matches!(it, Endpoint::Socket(it) if it.ip().is_loopback());
-    let who = if addresses.iter().all(is_local) { "Anyone on this machine" } else { "Anyone" };
-    let text =
-        format!("{who} with this link can get it with `rs2p fetch LINK`, until you press Ctrl-C.");
-    remark(target, &Output::note(&text));
+    let end = if options.once { "once" } else { "until you press Ctrl-C" };
+    remark(
+        target,
+        &Output::note(&format!("{who} with this link can get it with `rs2p fetch LINK`, {end}.")),
+    );
+    if reach != "anyone" {
+        let build =
+            if cfg!(feature = "nat") { "" } else { ", which needs a build with `--features nat`" };
+        remark(target, &Output::note(&format!("To reach others, add `--transport iroh`{build}.")));
+    }
     Ok(reply)
 }
 
-/// Shows who fetches, until the share fails.
+/// Shows who fetches, until the share ends. `failure` gets the last file that has failed alone.
 async fn serve(
     target: &Target,
+    options: &TemporaryOptions,
     node: &TemporaryNode,
     mut events: EventStream<FilesEvent>,
-) -> Error {
+    failure: &mut Option<Error>,
+) -> Result<(), Error> {
+    let mut is_ending = false;
     let (screen, mut bars) = (MultiProgress::new(), BTreeMap::<NodeId, Bar>::new());
     let shows_bars = !(target.json || target.quiet || screen.is_hidden());
     let mut ticks = tokio::time::interval(GLANCE);
     loop {
         let event = tokio::select! {
             event = events.recv() => Some(event),
-            _ = ticks.tick(), if shows_bars => None,
+            _ = ticks.tick(), if shows_bars || is_ending => None,
         };
-        let uploads = node.files().uploads().ok().filter(|_| shows_bars).unwrap_or_default();
+        let uploads = node.files().uploads().unwrap_or_default();
+        // Running transfers finish first.
+        if is_ending && event.is_none() && uploads.is_empty() {
+            return Ok(());
+        }
         bars.retain(|peer, _| uploads.iter().any(|it| it.peer == *peer));
-        for Upload { peer, path, progress, .. } in &uploads {
+        for Upload { peer, path, progress, .. } in uploads.iter().filter(|_| shows_bars) {
             let bar = bars.entry(*peer).or_insert_with(|| Bar::among(&screen));
             bar.at("sending", BYTES, path, (progress.done, progress.total));
         }
+        match &event {
+            Some(Ok(FilesEvent::Sent { .. })) => is_ending |= options.once,
+            Some(Ok(FilesEvent::LeftOut { reason, .. })) => {
+                *failure = Some(Error::failed(reason));
+                is_ending |= !options.keep_going && !options.once;
+            }
+            _ => {}
+        }
         match event {
-            Some(Ok(FilesEvent::Withdrawn { reason, .. })) => return Error::failed(reason),
+            Some(Ok(FilesEvent::Withdrawn { reason, .. })) => return Err(Error::failed(reason)),
             Some(Ok(event)) => match files::event(&event) {
                 // A reader that has taken the link may have ended.
                 Some(output) if target.json => drop(stdout::write(output.to_json())),
                 Some(output) => screen.suspend(|| remark(target, &output)),
                 None => {}
             },
-            Some(Err(RecvError::Closed)) => return Error::failed(RecvError::Closed),
+            Some(Err(RecvError::Closed)) => return Err(Error::failed(RecvError::Closed)),
             Some(Err(RecvError::Lagged(_))) | None => {}
         }
     }
@@ -209,9 +260,21 @@ pub(super) async fn fetch(
     link: &Link,
     to: &Path,
     relay: Option<&str>,
+    updates: bool,
 ) -> Result<(), Error> {
+    if is_dash(to) {
+        if updates || target.json {
+            return Err(Error::usage(
+                "--update and --json cannot be used with - as the destination",
+            ));
+        }
+        let directory = pipes::private_directory()?;
+        let copy = directory.path().join("copy");
+        files::fetch_directly(link, &copy, relay, false, &progress(target)).await?;
+        return pipes::print(copy).await;
+    }
     let progress = progress(target);
-    let reply = files::fetch_directly(link, to, relay, &progress).await;
+    let reply = files::fetch_directly(link, to, relay, updates, &progress).await;
     // This takes the bar away.
     drop(progress);
     ask::finish(target, &reply?)

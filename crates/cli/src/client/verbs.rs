@@ -293,6 +293,8 @@ nodes need a network key, and serve only members with the link. A `kad` node pub
 
 Examples:
   rs2p share photos
+  rs2p share --transport iroh photos                    # to another home, through routers
+  rs2p share --once --exclude .git notes.txt src
   rs2p share --temporary photos                         # although a node runs
   rs2p share --port-forwarding photos                   # behind a router that opens ports on request
   rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port
@@ -308,14 +310,15 @@ changed; 2 the node has no key.")]
     /// Fetch the file or folder of a link.
     #[command(after_help = "\
 The link of a temporary share needs no node. Other links need a running node of their network: for a
-magnet link, one of `rs2p kad`. Nothing is replaced, and the same command resumes an interrupted fetch.
+magnet link, one of `rs2p kad`. Only --update replaces files. The same command resumes an interrupted fetch.
 
 Examples:
   rs2p fetch rs2p:...
+  rs2p fetch --update rs2p:... photos   # bring an earlier copy up to date
   rs2p fetch - downloads < link.txt     # other users cannot see the link in the list of processes
   rs2p fetch 'magnet:?xt=urn:bstagih:...' downloads
 
-Exit status: 0 fetched, 1 failed, 2 the link is damaged or for another kind of node, 3 the sharer is
+Exit status: 0 fetched, 1 failed or incomplete, 2 the link is damaged or for another kind of node, 3 the sharer is
 not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
     Fetch {
         #[command(flatten)]

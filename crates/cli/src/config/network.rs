@@ -38,7 +38,8 @@ pub(crate) fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Arc<dyn Trans
 
 #[cfg(not(feature = "nat"))]
 pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Arc<dyn Transport>, Error> {
-    let text = "this needs the transport iroh: build rs2p with `--features nat`";
+    let text =
+        "this needs the transport iroh, which this build lacks: install rs2p with `--features nat`";
     Err(Error::new(crate::model::error::ErrorKind::Unsupported, text))
 }
 

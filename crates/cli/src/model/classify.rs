@@ -134,7 +134,9 @@ impl Classify for rs2p_files::FetchError {
         match self {
             Self::NotFound { .. } => ErrorKind::NotFound,
             Self::Unreachable { .. } => ErrorKind::Unreachable,
-            Self::HoldersLost { .. } | Self::Changed => ErrorKind::Incomplete,
+            Self::HoldersLost { .. } | Self::Changed | Self::Ended | Self::Incomplete { .. } => {
+                ErrorKind::Incomplete
+            }
             Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
             Self::Manifest(ManifestError::Format(_)) => ErrorKind::OtherVersion,
             Self::NoSpace { .. } => ErrorKind::Full,

@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf, absolute, is_separator};
 use std::sync::Arc;
 
 use super::compare::equal_copy;
+use super::earlier::{Earlier, Origin};
 use super::layout::Layout;
 use super::rules::{Rules, substitute};
 use super::sink::{DiskSink, is_occupied, settle};
 use super::space::{Usage, check_space};
 use super::staging::{Staging, cannot_write};
 use crate::error::FetchError;
-use crate::fs::{Space, Status, candidates, create_parent, first_free, is_harmless};
-use crate::manifest::Manifest;
+use crate::fs::{Space, Status, candidates, create_parent, first_free, is_harmless, real_path};
+use crate::manifest::{EntryKind, Manifest};
 use crate::storage::{Destination, Opened, Stored};
 
 /// Returns a destination on the disk.
@@ -22,19 +23,38 @@ use crate::storage::{Destination, Opened, Stored};
 /// result. A path that has exactly the content already counts as fetched.
 ///
 /// The fetch writes to a directory beside the result whose name ends in `.rs2p-incomplete`, and a
-/// later fetch of the same content to the same path resumes from it. It never replaces anything, and
+/// later fetch to the same path keeps what it can of that, and of an earlier copy.
+/// It never replaces anything, and
 /// follows no link except those in `to`.
 #[must_use]
 pub fn destination(to: &Path) -> Box<dyn Destination> {
-    Box::new(DiskDestination(to.to_owned()))
+    Box::new(DiskDestination { to: to.to_owned(), updates: false })
+}
+
+/// A destination that replaces the files of the copy at `to`.
+#[cfg(feature = "net")]
+pub(crate) fn updating(to: &Path) -> Box<dyn Destination> {
+    Box::new(DiskDestination { to: to.to_owned(), updates: true })
 }
 
 #[derive(Debug)]
-struct DiskDestination(PathBuf);
+struct DiskDestination {
+    to: PathBuf,
+    updates: bool,
+}
 
 impl Destination for DiskDestination {
     fn open(self: Box<Self>, manifest: Arc<Manifest>) -> Result<Opened, FetchError> {
-        let to = self.0.as_path();
+        let to = self.to.as_path();
+        if self.updates {
+            let to = real_path(to).map_err(|error| cannot_write(to, error))?;
+            let is_folder = manifest.entry(0).kind() == EntryKind::Directory;
+            return match existing(&to, &to, &manifest) {
+                Ok(Some(stored)) => Ok(Opened::Complete(stored)),
+                Err(error) if !is_occupied(&error) || to.is_dir() != is_folder => Err(error),
+                found => stage(&to, vec![to.clone()], manifest, found.is_err()),
+            };
+        }
         let places = places(to, &manifest, Rules::USUAL);
         // The same command that has created the folder `to` would otherwise put a copy into it.
         let is_inside = to
@@ -55,22 +75,50 @@ impl Destination for DiskDestination {
             return Ok(Opened::Complete(stored));
         }
 
-        let first = resolved(&places[0])?;
-        if Status::unfollowed(&Staging::path_for(&first, &manifest)).is_err() {
-            let directory = first.parent().unwrap_or(&first);
-            let space = directory.ancestors().find_map(Space::of);
-            check_space((directory, space), &manifest, Rules::USUAL.has_holes, Usage::default())?;
-        }
-        create_parent(&places)?;
-        let first = resolved(&places[0])?;
-        let directory = first.parent().unwrap_or(&first).to_owned();
-        let staging = Staging::open(Staging::path_for(&first, &manifest), &places[0])?;
-        let (rules, is_resumed) = (staging.rules(), staging.is_ready());
-        let places = if places[0] == to { places } else { self::places(to, &manifest, rules) };
-        let sink =
-            Box::new(DiskSink::new(staging, Layout::new(manifest, rules), directory, places)?);
-        Ok(if is_resumed { Opened::Resumed(sink) } else { Opened::Empty(sink) })
+        stage(to, places, manifest, false)
     }
+}
+
+/// Opens the staging directory, and fills a new one from earlier copies.
+fn stage(
+    to: &Path,
+    places: Vec<PathBuf>,
+    manifest: Arc<Manifest>,
+    updates: bool,
+) -> Result<Opened, FetchError> {
+    let first = resolved(&places[0])?;
+    let abandoned = Staging::abandoned(&Staging::path_for(&first, &manifest));
+    if abandoned.is_empty() && Status::unfollowed(&Staging::path_for(&first, &manifest)).is_err() {
+        let directory = first.parent().unwrap_or(&first);
+        let space = directory.ancestors().find_map(Space::of);
+        check_space((directory, space), &manifest, Rules::USUAL.has_holes, Usage::default())?;
+    }
+    create_parent(&places)?;
+    let first = resolved(&places[0])?;
+    let directory = first.parent().unwrap_or(&first).to_owned();
+    let mut staging = Staging::open(Staging::path_for(&first, &manifest), &places[0])?;
+    let (rules, is_resumed) = (staging.rules(), staging.is_ready());
+    let places = if places[0] == to { places } else { self::places(to, &manifest, rules) };
+    let (layout, mut earlier) = (Layout::new(manifest, rules), Vec::new());
+    if !is_resumed {
+        // An unchanged file of a complete copy is better than a staged one, which may be empty.
+        let newest =
+            places.iter().take_while(|it| it.exists()).last().and_then(|it| resolved(it).ok());
+        earlier.extend(newest.as_ref().and_then(|it| Earlier::open(it, Origin::Found)));
+        for mut staged in
+            abandoned.iter().filter_map(|it| Earlier::open(&it.content(), Origin::Staged))
+        {
+            staging.inherited.bytes += staged.usage(&layout).bytes;
+            earlier.push(staged);
+        }
+        earlier.extend(newest.filter(|_| updates).and_then(|it| Earlier::open(&it, Origin::Named)));
+    }
+    let mut sink = Box::new(DiskSink::new(staging, layout, directory, places)?);
+    sink.updates = updates;
+    let is_resumed = sink.fill_from(&mut earlier) || is_resumed;
+    drop(earlier);
+    abandoned.into_iter().for_each(Staging::remove);
+    Ok(if is_resumed { Opened::Resumed(sink) } else { Opened::Empty(sink) })
 }
 
 /// The paths that the result can get, best first; one at least.
@@ -113,7 +161,7 @@ fn existing(
             Err(_) => settle(staging, &real_path, manifest)?,
         }
     }
-    Ok(Some(Stored { path: path.to_owned(), real_path, source: Arc::new(source), renamed }))
+    Ok(Some(Stored { path: path.to_owned(), renamed, ..Stored::new(real_path, Arc::new(source)) }))
 }
 
 /// The absolute path, without links in its directory if that exists. Its last name stays, also if that is a link.

@@ -1,5 +1,6 @@
 //! Writes the stream of a manifest into a staging directory, and completes it.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -8,14 +9,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::compare::holes_are_zero;
+use super::earlier::Earlier;
 use super::layout::Layout;
 use super::source::{DiskSource, Stamp};
 use super::space::{Usage, check_space};
 use super::staging::{Staging, cannot_write};
 use super::tree::Tree;
+use super::update::merge;
 use crate::error::FetchError;
 use crate::fs::{Access, Dir, Kind, Space, Status, first_free, read_at, rename_new, write_at};
 use crate::manifest::{Entry, EntryKind, Manifest};
+use crate::paths::Paths;
 use crate::storage::{Sink, Stored};
 
 /// An incomplete copy, in which all directories and files exist, and no links.
@@ -30,6 +34,9 @@ pub(super) struct DiskSink {
     directory: PathBuf,
     /// The paths in that directory that it can get, as the user should see them.
     places: Vec<PathBuf>,
+    /// Whether the result goes into what is at its first place.
+    pub(super) updates: bool,
+    omitted: BTreeSet<usize>,
 }
 
 impl DiskSink {
@@ -41,7 +48,16 @@ impl DiskSink {
         places: Vec<PathBuf>,
     ) -> Result<Self, FetchError> {
         let tree = staging.tree()?;
-        let mut sink = Self { staging, layout, tree, open: None, directory, places };
+        let mut sink = Self {
+            staging,
+            layout,
+            tree,
+            open: None,
+            directory,
+            places,
+            updates: false,
+            omitted: BTreeSet::new(),
+        };
         match sink.prepare() {
             Ok(()) => Ok(sink),
             Err(error) if sink.staging.is_ready() => Err(error),
@@ -55,7 +71,7 @@ impl DiskSink {
     fn prepare(&mut self) -> Result<(), FetchError> {
         let manifest = Arc::clone(self.layout.manifest());
         let is_resumed = self.staging.is_ready();
-        let mut staged = Usage::default();
+        let mut staged = self.staging.inherited;
         if is_resumed {
             for entry in manifest.entries() {
                 if let Ok(status) = self.with(&entry, |dir, name, _| dir.status(name)) {
@@ -77,6 +93,22 @@ impl DiskSink {
             })?;
         }
         self.staging.set_ready()
+    }
+
+    /// Fills each file from the first earlier copy that has it. Returns whether there was any.
+    pub(super) fn fill_from(&mut self, earlier: &mut [Earlier]) -> bool {
+        let Self { layout, tree, staging, .. } = self;
+        let filled = layout.manifest().entries().filter_map(|entry| {
+            let mut open = || {
+                let (dir, name) = tree.place(layout, &entry).ok()?;
+                Some((
+                    layout.path(&staging.content(), entry.index()),
+                    dir.file(&name, Access::Write).ok()?,
+                ))
+            };
+            earlier.iter_mut().find_map(|it| it.fill(layout, &entry, &mut open))
+        });
+        filled.count() > 0
     }
 
     /// Gives an entry its final state, after all entries below it. A later fetch can undo it.
@@ -153,20 +185,35 @@ impl Sink for DiskSink {
         self.each_span(offset, bytes.len(), |file, at, range| write_at(file, at, &bytes[range]))
     }
 
+    fn omit(&mut self, entry: u32) -> bool {
+        self.omitted.insert(entry as usize);
+        true
+    }
+
     fn finish(mut self: Box<Self>) -> Result<Stored, FetchError> {
         self.open = None;
         let manifest = Arc::clone(self.layout.manifest());
         let syncs_all = Dir::SYNCS_ALL && manifest.entries().len() > MAX_SYNCS;
         let mut stamps = vec![Stamp::default(); manifest.entries().len()];
         for entry in manifest.entries().rev() {
-            stamps[entry.index()] = self.seal(&entry, !syncs_all)?;
+            if self.omitted.contains(&entry.index()) {
+                self.with(&entry, |dir, name, _| dir.remove(name))?;
+            } else {
+                stamps[entry.index()] = self.seal(&entry, !syncs_all)?;
+            }
         }
         self.staging.sync(syncs_all)?;
 
-        let Self { staging, layout, directory, places, .. } = *self;
+        let Self { staging, layout, directory, places, updates, .. } = *self;
+        let mut extra = Paths::default();
         let (path, real_path) = first_free(&places, is_occupied, |path| {
             let real = directory.join(path.file_name().unwrap_or_default());
-            rename_new(&staging.content(), &real)?;
+            if updates {
+                merge(&staging.content(), &real, "".as_ref(), &mut extra)?;
+                staging.sync(Dir::SYNCS_ALL)?;
+            } else {
+                rename_new(&staging.content(), &real)?;
+            }
             Ok((path.to_owned(), real))
         })?;
         settle(staging, &real_path, &manifest)?;
@@ -175,7 +222,7 @@ impl Sink for DiskSink {
         }
         let renamed = layout.renamed();
         let source = Arc::new(DiskSource::new(real_path.clone(), layout, stamps));
-        Ok(Stored { path, real_path, source, renamed })
+        Ok(Stored { path, real_path, source, renamed, extra })
     }
 }
 

@@ -53,6 +53,8 @@ pub enum SkipReason {
     TooLong,
     /// On Windows, a name that is not valid Unicode.
     InvalidName,
+    /// A file that has changed during the scan.
+    Changed,
 }
 
 impl SkipReason {
@@ -66,6 +68,7 @@ impl SkipReason {
             Self::Unreadable => "unreadable",
             Self::TooLong => "too_long",
             Self::InvalidName => "invalid_name",
+            Self::Changed => "changed",
         }
     }
 }
@@ -79,6 +82,7 @@ impl fmt::Display for SkipReason {
             Self::Unreadable => "unreadable",
             Self::TooLong => "a path that is too long or too deep",
             Self::InvalidName => "a name that is not valid Unicode",
+            Self::Changed => "changed while it was read",
         })
     }
 }

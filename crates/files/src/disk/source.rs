@@ -9,7 +9,8 @@ use std::sync::Arc;
 use super::layout::Layout;
 use crate::error::ShareError;
 use crate::fs::{Kind, Status, UnixTime, open_unfollowed, read_at};
-use crate::manifest::{EntryKind, Span};
+use crate::manifest::{EntryKind, Manifest, Span};
+use crate::paths::Paths;
 use crate::storage::Source;
 
 /// The files of a manifest at a path. It keeps none open, and needs no lock.
@@ -18,6 +19,11 @@ pub(super) struct DiskSource {
     layout: Layout,
     /// One for each entry.
     stamps: Vec<Stamp>,
+    /// The paths of the root's entries, if it only exists in the manifest.
+    pub(super) tops: Vec<PathBuf>,
+    /// Whether a file fails alone.
+    pub(super) is_tolerant: bool,
+    pub(super) missing: Paths,
 }
 
 /// The state in which a file had the content of the manifest.
@@ -50,11 +56,46 @@ impl Stamp {
 impl DiskSource {
     pub(super) fn new(root: PathBuf, layout: Layout, mut stamps: Vec<Stamp>) -> Self {
         stamps.shrink_to_fit();
-        Self { root, layout, stamps }
+        Self {
+            root,
+            layout,
+            stamps,
+            tops: Vec::new(),
+            is_tolerant: false,
+            missing: Paths::default(),
+        }
     }
 
-    pub(super) fn into_stamps(self) -> Vec<Stamp> {
-        self.stamps
+    /// Completes a manifest whose hashes are blank.
+    pub(super) fn with_hashes(self, hashes: &[[u8; 32]]) -> (Arc<Manifest>, Self) {
+        let blank = Arc::clone(self.layout.manifest());
+        drop(self.layout);
+        let manifest = Arc::new(Arc::unwrap_or_clone(blank).with_hashes(hashes));
+        (Arc::clone(&manifest), Self { layout: Layout::unchanged(manifest), ..self })
+    }
+
+    /// The files that have changed since they were listed.
+    pub(super) fn changed(&self) -> impl Iterator<Item = PathBuf> {
+        let files = self
+            .layout
+            .manifest()
+            .entries()
+            .filter(|it| matches!(it.kind(), EntryKind::File { .. }));
+        files.filter_map(|entry| {
+            let path = self.path(entry.index());
+            let stamp = Status::unfollowed(&path).ok().map(|it| Stamp::of(&it));
+            (stamp != Some(self.stamps[entry.index()])).then_some(path)
+        })
+    }
+
+    fn path(&self, entry: usize) -> PathBuf {
+        if self.tops.is_empty() {
+            return self.layout.path(&self.root, entry);
+        }
+        let lineage = self.layout.manifest().entry(entry).lineage();
+        let mut path = self.tops[lineage[0].index() - 1].clone();
+        path.extend(lineage[1..].iter().map(|it| self.layout.name(it)));
+        path
     }
 
     /// Hashes the parts in order. `each` gets the hash, and the bytes that are read so far.
@@ -82,7 +123,7 @@ impl DiskSource {
         for span in
             spans.ok_or_else(|| cannot_read(&self.root, io::ErrorKind::InvalidInput.into()))?
         {
-            let path = self.layout.path(&self.root, span.entry);
+            let path = self.path(span.entry);
             if !self.read_file(&path, &span, &mut into[span.range.clone()])? {
                 doubted = Some(path);
             }
@@ -135,6 +176,30 @@ impl DiskSource {
 }
 
 impl Source for DiskSource {
+    fn missing(&self) -> Paths {
+        self.missing.clone()
+    }
+
+    fn read_rest(
+        &self,
+        offset: u64,
+        into: &mut [u8],
+    ) -> Result<Vec<(u32, ShareError)>, ShareError> {
+        let Err(error) = self.read(offset, into) else { return Ok(Vec::new()) };
+        let spans = self.layout.manifest().spans(offset, into.len());
+        let failed = spans.filter(|_| self.is_tolerant).ok_or(error)?.filter_map(|span| {
+            let (path, bytes) = (self.path(span.entry), &mut into[span.range.clone()]);
+            let error = match self.read_file(&path, &span, bytes) {
+                Ok(true) => return None,
+                Ok(false) => ShareError::Changed { path },
+                Err(error) => error,
+            };
+            bytes.fill(0);
+            Some((span.entry as u32, error))
+        });
+        Ok(failed.collect())
+    }
+
     fn read(&self, offset: u64, into: &mut [u8]) -> Result<(), ShareError> {
         match self.read_files(offset, into)? {
             None => Ok(()),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::rules::{Rules, substitute};
+use super::space::Usage;
 use super::tree::Tree;
 use crate::error::FetchError;
 use crate::fs::{Dir, INCOMPLETE, Kind, PlaceError, Status, open_locked, write_at};
@@ -22,6 +23,8 @@ pub(super) struct Staging {
     lock: File,
     rules: Rules,
     is_ready: bool,
+    /// What it will take over from others.
+    pub(super) inherited: Usage,
 }
 
 impl Staging {
@@ -55,7 +58,21 @@ impl Staging {
         let mut found = Vec::new();
         (&lock).take(64).read_to_end(&mut found).map_err(failed)?;
         let is_ready = found == marker(rules);
-        Ok(Self { path, dir, lock, rules, is_ready })
+        Ok(Self { path, dir, lock, rules, is_ready, inherited: Usage::default() })
+    }
+
+    /// The directories that fetches of other manifests to the same destination have left beside this one.
+    pub(super) fn abandoned(path: &Path) -> Vec<Self> {
+        fn stem(path: &Path) -> Option<&str> {
+            let (stem, hash) =
+                path.file_name()?.to_str()?.strip_suffix(INCOMPLETE)?.rsplit_once('.')?;
+            (hash.len() == 16).then_some(stem)
+        }
+        let beside = path.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
+        let others = beside
+            .map(|it| it.path())
+            .filter(|it| it != path && stem(it) == stem(path) && it.join(LOCK).exists());
+        others.filter_map(|it| Self::open(it, path).ok()).take(MAX_ABANDONED).collect()
     }
 
     pub(super) const fn rules(&self) -> Rules {
@@ -140,5 +157,7 @@ const fn marker(rules: Rules) -> [u8; 5] {
     [1, folding as u8, has_windows_names as u8, needs_utf8 as u8, has_links as u8]
 }
 
+/// Each keeps files open. Later fetches find the others.
+const MAX_ABANDONED: usize = 8;
 const CONTENT: &str = "content";
 const LOCK: &str = "lock";

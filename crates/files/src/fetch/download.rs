@@ -17,6 +17,7 @@ use crate::link::Secret;
 use crate::manifest::Manifest;
 use crate::memory::Memory;
 use crate::message::{Access, Want};
+use crate::paths::Paths;
 use crate::storage::{Destination, Progress, Stored};
 
 pub(super) struct Download {
@@ -34,6 +35,9 @@ pub(super) struct Download {
     /// The progress while there is no transfer of the stream.
     progress: Progress,
     received: u64,
+    missing: Paths,
+    /// Whether the copy has all files of the manifest.
+    is_whole: bool,
 }
 
 /// A fetch that has succeeded.
@@ -42,6 +46,7 @@ pub(crate) struct Complete {
     pub(crate) head: Head,
     pub(crate) manifest: Arc<Manifest>,
     pub(crate) stored: Stored,
+    pub(crate) is_whole: bool,
 }
 
 impl Download {
@@ -56,6 +61,8 @@ impl Download {
             step: None,
             progress: Progress::default(),
             received: 0,
+            missing: Paths::default(),
+            is_whole: true,
         }
     }
 
@@ -75,7 +82,7 @@ impl Download {
     }
 
     /// Returns whether the node has become a holder.
-    pub(super) fn on_have(&mut self, holder: NodeId, head: &[u8]) -> bool {
+    pub(super) fn on_have(&mut self, holder: NodeId, head: &[u8], missing: &Paths) -> bool {
         if !self.search.wants(holder) || Secret::of_head(head) != self.secret {
             return false;
         }
@@ -91,8 +98,25 @@ impl Download {
             self.head = Some((head, manifest));
             self.search.on_data();
         }
+        if self.missing.count == 0 {
+            self.missing = missing.clone();
+        }
         self.search.add(holder);
         true
+    }
+
+    /// Parts with a failed file have another hash, so only the sharer itself is believed.
+    pub(super) fn on_lacks(&mut self, holder: NodeId, entries: &[u8]) {
+        if let Some(transfer) = &mut self.transfer
+            && self.head.as_ref().is_some_and(|(head, _)| head.is_by(holder))
+        {
+            transfer
+                .leave_out(holder, entries.as_chunks().0.iter().map(|it| u32::from_be_bytes(*it)));
+        }
+    }
+
+    pub(super) const fn on_ended(&mut self) {
+        self.search.has_ended = true;
     }
 
     /// The next request to a holder, of at most `room` bytes.
@@ -157,7 +181,10 @@ impl Download {
             }
             Layout::Stream(manifest) => {
                 self.progress = transfer.progress();
-                Some(Step::Finish(manifest.clone(), sink))
+                let failed = transfer.failed();
+                failed.iter().for_each(|it| self.missing.add(&manifest.entry(*it as usize).path()));
+                self.is_whole = failed.is_empty();
+                Some(Step::Finish(manifest.clone(), sink, failed))
             }
         }
     }
@@ -187,8 +214,16 @@ impl Download {
                     files: manifest.files(),
                     received: self.received,
                     renamed: stored.renamed,
+                    missing: self.missing.clone(),
+                    extra: stored.extra.clone(),
                 };
-                return Some(Complete { fetched, head: self.head.take()?.0, manifest, stored });
+                return Some(Complete {
+                    fetched,
+                    head: self.head.take()?.0,
+                    manifest,
+                    stored,
+                    is_whole: self.is_whole,
+                });
             }
         }
         None

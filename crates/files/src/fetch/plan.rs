@@ -56,6 +56,16 @@ impl Plan {
         self.missing.push_front(part);
     }
 
+    /// The part no longer has the content of its copies, so another one stands for them.
+    pub(super) fn detach(&mut self, part: u32) {
+        if let Some(mut copies) = self.copies.remove(&part)
+            && let Some(next) = copies.pop()
+        {
+            self.copies.insert(next, copies);
+            self.missing.push_back(next);
+        }
+    }
+
     /// The part, and all that are equal to it.
     pub(super) fn places(&self, part: u32) -> Vec<u32> {
         let copies = self.copies.get(&part).into_iter().flatten().copied();

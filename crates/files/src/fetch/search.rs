@@ -22,6 +22,8 @@ pub(super) struct Search {
     idle: u64,
     /// How often a holder was lost since the last verified part.
     losses: u32,
+    /// Whether no holder can return.
+    pub(super) has_ended: bool,
 }
 
 impl Search {
@@ -96,9 +98,11 @@ impl Search {
         let (has_none, has_wrong) =
             (self.holders.is_empty() && self.lost.is_empty(), !self.excluded.is_empty());
         if self.excluded.len() > Self::MAX_REMEMBERED
-            || has_none && has_wrong && self.idle >= Self::GRACE
+            || has_none && has_wrong && (self.has_ended || self.idle >= Self::GRACE)
         {
             Err(FetchError::Changed)
+        } else if self.has_ended {
+            Err(FetchError::Ended)
         } else if has_none && self.idle >= ticks(config.search_timeout) {
             Err(FetchError::NotFound { seconds: config.search_timeout.as_secs() })
         } else if !has_none && self.idle >= ticks(config.idle_timeout) {

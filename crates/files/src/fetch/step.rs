@@ -22,7 +22,8 @@ pub(crate) enum Step {
     Check(Check),
     /// Verifies parts, and writes the good ones.
     Write(Layout, Box<dyn Sink>, Vec<Part>),
-    Finish(Arc<Manifest>, Box<dyn Sink>),
+    /// With the entries to leave out.
+    Finish(Arc<Manifest>, Box<dyn Sink>, Vec<u32>),
 }
 
 pub(crate) enum Outcome {
@@ -40,6 +41,8 @@ pub(crate) struct Part {
     pub(super) pieces: Vec<Bytes>,
     /// The equal parts that it has not been written to.
     pub(super) places: Vec<u32>,
+    /// Whether the sharer has sent it with zeros for a failed file.
+    pub(super) is_partial: bool,
 }
 
 pub(crate) struct Written {
@@ -66,7 +69,12 @@ impl Step {
             Self::Open(manifest, destination) => open(manifest, destination),
             Self::Check(check) => check.run(),
             Self::Write(layout, sink, parts) => write(&layout, sink, parts).map(Outcome::Written),
-            Self::Finish(manifest, sink) => Ok(Outcome::Stored(manifest, sink.finish()?)),
+            Self::Finish(manifest, mut sink, failed) => {
+                if !failed.into_iter().all(|entry| sink.omit(entry)) {
+                    return Err(FetchError::Changed);
+                }
+                Ok(Outcome::Stored(manifest, sink.finish()?))
+            }
         }
     }
 }
@@ -93,7 +101,7 @@ fn write(layout: &Layout, sink: Box<dyn Sink>, parts: Vec<Part>) -> Result<Writt
         for piece in &part.pieces {
             hasher.update(piece);
         }
-        if hasher.finalize() != *layout.hash(part.index) {
+        if !part.is_partial && hasher.finalize() != *layout.hash(part.index) {
             written.wrong.push(part);
             continue;
         }

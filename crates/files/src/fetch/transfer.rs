@@ -2,7 +2,7 @@
 //!
 //! All pieces of a part come from one holder, so a wrong hash shows who is to blame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
@@ -10,6 +10,7 @@ use rs2p_base::NodeId;
 use super::plan::Plan;
 use super::step::{Part, Step, Written};
 use crate::layout::Layout;
+use crate::manifest::EntryKind;
 use crate::storage::{Progress, Sink};
 
 pub(super) struct Transfer {
@@ -25,6 +26,9 @@ pub(super) struct Transfer {
     writing: Vec<u32>,
     /// Bytes that are in the sink.
     stored: u64,
+    /// The entries whose files the sharer lacks, and its id.
+    failed: BTreeSet<u32>,
+    sharer: Option<NodeId>,
 }
 
 struct Assembly {
@@ -50,6 +54,8 @@ impl Transfer {
             begun: BTreeMap::new(),
             arrived: Vec::new(),
             writing: Vec::new(),
+            failed: BTreeSet::new(),
+            sharer: None,
         }
     }
 
@@ -100,7 +106,12 @@ impl Transfer {
         if parts * self.layout.part_size() >= Self::MAX_BYTES {
             return None;
         }
-        let part = self.plan.take()?;
+        let mut part = self.plan.take()?;
+        while matches!(self.files_in(part), (1.., 0)) {
+            self.stored += self.layout.length(part) as u64;
+            self.plan.detach(part);
+            part = self.plan.take()?;
+        }
         let assembly = Assembly { holder, first, requested: 0, received: 0, pieces: Vec::new() };
         self.assembling.insert(part, assembly);
         self.begun.insert(holder, part);
@@ -119,8 +130,46 @@ impl Transfer {
         if assembly.received == self.layout.length(index)
             && let Some(Assembly { pieces, .. }) = self.assembling.remove(&index)
         {
-            self.arrived.push(Part { index, holder, pieces, places: self.plan.places(index) });
+            let is_partial = self.sharer == Some(holder) && self.files_in(index).0 > 0;
+            if is_partial {
+                self.plan.detach(index);
+            }
+            self.arrived.push(Part {
+                index,
+                holder,
+                pieces,
+                places: self.plan.places(index),
+                is_partial,
+            });
         }
+    }
+
+    pub(super) fn leave_out(&mut self, sharer: NodeId, entries: impl Iterator<Item = u32>) {
+        let Layout::Stream(manifest) = &self.layout else { return };
+        let is_file = |index| {
+            (1..manifest.entries().len()).contains(&index)
+                && matches!(manifest.entry(index).kind(), EntryKind::File { .. })
+        };
+        self.failed.extend(entries.filter(|it| is_file(*it as usize)));
+        self.sharer = Some(sharer);
+    }
+
+    pub(super) fn failed(&self) -> Vec<u32> {
+        self.failed.iter().copied().collect()
+    }
+
+    /// The spans of failed files in a part, and those of others. It counts none until a file has failed.
+    fn files_in(&self, part: u32) -> (usize, usize) {
+        let (Layout::Stream(manifest), false) = (&self.layout, self.failed.is_empty()) else {
+            return (0, 0);
+        };
+        let spans = manifest.spans(self.layout.offset(part), self.layout.length(part));
+        spans.into_iter().flatten().fold((0, 0), |(failed, others), span| {
+            match self.failed.contains(&(span.entry as u32)) {
+                true => (failed + 1, others),
+                false => (failed, others + 1),
+            }
+        })
     }
 
     /// Leaves the incomplete parts of a holder to the others.

@@ -127,7 +127,8 @@ mod tests {
 
     /// The used share of 20 Mbit/s. The round trip gains up to `varies` milliseconds, drawn ten times a second.
     fn used(is_alone: bool, round_trip: u64, varies: u64) -> f64 {
-        let (mut window, mut requests) = (Window::new(is_alone), VecDeque::new());
+        let (mut window, mut requests) =
+            (Window::new(is_alone), VecDeque::<(u64, u64, usize)>::new());
         let (mut busy_micros, mut bytes) = (0, 0);
         for now in 0..40_000_u64 {
             while let Some((_, sent, length)) = requests.pop_front_if(|(due, ..)| *due <= now) {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::Manifest;
-use super::entry::{Header, Record};
+use super::entry::{Entry, EntryKind, Header, Record};
 use super::error::{ManifestError, at_most};
 use super::parser::{add_size, check_count, check_length, check_part_size};
 
@@ -54,6 +54,20 @@ impl Builder {
         let index = self.header(Record::LINK, header)?;
         self.string(target, Manifest::MAX_TARGET, "bytes in the target of a link")?;
         Ok(index)
+    }
+
+    /// Adds an entry of another manifest to a directory.
+    pub(crate) fn copy(
+        &mut self,
+        parent: usize,
+        entry: &Entry<'_>,
+    ) -> Result<usize, ManifestError> {
+        let header = Header { parent, ..entry.header() };
+        match entry.kind() {
+            EntryKind::Directory => self.directory(header),
+            EntryKind::File { size } => self.file(header, size, &Vec::from_iter(entry.holes())),
+            EntryKind::Link { target } => self.link(header, target),
+        }
     }
 
     /// The smallest part size from 256 KiB that gives at most 2^18 parts, or else the largest.

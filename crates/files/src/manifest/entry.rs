@@ -76,6 +76,10 @@ impl<'a> Entry<'a> {
         second?.checked_add(Duration::from_nanos(nanos.into()))
     }
 
+    pub(crate) const fn header(&self) -> Header<'a> {
+        self.record.header
+    }
+
     pub(crate) const fn index(&self) -> usize {
         self.index
     }

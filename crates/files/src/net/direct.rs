@@ -1,5 +1,6 @@
 //! Temporary nodes, which transfer files between machines that have no network in common.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
@@ -7,11 +8,14 @@ use std::time::Duration;
 
 use rs2p_base::net::Transport;
 use rs2p_base::{DialError, Endpoint};
-use rs2p_mesh::{MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError};
+use rs2p_mesh::{
+    ConnectError, Context, MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError,
+};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{FilesSocket, Shared};
+use crate::disk::{self, Selection};
 use crate::error::{FetchError, ShareError};
 use crate::event::Fetched;
 use crate::link::{Invitation, Link};
@@ -49,6 +53,8 @@ pub struct TemporaryBuilder {
     listen: Option<Endpoint>,
     advertised: Vec<Endpoint>,
     has_transport: bool,
+    relay: Option<String>,
+    updates: bool,
 }
 
 impl TemporaryNode {
@@ -67,7 +73,23 @@ impl TemporaryNode {
         path: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Shared, ShareError> {
-        let shared = self.files.share(path, progress).await?;
+        self.invite(self.files.share(path, progress).await?)
+    }
+
+    /// As [`share`](Self::share), but a file of a folder that changes, vanishes or cannot be read fails alone. This node
+    /// then emits [`LeftOut`](crate::FilesEvent::LeftOut), and receivers get [`FetchError::Incomplete`].
+    ///
+    /// # Errors
+    /// A path does not exist, two have the same name, or the content exceeds a limit.
+    pub async fn share_all(
+        &self,
+        selection: Selection,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Shared, ShareError> {
+        self.invite(self.files.serve(selection, true, progress).await?)
+    }
+
+    fn invite(&self, shared: Shared) -> Result<Shared, ShareError> {
         let mesh = self.files.mesh();
         let invitation = self.invitation.at(match self.invitation.addresses() {
             [] => addresses(mesh.advertised()?, mesh.addresses(), &self.interfaces),
@@ -84,6 +106,8 @@ impl TemporaryNode {
 
     /// Stops the node after it has written its queued messages.
     pub async fn close(self) {
+        // Receivers of a node that has stopped find its port closed.
+        let _ = self.files.handle.with(|_, cx| Files::announce_end(cx));
         self.files.mesh().close().await;
     }
 }
@@ -113,6 +137,21 @@ impl TemporaryBuilder {
         self
     }
 
+    /// Puts the URL of the transport's relay into links, where receivers find it as [`Invitation::relay`].
+    #[must_use]
+    pub fn relay(mut self, url: impl Into<String>) -> Self {
+        self.relay = Some(url.into());
+        self
+    }
+
+    /// Makes a [fetch](Self::fetch) update the earlier copy at its path: it receives what differs, and **replaces** files
+    /// with the same names. It deletes nothing else, and needs room for a second copy meanwhile.
+    #[must_use]
+    pub const fn update(mut self, updates: bool) -> Self {
+        self.updates = updates;
+        self
+    }
+
     /// Starts a node that shares, on the current tokio runtime.
     ///
     /// # Errors
@@ -122,12 +161,21 @@ impl TemporaryBuilder {
         getrandom::fill(&mut key)?;
         let port = self.advertised.first().map_or(0, Endpoint::port);
         let listen = self.listen.unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into());
-        let invitation = Invitation::new(key, self.advertised);
+        let invitation = Invitation::new(key, self.advertised).with_relay(self.relay);
+        let text = "the URL of a relay has up to 1,024 visible ASCII characters";
+        let invitation = invitation.ok_or_else(|| StartError::Transport(io::Error::other(text)))?;
         let files = join(self.mesh.listen(listen), &invitation).await?;
         // Where the system refuses the list, links still have the address of the default route.
         let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        let usable = interfaces.iter().filter(|it| it.is_oper_up() && !it.is_link_local());
-        Ok(TemporaryNode { files, invitation, interfaces: usable.map(|it| it.ip()).collect() })
+        // A link-local address of IPv6 means nothing without the receiver's interface.
+        let usable = interfaces
+            .iter()
+            .filter(|it| it.is_oper_up() && (it.ip().is_ipv4() || !it.is_link_local()));
+        Ok(TemporaryNode {
+            files,
+            invitation,
+            interfaces: rank(usable.map(|it| (&*it.name, it.ip()))),
+        })
     }
 
     /// Fetches a link with an [`Invitation`] as [`FilesSocket::fetch`] does, through a node that does not listen and
@@ -153,10 +201,11 @@ impl TemporaryBuilder {
         let files = join(self.mesh.listen(None), invitation).await;
         let files = files.map_err(|error| FetchError::Start(error.into()))?;
         let mesh = files.mesh();
-        dial(mesh, addresses).await?;
+        let reached = dial(mesh, addresses, &mut |_| {}).await?;
+        let to = if self.updates { disk::updating } else { disk::destination }(to.as_ref());
         let fetched = tokio::select! {
-            fetched = files.fetch_in_network(link, to.as_ref(), progress) => fetched,
-            () = redial(mesh, addresses) => Err(FetchError::Stopped),
+            fetched = files.fetch_in_network(link, to, progress) => fetched,
+            () = redial(&files, addresses, reached) => Err(FetchError::Stopped),
         };
         // The sharer gets the confirmation.
         mesh.close().await;
@@ -171,6 +220,29 @@ async fn join(mesh: MeshBuilder, invitation: &Invitation) -> Result<FilesSocket,
     let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
     let files = Files::temporary();
     Ok(FilesSocket::new(mesh.subnet(SUBNET).key(key).mesh_config(config).host(files).await?))
+}
+
+/// The addresses that fit into a link beside the advertised one and loopback, best first. Each interface gets one of each
+/// IP version before any gets a second, and bridges to containers come last.
+fn rank<'a>(interfaces: impl Iterator<Item = (&'a str, IpAddr)>) -> Vec<IpAddr> {
+    let mut seen = BTreeMap::<_, usize>::new();
+    let ranked = interfaces.filter(|(_, ip)| !ip.is_loopback()).map(|(name, ip)| {
+        let is_bridge = ["br-", "cni", "docker", "lxc", "lxd", "podman", "veth", "virbr"]
+            .iter()
+            .any(|it| name.starts_with(it));
+        let earlier = seen.entry((name, ip.is_ipv4())).and_modify(|it| *it += 1).or_default();
+        ((is_bridge, *earlier), ip)
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by_key(|it| it.0);
+    let mut all: Vec<_> = ranked.into_iter().map(|it| it.1).collect();
+    let rest = all.split_off(all.len().min(Invitation::MAX_ADDRESSES - 2));
+    if !rest.is_empty() {
+        tracing::warn!(
+            "links have no room for these addresses, unless you advertise them: {rest:?}"
+        );
+    }
+    all
 }
 
 /// Where others can reach a node: the address that it advertises first, and loopback last.
@@ -211,7 +283,12 @@ fn addresses(
 }
 
 /// Connects to one of the addresses. Each attempt begins when one has failed, or shortly after the one before.
-async fn dial(mesh: &MeshSocket, addresses: &[Endpoint]) -> Result<(), FetchError> {
+/// `on_refused` gets each address at which nothing listens.
+async fn dial(
+    mesh: &MeshSocket,
+    addresses: &[Endpoint],
+    on_refused: &mut (dyn FnMut(&Endpoint) + Send),
+) -> Result<Endpoint, FetchError> {
     let (mut waiting, mut running) = (addresses.iter().cloned(), JoinSet::new());
     let mut attempts = Vec::new();
     loop {
@@ -221,8 +298,13 @@ async fn dial(mesh: &MeshSocket, addresses: &[Endpoint]) -> Result<(), FetchErro
         }
         tokio::select! {
             ended = running.join_next() => match ended {
-                Some(Ok((_, Ok(_)))) => return Ok(()),
-                Some(Ok((address, Err(MeshError::Connect(error))))) => attempts.push((address, error)),
+                Some(Ok((address, Ok(_)))) => return Ok(address),
+                Some(Ok((address, Err(MeshError::Connect(error))))) => {
+                    if matches!(&error, ConnectError::Dial(it) if it.kind == io::ErrorKind::ConnectionRefused) {
+                        on_refused(&address);
+                    }
+                    attempts.push((address, error));
+                }
                 Some(_) => return Err(FetchError::Stopped),
                 None => break,
             },
@@ -233,12 +315,26 @@ async fn dial(mesh: &MeshSocket, addresses: &[Endpoint]) -> Result<(), FetchErro
     Err(FetchError::Unreachable { attempts })
 }
 
-/// Dials whenever the node has no peer, until it has stopped.
-async fn redial(mesh: &MeshSocket, addresses: &[Endpoint]) {
-    while let Ok(peers) = mesh.peers() {
-        if peers.is_empty() {
-            // The fetch has its own time limit.
-            let _ = dial(mesh, addresses).await;
+/// Dials whenever the sharer does not answer, until the node has stopped.
+async fn redial(files: &FilesSocket, addresses: &[Endpoint], mut reached: Endpoint) {
+    let drop_silent = |_: &mut Files, cx: &mut Context<'_, Files>| {
+        let (now, peer) = (cx.now(), cx.peers().next()?);
+        let is_silent = cx.mesh().probe_peers(now).is_some_and(|it| now.since(it) >= SILENCE);
+        (!(is_silent && cx.mesh().release(now, peer.id))).then_some(peer)
+    };
+    let mut refusals = 0;
+    while let Ok(peer) = files.handle.with(drop_silent) {
+        // The fetch has its own time limit. Attempts outlast this one, and a later round finds their peer.
+        let mut count = |address: &Endpoint| refusals += usize::from(*address == reached);
+        let limit = REDIAL + STAGGER * addresses.len() as u32;
+        if peer.is_some() {
+            refusals = 0;
+        } else if let Ok(Ok(address)) =
+            timeout(limit, dial(files.mesh(), addresses, &mut count)).await
+        {
+            reached = address;
+        } else if refusals >= MAX_REFUSALS {
+            let _ = files.handle.with(|files, _| files.on_sharer_gone());
         }
         sleep(REDIAL).await;
     }
@@ -251,6 +347,12 @@ const SUBNET: &str = "files";
 const STAGGER: Duration = Duration::from_millis(250);
 
 const REDIAL: Duration = Duration::from_secs(1);
+
+/// A connection that answers no ping for this long is replaced.
+const SILENCE: Duration = Duration::from_secs(5);
+
+/// A port that has been closed so often in a row belongs to a sharer that has stopped, and not to a proxy that restarts.
+const MAX_REFUSALS: usize = 4;
 
 #[cfg(test)]
 mod tests;

@@ -48,7 +48,7 @@ impl Offers {
         }
         keep_ticking(cx);
         let head = Bytes::copy_from_slice(item.head.as_bytes());
-        let have = Message::Have { topic: access.topic, head };
+        let have = Message::Have { topic: access.topic, head, missing: item.missing.clone() };
         if is_peer {
             have.send(cx, seeker);
         } else if let Ok(request) = cx.send_to(seeker, have.to_values()) {

@@ -27,6 +27,8 @@ pub(crate) struct ReadDone {
     pub(super) peer: NodeId,
     pub(super) answers: Vec<Message>,
     pub(super) failures: Vec<(Topic, Arc<dyn Source>, ShareError)>,
+    /// Files that have failed alone.
+    pub(super) lacking: Vec<(Topic, u32, ShareError)>,
 }
 
 impl Piece {
@@ -49,21 +51,31 @@ impl Piece {
 
 impl Read {
     pub(crate) fn run(self) -> ReadDone {
-        let mut failures = Vec::new();
-        let answer = |piece| match piece {
-            Piece::Known(answer) => answer,
-            Piece::Unread(Want { access, number, offset, length, .. }, source) => {
-                let mut bytes = vec![0; length];
-                match source.read(offset, &mut bytes) {
-                    Ok(()) => Message::Data { number, bytes: Bytes::from(bytes) },
-                    Err(error) => {
-                        failures.push((access.topic, source, error));
-                        Message::Refused { number, reason: Refusal::Unreadable }
+        let (mut answers, mut failures, mut lacking) = (Vec::new(), Vec::new(), Vec::new());
+        for piece in self.pieces {
+            let answer = match piece {
+                Piece::Known(answer) => answer,
+                Piece::Unread(Want { access, number, offset, length, .. }, source) => {
+                    let (topic, mut bytes) = (access.topic, vec![0; length]);
+                    match source.read_rest(offset, &mut bytes) {
+                        Ok(failed) => {
+                            let entries = failed.iter().flat_map(|it| it.0.to_be_bytes()).collect();
+                            answers.extend(
+                                (!failed.is_empty()).then_some(Message::Lacks { topic, entries }),
+                            );
+                            lacking
+                                .extend(failed.into_iter().map(|(entry, why)| (topic, entry, why)));
+                            Message::Data { number, bytes: Bytes::from(bytes) }
+                        }
+                        Err(error) => {
+                            failures.push((topic, source, error));
+                            Message::Refused { number, reason: Refusal::Unreadable }
+                        }
                     }
                 }
-            }
-        };
-        let answers = self.pieces.into_iter().map(answer).collect();
-        ReadDone { peer: self.peer, answers, failures }
+            };
+            answers.push(answer);
+        }
+        ReadDone { peer: self.peer, answers, failures, lacking }
     }
 }

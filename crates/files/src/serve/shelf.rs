@@ -1,6 +1,6 @@
 //! What a node holds.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use crate::layout::Head;
 use crate::link::{Link, Secret, Topic};
 use crate::manifest::Manifest;
 use crate::message::Access;
+use crate::paths::Paths;
 use crate::storage::Source;
 
 pub(crate) struct Item {
@@ -19,6 +20,9 @@ pub(crate) struct Item {
     pub(crate) manifest: Arc<Manifest>,
     pub(crate) source: Arc<dyn Source>,
     pub(crate) path: PathBuf,
+    pub(crate) missing: Paths,
+    /// The entries whose files have failed since the scan.
+    failed: BTreeSet<u32>,
 }
 
 impl Item {
@@ -28,7 +32,15 @@ impl Item {
         source: Arc<dyn Source>,
         path: PathBuf,
     ) -> Self {
-        Self { secret: head.secret(), head, manifest, source, path }
+        Self {
+            secret: head.secret(),
+            missing: source.missing(),
+            failed: BTreeSet::new(),
+            head,
+            manifest,
+            source,
+            path,
+        }
     }
 
     pub(crate) const fn secret(&self) -> Secret {
@@ -98,6 +110,11 @@ impl Shelf {
         self.items.retain(|_, item| item.path != path);
         self.fetched.retain(|topic| self.items.contains_key(topic));
         self.items.len() < before
+    }
+
+    /// Returns whether that is news.
+    pub(crate) fn fail(&mut self, topic: &Topic, entry: u32) -> bool {
+        self.items.get_mut(topic).is_some_and(|it| it.failed.insert(entry))
     }
 
     pub(crate) fn get(&self, topic: &Topic) -> Option<&Item> {

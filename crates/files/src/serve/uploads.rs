@@ -97,12 +97,17 @@ impl Uploads {
         &mut self,
         cx: &mut Context<'_, impl Host>,
         shelf: &mut Shelf,
-        ReadDone { peer, answers, failures }: ReadDone,
+        ReadDone { peer, answers, failures, lacking }: ReadDone,
     ) {
         self.reading.remove(&peer);
         if let Some(queue) = self.peers.get_mut(&peer) {
             queue.bytes += answers.iter().map(length).sum::<usize>();
             queue.answers.extend(answers);
+        }
+        for (topic, entry, reason) in lacking {
+            if shelf.fail(&topic, entry) {
+                cx.emit(FilesEvent::LeftOut { reason });
+            }
         }
         for (topic, source, reason) in failures {
             // The path may have been shared again since the read began.
@@ -206,6 +211,7 @@ fn has_room(cx: &mut Context<'_, impl Host>, peer: NodeId) -> bool {
 fn length(answer: &Message) -> usize {
     match answer {
         Message::Data { bytes, .. } => bytes.len(),
+        Message::Lacks { entries, .. } => entries.len(),
         _ => 0,
     }
 }

@@ -14,7 +14,7 @@ pub(crate) fn unwrapped(word: &str) -> &str {
 
 /// Whether a word is meant as a link of a private share.
 pub(crate) fn is_private(word: &str) -> bool {
-    unwrapped(word).starts_with(SCHEME)
+    !unwrapped(word).starts_with("magnet:") && word.to_ascii_lowercase().contains(SCHEME)
 }
 
 /// A link of a private share. Errors do not repeat it.
@@ -25,7 +25,7 @@ pub(crate) fn link(word: &str) -> Result<Link, Error> {
             "a magnet link belongs to the public network: fetch it with a node of `rs2p kad`";
         return Err(Error::new(ErrorKind::Unsupported, text));
     }
-    word.parse::<Link>().map_err(Error::usage)
+    Link::find(word).map_err(Error::usage)
 }
 
 /// A path as it was typed: no shell has replaced `~` by the home directory.

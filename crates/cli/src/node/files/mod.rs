@@ -126,7 +126,7 @@ impl FilesPart {
     async fn fetch(&self, link: &str, to: &str, progress: &Progress) -> Answer {
         let (link, to) = (arguments::link(link)?, place(to));
         if link.invitation().is_some() {
-            return fetch_directly(&link, &to, self.relay.as_deref(), progress).await;
+            return fetch_directly(&link, &to, self.relay.as_deref(), false, progress).await;
         }
         let socket = self.socket()?;
         match socket.fetch(&link, &to, fetching(progress, &to)).await {
@@ -145,20 +145,25 @@ pub(crate) async fn fetch_directly(
     link: &Link,
     to: &Path,
     relay: Option<&str>,
+    updates: bool,
     progress: &Progress,
 ) -> Answer {
-    let mut builder = TemporaryNode::builder();
+    let mut builder = TemporaryNode::builder().update(updates);
     let addresses = link.invitation().map(|it| it.addresses()).unwrap_or_default();
     if addresses.iter().any(|address| address.key().is_some()) {
-        let iroh = crate::config::network::iroh(relay, false);
-
-        builder = builder.transport(iroh?);
+        let relay = link.invitation().and_then(|it| it.relay()).or(relay);
+        builder = builder.transport(crate::config::network::iroh(relay, false)?);
     }
     match builder.fetch(link, to, fetching(progress, to)).await {
         Ok(fetched) => Ok(replies::received(&fetched)),
+        Err(FetchError::Incomplete { path, missing, .. }) => Ok(replies::lacking(&path, &missing)),
+        Err(error @ (FetchError::Ended | FetchError::HoldersLost { .. } | FetchError::Changed)) => {
+            Err(Error::from(error).map_text(|it| format!("{it}. {STAGED}")))
+        }
         Err(error @ FetchError::Unreachable { .. }) => {
-            let text =
-                format!("{error}. `rs2p help share` has the options for a sharer behind a router");
+            let text = format!(
+                "{error}. A sharer behind a router needs `--transport iroh`: see `rs2p help share`"
+            );
             Err(Error::new(error.kind(), text))
         }
         Err(error) => Err(Error::from(error)),
@@ -182,6 +187,10 @@ pub(crate) fn event(event: &FilesEvent) -> Option<Output> {
                 [(Style::Good, "sent ".into()), (Style::Plain, format!("{path} to ")), name(&peer)];
             Some(Output::event("sent").field("peer", peer).field("path", path).line(line))
         }
+        FilesEvent::LeftOut { reason, .. } => {
+            let output = Output::event("left_out").field("reason", reason.to_string());
+            Some(output.line([(Style::Bad, format!("not sent: {reason}"))]))
+        }
         FilesEvent::Withdrawn { path, reason, .. } => {
             let text = format!("{} is no longer shared: {reason}", path.display());
             let output = Output::event("withdrawn").field("path", path.to_string_lossy());
@@ -190,3 +199,5 @@ pub(crate) fn event(event: &FilesEvent) -> Option<Output> {
         _ => None,
     }
 }
+
+pub(crate) const STAGED: &str = "What has arrived stays in a directory *.rs2p-incomplete";

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
-use rs2p_files::{Fetched, Shared};
+use rs2p_files::{Fetched, Paths, Shared};
 use serde_json::Value as Json;
 
 use crate::model::error::Error;
@@ -28,7 +28,11 @@ pub(crate) fn shared(path: &str, shared: &Shared) -> Output {
         skipped.add(reason.kind(), count, first.map(|(path, _)| path), &reason);
     }
     let paths: Json = shared.skipped.paths().map(|(path, _)| path.to_string_lossy()).collect();
-    skipped.conclude(output.field("skipped_paths", paths), &Skipped::default())
+    let output = skipped.conclude(output.field("skipped_paths", paths), &Skipped::default());
+    let failed = shared.skipped.paths().filter(|(_, it)| !ON_PURPOSE.contains(&it.kind()));
+    failed.fold(output, |output, (path, _)| {
+        output.line([(Style::Faint, format!("missing: {}", path.display()))])
+    })
 }
 
 /// The reply to `unshare`. `copies` says what becomes of them.
@@ -70,14 +74,46 @@ pub(crate) fn fetched(path: &Path, size: u64, count: u64) -> Output {
 
 /// The reply to a private `fetch`.
 pub(super) fn received(copy: &Fetched) -> Output {
-    let Fetched { path, size, files, received, renamed, .. } = copy;
+    let Fetched { path, size, files, received, renamed, missing, extra, .. } = copy;
     let output =
         fetched(path, *size, *files).field("received", *received).field("renamed", *renamed);
+    let output = with_missing(with_paths(output, "extra", "only in this copy", extra), missing);
     if *renamed == 0 {
         return output;
     }
     let text = format!("{renamed} of the names were changed, because this system cannot hold them");
     output.line([(Style::Faint, text)])
+}
+
+/// The reply to a `fetch` in which some files have failed.
+pub(super) fn lacking(path: &Path, missing: &Paths) -> Output {
+    let path = path.to_string_lossy();
+    with_missing(
+        Output::reply("fetch").field("path", &*path).line([(Style::Bold, path.into())]),
+        missing,
+    )
+}
+
+fn with_missing(output: Output, missing: &Paths) -> Output {
+    let count = missing.count;
+    if count == 0 {
+        return output;
+    }
+    let text = format!(
+        "the copy lacks {count} of the entries, which the sharer has changed or cannot read"
+    );
+    with_paths(output, "missing", "missing", missing).incomplete(&text)
+}
+
+fn with_paths(output: Output, field: &str, title: &str, paths: &Paths) -> Output {
+    if paths.count == 0 {
+        return output;
+    }
+    let output =
+        output.field(field, paths.count).field(&format!("{field}_paths"), paths.first.clone());
+    let more = Some(paths.count - paths.first.len() as u64).filter(|it| *it > 0);
+    let lines = paths.first.iter().cloned().chain(more.map(|it| format!("{it} more")));
+    lines.fold(output, |output, path| output.line([(Style::Faint, format!("{title}: {path}"))]))
 }
 
 pub(crate) fn files(count: u64) -> String {

@@ -127,7 +127,7 @@ impl KadNode {
         if arguments::is_private(word) {
             let link = arguments::link(word)?;
             if link.invitation().is_some() {
-                return crate::node::files::fetch_directly(&link, &to, None, progress).await;
+                return crate::node::files::fetch_directly(&link, &to, None, false, progress).await;
             }
             let text = "this link belongs to a private network: fetch it with a `sync`, `chord` or `mesh` node \
                         that has its key";

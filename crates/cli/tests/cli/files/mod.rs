@@ -1,5 +1,7 @@
 //! Private sharing: among nodes with a key, and through temporary nodes.
 
+#[cfg(unix)]
+mod folders;
 mod nodes;
 #[cfg(unix)]
 mod temporary;

@@ -13,13 +13,13 @@ use tempfile::TempDir;
 use super::{assert_fails, assert_photos, photos, stdout};
 use crate::node::{Node, reserved_address, rs2p};
 
-fn machine() -> TempDir {
+pub(super) fn machine() -> TempDir {
     let top = TempDir::new().unwrap();
     photos(top.path());
     top
 }
 
-fn share(top: &TempDir, args: &[&str]) -> Process {
+pub(super) fn share(top: &TempDir, args: &[&str]) -> Process {
     Process::start(&mut rs2p(top, &[&["share", "--listen", "127.0.0.1:0"], args].concat()))
 }
 
@@ -53,6 +53,7 @@ fn without_options_the_link_has_all_addresses_and_loopback_last() {
     let (here, there) = (machine(), TempDir::new().unwrap());
     let sharer = Process::start(&mut rs2p(&here, &["share", "--json", "photos"]));
     let reply = sharer.object(|it| it["reply"] == "share");
+    assert_eq!(reply["reach"], "network");
     let port = reply["addresses"][0].as_str().unwrap().rsplit(':').next().unwrap();
     assert_eq!(
         reply["addresses"],
@@ -164,14 +165,53 @@ fn an_interrupted_fetch_fails_and_the_same_command_resumes_it() {
     assert!(fs::read(top.path().join("copy")).unwrap() == film);
 }
 
+/// Shares a film through a proxy, and fetches it until the connection stalls.
+fn stalled(top: &TempDir) -> (Process, Process) {
+    let listen = reserved_address();
+    fs::write(top.path().join("photos/film"), super::folders::film()).unwrap();
+    let (listen, proxy) = (listen.to_string(), stalling_proxy(listen).to_string());
+    let sharer = Process::start(&mut rs2p(
+        top,
+        &["share", "--listen", &listen, "--advertise", &proxy, "photos"],
+    ));
+    let fetch = Process::start(&mut rs2p(top, &["fetch", "--json", &sharer.line(), "copy"]));
+    fetch.object(|it| it["bytes_done"].as_u64() > Some(1_000_000));
+    (sharer, fetch)
+}
+
+#[test]
+fn a_silent_connection_is_replaced() {
+    let top = machine();
+    let (_sharer, fetch) = stalled(&top);
+    assert_eq!(fetch.object(|it| it["event"].is_null())["files"], 3);
+}
+
+#[test]
+fn a_fetch_ends_with_its_sharer_and_that_of_a_new_link_keeps_what_has_arrived() {
+    let top = machine();
+    let (sharer, fetch) = stalled(&top);
+    sharer.stop(SIGTERM);
+    let error = fetch.object(|it| it["event"].is_null());
+    assert!(error["error"].as_str().unwrap().contains("the share has ended"), "{error}");
+    fetch.end();
+    fs::write(top.path().join("photos/a new file"), "shifts all parts").unwrap();
+    let sharer = share(&top, &["photos"]);
+    let (_, reply) = super::folders::fetch(&top, &[&sharer.line(), "copy"]);
+    assert!(reply["received"].as_u64().unwrap() < 1_600_000, "{reply}");
+    assert!(fs::read(top.path().join("copy/film")).unwrap() == super::folders::film());
+    assert!(fs::read_dir(&top).unwrap().flatten().all(|it| it.path().extension().is_none()));
+}
+
 /// Its first connection stalls after 1.5 MB.
 fn stalling_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for limit in [1_500_000, u64::MAX] {
-            let (mut near, mut far) =
-                (listener.accept().unwrap().0, TcpStream::connect(to).unwrap());
+            let (mut near, Ok(mut far)) = (listener.accept().unwrap().0, TcpStream::connect(to))
+            else {
+                return;
+            };
             let (mut to_near, from_far) = (near.try_clone().unwrap(), far.try_clone().unwrap());
             thread::spawn(move || copy(&mut from_far.take(limit), &mut to_near));
             thread::spawn(move || copy(&mut near, &mut far));

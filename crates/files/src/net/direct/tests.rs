@@ -128,3 +128,10 @@ async fn a_link_without_an_invitation_or_for_another_transport_is_refused() {
     let error = fetch(&top, &bare.with_invitation(invitation)).await.unwrap_err();
     assert!(error.to_string().contains("transport iroh"), "{error}");
 }
+
+#[test]
+fn neither_bridges_nor_many_addresses_displace_a_cable_or_a_vpn() {
+    let ip = |last| IpAddr::from([10, 0, 0, last]);
+    let crowd = (10..50).map(|it| (if it < 30 { "br-1" } else { "eth0" }, ip(it)));
+    assert_eq!(rank(crowd.chain([("usb0", ip(1)), ("wg0", ip(2))]))[..3], [30, 1, 2].map(ip));
+}

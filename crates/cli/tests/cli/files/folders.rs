@@ -1,0 +1,125 @@
+//! Folders that change, earlier copies, and what a share selects.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+
+use rs2p_testkit::Process;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::temporary::{machine, share};
+use super::{assert_fails, assert_photos, stdout};
+use crate::node::{Node, rs2p};
+
+/// Eight parts, of which no two are equal.
+pub(super) fn film() -> Vec<u8> {
+    (0..1_u32 << 19).flat_map(u32::to_le_bytes).collect()
+}
+
+/// The status and the reply.
+pub(super) fn fetch(top: &TempDir, args: &[&str]) -> (Option<i32>, Value) {
+    let fetch = Process::start(&mut rs2p(top, &[&["fetch", "--json"], args].concat()));
+    let reply = fetch.object(|it| it["event"].is_null());
+    (fetch.end().0, reply)
+}
+
+#[test]
+fn a_file_that_changes_or_vanishes_fails_without_its_neighbours_or_its_twin() {
+    let top = machine();
+    let at = |path| top.path().join(path);
+    for path in ["photos/film", "photos/twin"] {
+        fs::write(at(path), film()).unwrap();
+    }
+    let sharer = share(&top, &["--keep-going", "photos"]);
+    let link = sharer.line();
+    fs::write(at("photos/beach.jpg"), "pebbles").unwrap();
+    fs::remove_file(at("photos/film")).unwrap();
+    for copy in ["one", "two"] {
+        let (status, reply) = fetch(&top, &[&link, copy]);
+        assert_eq!((status, &reply["missing_paths"]), (Some(1), &json!(["beach.jpg", "film"])));
+        assert_eq!(fs::read_dir(at(copy)).unwrap().count(), 2);
+        assert_eq!(fs::read(at(copy).join(".index")).unwrap(), b"beach");
+        assert!(fs::read(at(copy).join("twin")).unwrap() == film());
+    }
+    let (status, _, remarks) = sharer.stop("SIGTERM");
+    assert!(status == Some(1) && remarks.matches("not sent").count() == 2, "{remarks}");
+}
+
+#[test]
+fn a_receiver_learns_what_the_link_lacks() {
+    let top = machine();
+    fs::create_dir_all(top.path().join("photos").join("d/".repeat(300))).unwrap();
+    let sharer = share(&top, &["photos"]);
+    let (status, reply) = fetch(&top, &[&sharer.line(), "copy"]);
+    assert_eq!((status, &reply["missing"]), (Some(1), &json!(1)));
+    assert_photos(&top.path().join("copy"));
+}
+
+#[test]
+fn only_what_differs_is_sent_beside_an_earlier_copy_or_into_it() {
+    let (here, there) = (machine(), TempDir::new().unwrap());
+    let read = |path| fs::read(there.path().join(path)).unwrap();
+    fs::write(here.path().join("photos/film"), film()).unwrap();
+    let sharer = share(&here, &["--once", "photos"]);
+    fetch(&there, &[&sharer.line()]);
+    assert_eq!(sharer.end().0, Some(0));
+    fs::write(here.path().join("photos/beach.jpg"), "pebbles").unwrap();
+    fs::write(there.path().join("photos/mine"), "stays").unwrap();
+    let sharer = share(&here, &["photos"]);
+    let link = sharer.line();
+
+    let (_, beside) = fetch(&there, &[&link]);
+    assert!(read("photos/beach.jpg") == b"sand" && read("photos (2)/film") == film());
+    assert_fails(&mut rs2p(&there, &["fetch", "--update", &link]), 2, "PATH");
+    assert_fails(&mut rs2p(&there, &["fetch", "--update", &link, "photos/mine"]), 1, "exists");
+    let (status, into) = fetch(&there, &["--update", &link, "photos"]);
+    assert_eq!((status, &into["extra_paths"]), (Some(0), &json!(["mine"])));
+    assert!(
+        read("photos/beach.jpg") == b"pebbles"
+            && read("photos/film") == film()
+            && read("photos/mine") == b"stays"
+    );
+    assert!([beside, into].iter().all(|it| it["received"].as_u64().unwrap() < 300_000));
+}
+
+#[test]
+fn several_paths_arrive_under_their_given_names_without_what_is_excluded() {
+    let top = machine();
+    let at = |path| top.path().join(path);
+    fs::create_dir_all(at("photos/.git/objects")).unwrap();
+    fs::write(at("photos/a.log"), "text").unwrap();
+    symlink("photos/a.log", at("paper.pdf")).unwrap();
+    let sharer = share(&top, &["photos", "paper.pdf", "--exclude", ".git,*.log"]);
+    assert_eq!(stdout(&mut rs2p(&top, &["fetch", &format!("`{}`.", sharer.line())])), "files");
+    assert_photos(&at("files/photos"));
+    assert_eq!(fs::read_dir(at("files/photos")).unwrap().count(), 2);
+    assert_eq!(fs::read(at("files/paper.pdf")).unwrap(), b"text");
+    assert_fails(
+        &mut rs2p(&top, &["share", "--listen", "0", "photos", "files/photos"]),
+        1,
+        "same name",
+    );
+}
+
+#[test]
+fn standard_input_arrives_on_standard_output() {
+    let top = machine();
+    let input = File::open(top.path().join("photos/beach.jpg")).unwrap();
+    let sharer = Process::spawn(
+        rs2p(&top, &["share", "--listen", "0", "--once", "-"])
+            .stdin(input)
+            .stdout(std::process::Stdio::piped()),
+    );
+    assert_eq!(stdout(&mut rs2p(&top, &["fetch", &sharer.line(), "-"])), "sand");
+    assert_eq!(sharer.end().0, Some(0));
+    let sharer = share(&top, &["photos"]);
+    assert_fails(&mut rs2p(&top, &["fetch", &sharer.line(), "-"]), 2, "folder");
+}
+
+#[test]
+fn a_script_is_warned_that_a_kad_node_publishes() {
+    let node = Node::start_as("kad", &[]);
+    super::photos(node.directory());
+    let done = node.command(&["share", "photos"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&done.stderr).contains("everybody can read this"), "{done:?}");
+}
