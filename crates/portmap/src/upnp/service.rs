@@ -1,15 +1,16 @@
 //! The HTTP client for a router's port forwarding service.
 
-use std::error::Error as _;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::{Method, Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper_util::client::legacy::{self, Client};
-use hyper_util::rt::TokioExecutor;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use thiserror::Error;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex, join};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::soap;
@@ -89,7 +90,7 @@ impl Service {
             .header(header::CONNECTION, "close")
             .header(header::CONTENT_TYPE, "text/xml; charset=\"utf-8\"")
             .header("SOAPAction", format!("\"{}#{action}\"", self.kind))
-            .body(Full::from(soap::call(self.kind, action, arguments)))?;
+            .body(soap::call(self.kind, action, arguments))?;
         let (status, answer) = send(request, timeouts).await?;
         if soap::element(&answer, &format!("{action}Response")).is_some() && status.is_success() {
             return Ok(answer);
@@ -117,7 +118,7 @@ fn name(protocol: Protocol) -> &'static str {
 
 /// The document at an address.
 pub(super) async fn document(uri: Uri, timeouts: Duration) -> Result<String, AskError> {
-    let request = Request::get(uri).header(header::CONNECTION, "close").body(Full::default())?;
+    let request = Request::get(uri).header(header::CONNECTION, "close").body(String::new())?;
     match send(request, timeouts).await? {
         (status, document) if status.is_success() => Ok(document),
         (status, _) => Err(AskError::Status(status)),
@@ -125,19 +126,48 @@ pub(super) async fn document(uri: Uri, timeouts: Duration) -> Result<String, Ask
 }
 
 async fn send(
-    request: Request<Full<Bytes>>,
+    request: Request<String>,
     timeouts: Duration,
 ) -> Result<(StatusCode, String), AskError> {
-    let exchange = async {
-        let client = Client::builder(TokioExecutor::new()).build_http();
-        let (head, body) = client.request(request).await?.into_parts();
+    timeout(timeouts, exchange(request)).await.unwrap_or(Err(AskError::Silent(timeouts)))
+}
+
+/// Some routers know a header only in its usual spelling. hyper cannot write that of `SOAPAction`, so the request passes a pipe.
+async fn exchange(mut request: Request<String>) -> Result<(StatusCode, String), AskError> {
+    let uri = std::mem::take(request.uri_mut());
+    let (host, port) = (uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
+    *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    request
+        .headers_mut()
+        .insert(header::HOST, format!("{host}:{port}").parse().map_err(http::Error::from)?);
+    let end = format!("\r\n\r\n{}", request.body());
+    let (reader, mut writer) = TcpStream::connect((host, port)).await?.into_split();
+    let (pipe, mut written) = duplex(4_096);
+    let (mut client, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .handshake(TokioIo::new(join(reader, pipe)))
+        .await
+        .map_err(io::Error::other)?;
+    let pass_on = async {
+        let mut bytes = Vec::new();
+        while !bytes.ends_with(end.as_bytes()) && written.read_buf(&mut bytes).await? > 0 {}
+        let text = String::from_utf8_lossy(&bytes).replacen("\nSoapaction:", "\nSOAPAction:", 1);
+        writer.write_all(text.as_bytes()).await
+    };
+    let answer = async {
+        let (head, body) =
+            client.send_request(request).await.map_err(io::Error::other)?.into_parts();
         let body = Limited::new(body, MAX_ANSWER).collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() { AskError::TooLong } else { AskError::Malformed }
         })?;
         let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
         Ok((head.status, text))
     };
-    timeout(timeouts, exchange).await.unwrap_or(Err(AskError::Silent(timeouts)))
+    tokio::select! {
+        answer = answer => answer,
+        // The answer reports a failure of the connection.
+        (Err(error), _) = async { tokio::join!(pass_on, connection) } => Err(error.into()),
+    }
 }
 
 /// A router has not done what it was asked.
@@ -145,8 +175,8 @@ async fn send(
 pub(super) enum AskError {
     #[error("has not answered within {0:?}")]
     Silent(Duration),
-    #[error("cannot be asked: {}", chain(.0))]
-    Unreachable(#[from] legacy::Error),
+    #[error("cannot be asked: {0}")]
+    Unreachable(#[from] io::Error),
     #[error("gives an address for calls that is none: {0}")]
     Address(#[from] http::Error),
     #[error("answers with HTTP status {0}")]
@@ -174,13 +204,24 @@ impl AskError {
 /// The error code of a router that forwards the port to another machine or program.
 const TAKEN: u16 = 718;
 
-/// An error with its causes, of which the outermost says least.
-fn chain(error: &legacy::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn headers_have_their_usual_spelling() {
+        let router = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let gateway = SocketAddrV4::new(Ipv4Addr::LOCALHOST, router.local_addr().unwrap().port());
+        let service = Service {
+            gateway,
+            kind: KINDS[0],
+            control: format!("http://{gateway}/a?b").parse().unwrap(),
+        };
+        let mut request = Vec::with_capacity(4_096);
+        let read = async { router.accept().await.unwrap().0.read_buf(&mut request).await.unwrap() };
+        tokio::join!(service.remove(Protocol::Tcp, 1, Duration::from_secs(30)), read);
+        let text = String::from_utf8(request).unwrap();
+        let parts = ["POST /a?b ", "\nSOAPAction: ", "\nContent-Length: ", "\nHost: 127"];
+        assert!(parts.iter().all(|it| text.contains(it)), "{text}");
     }
-    text
 }
