@@ -61,6 +61,8 @@ enum Check {
     Deploy,
     /// The dashboard: its lints and types, and the page in Chromium.
     Dashboard,
+    /// A folder and a dictionary pass two routers, through a local relay.
+    Homes,
     /// Licences and sources of dependencies.
     Deny,
     /// Security advisories of dependencies; downloads the RustSec database.
@@ -135,7 +137,7 @@ impl Check {
 
     /// Whether it runs nodes, and so has deadlines and mostly waits.
     fn runs_nodes(self) -> bool {
-        matches!(self, Self::Release | Self::Long | Self::Deploy | Self::Dashboard)
+        matches!(self, Self::Release | Self::Long | Self::Deploy | Self::Dashboard | Self::Homes)
     }
 
     fn run_timed(self, workspace: &Workspace) -> Ended {
@@ -185,6 +187,7 @@ impl Check {
             Self::Packages => return packages::check(workspace),
             Self::Deploy => return outside::deploy(workspace),
             Self::Dashboard => return outside::dashboard(workspace),
+            Self::Homes => return outside::homes(workspace),
             Self::Deny => return deny(workspace, "licenses bans sources"),
             Self::Advisories => return deny(workspace, "advisories"),
         };

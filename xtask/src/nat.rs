@@ -1,8 +1,9 @@
 //! `cargo xtask nat`: nodes behind routers.
 
 use std::error::Error;
+use std::fs;
 
-use crate::step::{Step, run_all};
+use crate::tools::cargo_outside;
 use crate::workspace::Workspace;
 
 /// Run the tests of the transport through routers and relays.
@@ -14,13 +15,30 @@ use crate::workspace::Workspace;
 pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    let step = |name: &str, line: &str| Step::new(format!("nat: {name}"), line);
-    let steps = [
-        step("program", "cargo build -p rs2p-cli --features nat --target-dir target"),
-        step("relay", "cargo build -p rs2p-nat --example relay --target-dir target"),
-        step("tests", "cargo test --profile dev -p rs2p-nat -- --include-ignored")
-            .env("RS2P_NAT_PROGRAMS", "target/debug"),
-    ];
-    run_all(&steps, &workspace.root)?;
-    Ok(())
+    test(workspace, "--test nat --test isolated --example relay -- --include-ignored")
+}
+
+/// Builds the program as the README installs it, and runs these tests of `rs2p-nat`.
+pub(crate) fn test(workspace: &Workspace, tests: &str) -> Result<(), Box<dyn Error>> {
+    let root = &workspace.root;
+    // With the same packages, both commands share their dependencies.
+    let cargo = |verb: &str, targets: &str| {
+        let command =
+            format!("{verb} --locked --profile dev -p rs2p-cli -p rs2p-nat -F rs2p-cli/nat");
+        targets
+            .split(' ')
+            .fold(cargo_outside(root, &format!("nat: {verb}"), &command), |step, word| {
+                step.arg(word)
+            })
+    };
+    cargo("build", "--bin rs2p --example relay").run(root)?;
+    // Other steps build another program in the same place.
+    fs::create_dir_all(root.join("target/nat/examples"))?;
+    for program in ["rs2p", "examples/relay"] {
+        fs::copy(
+            root.join("target/outside/debug").join(program),
+            root.join("target/nat").join(program),
+        )?;
+    }
+    Ok(cargo("test", tests).env("RS2P_NAT_PROGRAMS", "target/nat").run(root)?)
 }

@@ -136,28 +136,38 @@ fn a_router_forwards_a_port_to_a_node() {
     share(one, two);
 }
 
-/// Sends a file from the machine behind one router to that behind the other.
-fn send_file(network: &Network, to_share: &[&str], to_fetch: &[&str]) {
+/// Sends a folder from the machine behind one router to that behind the other.
+fn send_folder(network: &Network, options: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
-    let [file, copy] = ["file", "copy"].map(|name| directory.path().join(name));
+    let [folder, copy] = ["folder", "copy"].map(|name| directory.path().join(name));
     let content: Vec<u8> = (0..500_000_u32).flat_map(u32::to_le_bytes).collect();
-    std::fs::write(&file, &content).unwrap();
-    let words = [&["share", file.to_str().unwrap()], to_share].concat();
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("file"), &content).unwrap();
+    let words = [&["share", "--once", folder.to_str().unwrap()], options].concat();
     let sharer = network.start(3, &program("rs2p"), &words);
-    let link = sharer.line("rs2p:");
-    let words = [&["fetch", "--json", &link, copy.to_str().unwrap()], to_fetch].concat();
-    network.start(4, &program("rs2p"), &words).line("\"reply\"");
-    assert!(std::fs::read(copy).unwrap() == content);
+    let words = ["fetch", "--json", &sharer.line("rs2p:"), copy.to_str().unwrap()];
+    let receiver = network.start(4, &program("rs2p"), &words);
+    receiver.line("\"reply\"");
+    assert!(std::fs::read(copy.join("file")).unwrap() == content);
+    assert_eq!(sharer.process.end().0, Some(0));
 }
 
 #[test]
 #[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
-fn a_temporary_share_passes_two_routers_through_a_relay() {
-    let network = Network::new();
-    let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
-    relay.line("relays at");
-    let relay = ["--relay", "http://203.0.1.1:3340"];
-    send_file(&network, &[["--transport", "iroh"], relay].concat(), &relay);
+fn a_folder_passes_ordinary_symmetric_and_strict_routers_through_a_relay() {
+    for rule in [
+        "forward counter",
+        "postrouting oifname wan masquerade fully-random",
+        "forward meta l4proto udp drop",
+    ] {
+        let network = Network::new();
+        for router in &network.machines[1..3] {
+            router.run(&format!("nft insert rule inet filter {rule}")).unwrap();
+        }
+        let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
+        relay.line("relays at");
+        send_folder(&network, &["--transport", "iroh", "--relay", "http://203.0.1.1:3340"]);
+    }
 }
 
 #[test]
@@ -165,7 +175,7 @@ fn a_temporary_share_passes_two_routers_through_a_relay() {
 fn a_router_forwards_a_port_to_a_temporary_share() {
     let network = Network::new();
     let _router = network.forward_ports();
-    send_file(&network, &["--port-forwarding"], &[]);
+    send_folder(&network, &["--port-forwarding"]);
 }
 
 #[test]

@@ -47,6 +47,15 @@ pub(super) fn dashboard(workspace: &Workspace) -> Verdict {
     Ok(Outcome::Passed)
 }
 
+/// It builds a program of its own, with the feature `nat`.
+pub(super) fn homes(workspace: &Workspace) -> Verdict {
+    if tools::find(&workspace.root, "nft").is_none() {
+        return Ok(missing_tool("nft"));
+    }
+    crate::nat::test(workspace, "--test nat -- --ignored through_a_relay")?;
+    Ok(Outcome::Passed)
+}
+
 fn missing_tool(name: &str) -> Outcome {
     Outcome::Skipped(format!("{name} is missing; `.ci/tools` installs it on Debian"))
 }
