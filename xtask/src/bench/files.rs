@@ -1,7 +1,7 @@
 //! Private file transfer beside croc: processor time, bytes on the wire, memory, and the latency of
 //! other traffic.
 //!
-//! It needs Linux with user namespaces, `unshare`, `nsenter`, `ip` and `tc`, and `croc`
+//! It needs Linux with user namespaces, `unshare`, `nsenter`, `ip`, `tc` and `socat`, and `croc`
 //! (conda-forge has it) in `PATH` or as `CROC_BIN`. By default, all cases but `huge` run.
 //! `-- huge large=50` selects cases, and sets a size.
 //!
@@ -12,6 +12,7 @@
 //! | `huge` | one file of 10,000 MB | peak memory | from 64 MiB on, in either node |
 //! | `many` | 100,000 files of 10 bytes, and a quarter and half as many | growth of the peak memory since one file, over the size of the manifest | |
 //! | `latency` | one file of 50 MB | time from `set` on one `sync` node to `update` on the other: without a transfer, during a fetch, and during a transfer by croc | |
+//! | `lines` | 12 s | the rates of plain TCP, a temporary share, two nodes and croc, on an uneven, a lossy and a long line | a fetch below 0.9 of plain TCP |
 //!
 //! - All programs run in network namespaces without a route out, so croc cannot reach its public
 //!   relay. Its sender is its own relay, as in a local network, and each byte passes loopback
@@ -28,6 +29,7 @@
 
 mod croc;
 mod latency;
+mod lines;
 mod rs2p;
 mod scratch;
 
@@ -230,11 +232,12 @@ fn mebibytes(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-const CASES: [Case; 5] = [
+const CASES: [Case; 6] = [
     Case { name: "large", size: 500, run: one_file },
     Case { name: "small", size: 5_000, run: small_files },
     Case { name: "many", size: 100_000, run: many_files },
     Case { name: "latency", size: 50, run: latency::run },
+    Case { name: "lines", size: 12, run: lines::run },
     Case { name: "huge", size: 10_000, run: huge_file },
 ];
 const MAX_SIZE: u64 = 1_000_000;

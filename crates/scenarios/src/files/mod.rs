@@ -151,7 +151,9 @@ impl Trial for FilesLayer {
     ];
     const SCENARIOS: &'static [&'static str] = scenarios![
         "files/crash",
+        "files/far",
         "files/resume",
+        "files/uneven",
         "files/partition",
         "files/byzantine",
         "files/chaos",

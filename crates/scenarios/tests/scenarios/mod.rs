@@ -460,6 +460,16 @@ fn files_crash_holds() {
 }
 
 #[test]
+fn files_uneven_holds() {
+    assert_holds("files/uneven", 3, 1..3);
+}
+
+#[test]
+fn files_far_holds() {
+    assert_holds("files/far", 3, 1..3);
+}
+
+#[test]
 fn files_resume_holds() {
     assert_holds("files/resume", 4, 1..3);
 }

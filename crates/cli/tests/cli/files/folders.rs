@@ -1,6 +1,6 @@
 //! Folders that change, earlier copies, and what a share selects.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::symlink;
 
 use rs2p_testkit::Process;
@@ -104,12 +104,10 @@ fn several_paths_arrive_under_their_given_names_without_what_is_excluded() {
 #[test]
 fn standard_input_arrives_on_standard_output() {
     let top = machine();
-    let input = File::open(top.path().join("photos/beach.jpg")).unwrap();
-    let sharer = Process::spawn(
-        rs2p(&top, &["share", "--listen", "0", "--once", "-"])
-            .stdin(input)
-            .stdout(std::process::Stdio::piped()),
-    );
+    let mut sharer =
+        Process::with_input(&mut rs2p(&top, &["share", "--listen", "0", "--once", "-"]));
+    sharer.say("sand");
+    drop(sharer.child.stdin.take());
     assert_eq!(stdout(&mut rs2p(&top, &["fetch", &sharer.line(), "-"])), "sand");
     assert_eq!(sharer.end().0, Some(0));
     let sharer = share(&top, &["photos"]);
