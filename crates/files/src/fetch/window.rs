@@ -25,8 +25,8 @@ pub(super) struct Window {
 /// Changes of the round trip that are too sudden for the receiver's own queue, which changes by one piece at a time.
 #[derive(Clone, Copy, Default)]
 struct Jumps {
-    count: u32,
-    highest: u64,
+    count: u64,
+    sum: u64,
 }
 
 impl Window {
@@ -38,7 +38,7 @@ impl Window {
     /// The same without other messages. It only keeps requests within their time limit.
     const DEEP_QUEUE_MILLIS: u64 = 1_000;
     /// From this many jumps on, the path itself varies.
-    const UNEVEN: u32 = 4;
+    const UNEVEN: u64 = 8;
     const MAX_NOISE_MILLIS: u64 = 250;
     const PERIOD_SECONDS: u64 = 5;
 
@@ -56,7 +56,9 @@ impl Window {
 
     /// The length of the next request, if there is room for one. Small pieces keep a slow link responsive.
     pub(super) fn room(&self) -> Option<usize> {
-        let piece = 1 << (self.size / 5).clamp(Self::MIN_PIECE, MAX_PIECE).ilog2();
+        // Large pieces would cause jumps themselves, and keep a path uneven.
+        let pieces = if self.noise() > 0 { 16 } else { 5 };
+        let piece = 1 << (self.size / pieces).clamp(Self::MIN_PIECE, MAX_PIECE).ilog2();
         (self.requested + piece <= self.size).then_some(piece)
     }
 
@@ -77,8 +79,8 @@ impl Window {
         // A piece itself takes up to its share of the round trip.
         let own = taken.max(last) * length as u64 / (self.requested + length).max(1) as u64;
         if jump > Self::QUEUE_MILLIS.max(own) {
-            let Jumps { count, highest } = self.jumps[1];
-            self.jumps[1] = Jumps { count: count + 1, highest: highest.max(jump) };
+            let Jumps { count, sum } = self.jumps[1];
+            self.jumps[1] = Jumps { count: count + 1, sum: sum + jump };
         }
         let (_, allowed) = self.times();
         let step = (length as u64 * allowed.abs_diff(taken) / taken) as usize;
@@ -104,17 +106,20 @@ impl Window {
         self.jumps = [self.jumps[1], Jumps::default()];
     }
 
+    /// The delay that an uneven path adds, and that a smaller window would not shorten.
+    fn noise(&self) -> u64 {
+        let [earlier, current] = self.jumps;
+        let (count, sum) = (earlier.count + current.count, earlier.sum + current.sum);
+        if count < Self::UNEVEN { 0 } else { (3 * sum / count).min(Self::MAX_NOISE_MILLIS) }
+    }
+
     /// The round trip without a queue, and with the allowed one.
     fn times(&self) -> (u64, u64) {
         let shortest = self.shortest.into_iter().flatten().min().unwrap_or(0);
         if self.is_alone {
             return (shortest, 2 * shortest + Self::DEEP_QUEUE_MILLIS);
         }
-        // A smaller window would not shorten the delays of an uneven path.
-        let [earlier, current] = self.jumps;
-        let is_uneven = earlier.count + current.count >= Self::UNEVEN;
-        let noise = if is_uneven { 2 * earlier.highest.max(current.highest) } else { 0 };
-        let empty = shortest + noise.min(Self::MAX_NOISE_MILLIS);
+        let empty = shortest + self.noise();
         (empty, empty + Self::QUEUE_MILLIS.max(shortest / 4))
     }
 }
