@@ -99,7 +99,7 @@ pub enum FetchError {
         missing: Paths,
     },
     /// The sharer of a temporary share has stopped.
-    #[error("the share has ended: ask for a new link, whose fetch keeps what has arrived")]
+    #[error("the share has ended: ask for a new link, whose fetch resumes this one")]
     Ended,
     /// The link names a manifest that is invalid, or exceeds a limit.
     #[error("the link is refused, and nothing was written: {0}")]

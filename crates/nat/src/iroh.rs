@@ -74,6 +74,20 @@ impl Iroh {
         self
     }
 
+    /// Waits until a relay has accepted this node, which others need to find it. Returns at once before the node has started.
+    pub async fn online(&self) {
+        if let Some(endpoint) = self.endpoint.get() {
+            endpoint.online().await;
+        }
+    }
+
+    /// Informs the peers that their connections end. Call it after the node has stopped.
+    pub async fn close(&self) {
+        if let Some(endpoint) = self.endpoint.get() {
+            endpoint.close().await;
+        }
+    }
+
     async fn bind(&self, identity: &Identity) -> io::Result<Iroh1> {
         let builder = match &self.relay {
             None => Iroh1::builder(presets::N0),

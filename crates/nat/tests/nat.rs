@@ -149,7 +149,8 @@ fn send_folder(network: &Network, options: &[&str]) {
     let receiver = network.start(4, &program("rs2p"), &words);
     receiver.line("\"reply\"");
     assert!(std::fs::read(copy.join("file")).unwrap() == content);
-    assert_eq!(sharer.process.end().0, Some(0));
+    let (status, _, remarks) = sharer.process.end();
+    assert!(status == Some(0) && !remarks.contains("ERROR"), "{remarks}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `rs2p share` and `rs2p fetch`: through a running node, or through a temporary one.
 
+use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::path::PathBuf;
 
@@ -65,14 +66,18 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         }
         _ => failure,
     })?;
-    if node.layer == "kad" && !target.quiet {
+    if node.layer == "kad" {
         let text =
             "is in the public network, where everybody can read this; --temporary shares privately";
-        // A terminal that is gone is no reason to stop the command.
-        let _ = writeln!(io::stderr(), "the node `{}` {text}", node.node);
+        let warning = format!("the node `{}` {text}", node.node);
+        let is_attended =
+            io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
         // Whoever has named the node knows what it is.
-        if target.node.is_none() && io::stdin().is_terminal() && io::stderr().is_terminal() {
-            confirm()?;
+        if target.node.is_none() && is_attended {
+            confirm(&warning)?;
+        } else if !target.quiet {
+            // Nobody may read remarks.
+            let _ = writeln!(io::stderr(), "{warning}");
         }
     }
     let flag = hidden.then(|| HIDDEN.to_owned());
@@ -81,12 +86,25 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
     ask_on(node, target, &words).await
 }
 
-fn confirm() -> Result<(), Error> {
-    write!(io::stderr(), "Publish it? This cannot be undone. [y/N] ")?;
+/// Asks at the terminal itself, because any of the three streams can be redirected.
+fn confirm(warning: &str) -> Result<(), Error> {
+    let [input, output] = if cfg!(windows) { ["CONIN$", "CONOUT$"] } else { ["/dev/tty"; 2] };
+    let mut output: Box<dyn io::Write> = match File::options().write(true).open(output) {
+        Ok(file) => Box::new(file),
+        Err(_) => Box::new(io::stderr()),
+    };
+    write!(output, "{warning}\nPublish it? This cannot be undone. [y/N] ")?;
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
+    match File::open(input) {
+        Ok(file) => io::BufReader::new(file).read_line(&mut answer)?,
+        Err(_) => io::stdin().read_line(&mut answer)?,
+    };
     let is_yes = ["y", "yes"].contains(&&*answer.trim().to_lowercase());
-    if is_yes { Ok(()) } else { Err(Error::failed("nothing was published")) }
+    if is_yes {
+        Ok(())
+    } else {
+        Err(Error::failed("nothing was published; with --node NAME, `share` does not ask"))
+    }
 }
 
 pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(), Error> {

@@ -21,8 +21,8 @@ use super::pipes::{self, is_dash};
 use super::progress::Bar;
 use super::verbs::Target;
 use crate::config::network;
-use crate::model::error::Error;
-use crate::model::output::{Answer, Output};
+use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{Answer, Output, name};
 use crate::model::values::{dial_address, listen_address};
 use crate::node::dictionary::bytes;
 use crate::node::files::progress_bar::{BYTES, Hashing};
@@ -106,8 +106,7 @@ impl TemporaryOptions {
             let text = "--advertise cannot be used with --transport iroh, whose address is a key";
             return Err(Error::usage(text));
         }
-        let builder = self.relay.iter().fold(builder, TemporaryBuilder::relay);
-        Ok(builder.transport(network::iroh(self.relay.as_deref(), self.port_forwarding)?))
+        Ok(self.relay.iter().fold(builder, TemporaryBuilder::relay))
     }
 }
 
@@ -119,7 +118,12 @@ pub(super) async fn share(
 ) -> Result<(), Error> {
     let mut signals = Signals::new().map_err(Error::failed)?;
     start_for_temporary_node();
-    let node = options.builder()?.start().await.map_err(|error| mesh::start_failure(&error))?;
+    let builder = options.builder()?;
+    let iroh =
+        options.is_iroh().then(|| network::iroh(options.relay.as_deref(), options.port_forwarding));
+    let mut iroh = iroh.transpose()?;
+    let builder = iroh.iter().fold(builder, |all, it| all.transport(it.transport.clone()));
+    let node = builder.start().await.map_err(|error| mesh::start_failure(&error))?;
     // iroh maps its own port.
     let maps_port = options.port_forwarding && !options.is_iroh();
     let mapping = maps_port.then(|| PortMapping::open(node.files().mesh()));
@@ -127,6 +131,13 @@ pub(super) async fn share(
         let events = node.files().events().map_err(Error::failed)?;
         let path = if let [path] = paths { path } else { Path::new("files") };
         let prepare = async {
+            if let Some(iroh) = &mut iroh
+                && tokio::time::timeout(RELAY, &mut iroh.online).await.is_err()
+            {
+                tracing::warn!(
+                    "no relay answers, so the link does not work yet: check the network and --relay"
+                );
+            }
             let (paths, spool) = pipes::spool(paths).await?;
             let selection = options.exclude.iter().fold(Selection::new(paths), Selection::exclude);
             Ok::<_, Error>((hash(target, &node, mapping.as_ref(), selection, path).await?, spool))
@@ -146,6 +157,9 @@ pub(super) async fn share(
     };
     let result = run.await;
     node.close().await;
+    if let Some(iroh) = iroh {
+        iroh.close.await;
+    }
     if let Some(mapping) = mapping {
         mapping.close().await;
     }
@@ -245,6 +259,15 @@ async fn serve(
             Some(Ok(event)) => match files::event(&event) {
                 // A reader that has taken the link may have ended.
                 Some(output) if target.json => drop(stdout::write(output.to_json())),
+                Some(_) if let FilesEvent::Sent { peer, .. } = event => {
+                    let what = if failure.is_some() { "an incomplete copy" } else { "a copy" };
+                    screen.suspend(|| {
+                        remark(
+                            target,
+                            &Output::note(&format!("sent {what} to {}", name(&peer.to_string()).1)),
+                        )
+                    });
+                }
                 Some(output) => screen.suspend(|| remark(target, &output)),
                 None => {}
             },
@@ -271,7 +294,12 @@ pub(super) async fn fetch(
         let directory = pipes::private_directory()?;
         let copy = directory.path().join("copy");
         files::fetch_directly(link, &copy, relay, false, &progress(target)).await?;
-        return pipes::print(copy).await;
+        // The sharer may have ended, and taken the only other copy with it.
+        return pipes::print(copy).await.map_err(|error| match error.kind {
+            ErrorKind::Output => error
+                .map_text(|it| format!("{it}. The data stays in {}", directory.keep().display())),
+            _ => error,
+        });
     }
     let progress = progress(target);
     let reply = files::fetch_directly(link, to, relay, updates, &progress).await;
@@ -311,6 +339,9 @@ fn remark(target: &Target, output: &Output) {
 const HEADING: &str = "Temporary node";
 
 const IROH: &str = "iroh";
+
+/// How long a link waits for a relay.
+const RELAY: Duration = Duration::from_secs(10);
 
 /// How often the bars of uploads move.
 const GLANCE: Duration = Duration::from_millis(200);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use rs2p_base::net::{Tcp, Tls, Transport, WebSocket, resolve};
 use rs2p_base::{Endpoint, NetworkKey};
 
@@ -24,20 +25,34 @@ pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Err
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
         TransportName::Ws => Arc::new(websocket(options)),
         #[cfg(feature = "nat")]
-        TransportName::Iroh => iroh(options.relay.as_deref(), options.port_forwarding)?,
+        TransportName::Iroh => iroh(options.relay.as_deref(), options.port_forwarding)?.transport,
     })
 }
 
-/// The transport of `--transport iroh`.
+/// The transport of `--transport iroh`, in a form that builds without it can name.
+pub(crate) struct Relayed {
+    pub(crate) transport: Arc<dyn Transport>,
+    /// Completes when a relay has accepted the node.
+    pub(crate) online: BoxFuture<'static, ()>,
+    /// Ends the transport after its node.
+    pub(crate) close: BoxFuture<'static, ()>,
+}
+
 #[cfg(feature = "nat")]
-pub(crate) fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Arc<dyn Transport>, Error> {
+pub(crate) fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Relayed, Error> {
     let iroh = relay.map_or_else(|| Ok(Iroh::new()), Iroh::with_relay);
     let iroh = iroh.map_err(|error| Error::usage(format!("--relay is no URL: {error}")))?;
-    Ok(Arc::new(iroh.port_mapping(maps_port)))
+    let iroh = Arc::new(iroh.port_mapping(maps_port));
+    let (one, other) = (iroh.clone(), iroh.clone());
+    Ok(Relayed {
+        transport: iroh,
+        online: Box::pin(async move { one.online().await }),
+        close: Box::pin(async move { other.close().await }),
+    })
 }
 
 #[cfg(not(feature = "nat"))]
-pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Arc<dyn Transport>, Error> {
+pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
     let text =
         "this needs the transport iroh, which this build lacks: install rs2p with `--features nat`";
     Err(Error::new(crate::model::error::ErrorKind::Unsupported, text))

@@ -13,7 +13,7 @@ use super::space::{Usage, check_space};
 use super::staging::{Staging, cannot_write};
 use crate::error::FetchError;
 use crate::fs::{Space, Status, candidates, create_parent, first_free, is_harmless, real_path};
-use crate::manifest::{EntryKind, Manifest};
+use crate::manifest::Manifest;
 use crate::storage::{Destination, Opened, Stored};
 
 /// Returns a destination on the disk.
@@ -48,10 +48,10 @@ impl Destination for DiskDestination {
         let to = self.to.as_path();
         if self.updates {
             let to = real_path(to).map_err(|error| cannot_write(to, error))?;
-            let is_folder = manifest.entry(0).kind() == EntryKind::Directory;
+            super::update::check(&to, &manifest)?;
             return match existing(&to, &to, &manifest) {
                 Ok(Some(stored)) => Ok(Opened::Complete(stored)),
-                Err(error) if !is_occupied(&error) || to.is_dir() != is_folder => Err(error),
+                Err(error) if !is_occupied(&error) => Err(error),
                 found => stage(&to, vec![to.clone()], manifest, found.is_err()),
             };
         }

@@ -1,6 +1,6 @@
 //! Lists the entries of a file or folder, without reading their data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -23,6 +23,8 @@ pub(super) struct Lister<'a> {
     pub(super) selection: &'a Selection,
     /// Files that have failed an earlier attempt.
     pub(super) failed: BTreeMap<PathBuf, SkipReason>,
+    /// The patterns that have excluded nothing so far.
+    pub(super) unused: BTreeSet<&'a String>,
     pub(super) skipped: Skipped,
     /// Those of the skipped paths that a receiver would expect.
     pub(super) missing: Paths,
@@ -84,10 +86,16 @@ impl Listing<'_, '_> {
         path.strip_prefix(self.root).unwrap_or(path)
     }
 
-    fn is_excluded(&self, path: &Path) -> bool {
+    fn is_excluded(&mut self, path: &Path) -> bool {
         let selection = self.lister.selection;
+        if selection.patterns.is_empty() {
+            return false;
+        }
         // The name of the root differs from its real one if it is a link.
-        selection.excludes(path) || selection.excludes(&Path::new(self.name).join(self.below(path)))
+        let named = Path::new(self.name).join(self.below(path));
+        let patterns = Vec::from_iter(selection.matching(path).chain(selection.matching(&named)));
+        self.lister.unused.retain(|it| !patterns.contains(it));
+        !patterns.is_empty()
     }
 
     fn leave_out(&mut self, path: &Path, reason: SkipReason) {

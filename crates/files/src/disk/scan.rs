@@ -63,6 +63,7 @@ pub(crate) fn scan_all(
     let mut lister = Lister {
         selection,
         failed: BTreeMap::new(),
+        unused: selection.patterns.iter().collect(),
         skipped: Skipped::default(),
         missing: Paths::default(),
         report: &mut report,
@@ -140,6 +141,9 @@ fn attempt(
         lister.failed.extend(source.changed().map(|it| (it, SkipReason::Changed)));
     }
     hashed?;
+    for pattern in &lister.unused {
+        tracing::warn!("the pattern {pattern:?} excludes nothing; its only wildcard is *");
+    }
     let (manifest, source) = source.with_hashes(&hashes);
     Ok(Scanned { path, manifest, source: Arc::new(source), skipped: lister.skipped.clone() })
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct Selection {
     pub(super) paths: Vec<PathBuf>,
-    patterns: Vec<String>,
+    pub(super) patterns: Vec<String>,
 }
 
 impl Selection {
@@ -19,12 +19,13 @@ impl Selection {
     /// `build/cache`. `*` stands for any part of a name.
     #[must_use]
     pub fn exclude(mut self, pattern: impl Into<String>) -> Self {
-        self.patterns.push(pattern.into());
+        self.patterns.push(pattern.into().trim().to_owned());
         self
     }
 
-    pub(super) fn excludes(&self, path: &Path) -> bool {
-        self.patterns.iter().any(|pattern| {
+    /// The patterns that exclude a path.
+    pub(super) fn matching(&self, path: &Path) -> impl Iterator<Item = &String> {
+        self.patterns.iter().filter(move |pattern| {
             let mut names = path.iter().rev().map(|it| it.to_string_lossy());
             let mut wanted = pattern
                 .rsplit(std::path::is_separator)
@@ -51,9 +52,12 @@ mod tests {
 
     #[test]
     fn a_pattern_matches_the_last_names_of_a_path() {
-        let excludes = |it| Selection::new(["top"]).exclude(it).excludes("top/src/a.log".as_ref());
+        let excludes =
+            |it| Selection::new(["top"]).exclude(it).matching("top/src/a.log".as_ref()).count() > 0;
         assert!(
-            ["a.log", "*.log", "*", "a*l*g", "src/*", "./top/src/a.log/"].into_iter().all(excludes)
+            ["a.log", " *.log", "*", "a*l*g", "src/*", "./top/src/a.log/"]
+                .into_iter()
+                .all(excludes)
         );
         assert!(
             !["", "/", "log", "top/*.log", "a.l*log", "x/top/src/a.log"].into_iter().any(excludes)

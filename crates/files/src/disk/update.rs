@@ -3,13 +3,43 @@
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
+use super::layout::Layout;
 use super::staging::cannot_write;
 use crate::error::FetchError;
-use crate::fs::Dir;
+use crate::fs::{Dir, Kind, Status};
+use crate::manifest::{EntryKind, Manifest};
 use crate::paths::Paths;
 
-/// Replaces what has the same name, and follows no link. `extra` gets what only `old` has, which stays.
+/// Fails before the transfer if `copy` cannot be updated, or is more likely the directory around the copy.
+pub(super) fn check(copy: &Path, manifest: &Arc<Manifest>) -> Result<(), FetchError> {
+    let refuse = |path: &Path, text| Err(cannot_write(path, io::Error::other(text)));
+    let name = manifest.name();
+    if manifest.child(0, name.as_bytes()).is_none()
+        && !copy.ends_with(name)
+        && copy.join(name).exists()
+    {
+        return refuse(copy, "it contains the earlier copy: give the path of that copy itself");
+    }
+    let (layout, beside) =
+        (Layout::unchanged(Arc::clone(manifest)), copy.parent().and_then(|it| Status::at(it).ok()));
+    for entry in manifest.entries() {
+        let path = layout.path(copy, entry.index());
+        let Ok(status) = Status::unfollowed(&path) else { continue };
+        let is_directory = status.kind == Kind::Directory;
+        if is_directory != (entry.kind() == EntryKind::Directory) {
+            return Err(FetchError::Occupied { path });
+        }
+        if cfg!(unix) && is_directory && beside.is_some_and(|it| it.identity.0 != status.identity.0)
+        {
+            return refuse(&path, "an update cannot cross a mount point: fetch a new copy");
+        }
+    }
+    Ok(())
+}
+
+/// Replaces what differs and has the same name, and follows no link. `extra` gets what only `old` has, which stays.
 pub(super) fn merge(
     new: &Path,
     old: &Path,
@@ -22,12 +52,26 @@ pub(super) fn merge(
     if found.as_ref().is_some_and(|it| it.is_dir() != wanted.is_dir()) {
         return Err(FetchError::Occupied { path: old.to_owned() });
     }
+    let mode = stricter(&wanted, found.as_ref().filter(|it| !it.is_symlink()));
+    // Not every file system has modes.
+    let set_mode = |path| drop(fs::set_permissions(path, mode.clone()));
+    if wanted.is_file()
+        && let Some(found) = found.as_ref().filter(|it| it.is_file())
+    {
+        if (found.len(), found.permissions()) == (wanted.len(), mode.clone())
+            && hash(old).is_some_and(|it| Some(it) == hash(new))
+        {
+            return Ok(());
+        }
+        set_mode(new);
+    }
     if !wanted.is_dir() {
         return fs::rename(new, old).map_err(failed);
     }
     if found.is_none() {
         fs::create_dir(old).map_err(failed)?;
     }
+    set_mode(old);
     let [new_names, old_names] = [new, old].map(|directory| {
         make_writable(directory)?;
         fs::read_dir(directory)?.map(|it| Ok(it?.file_name())).collect::<io::Result<Vec<_>>>()
@@ -40,9 +84,23 @@ pub(super) fn merge(
     for name in new_names.map_err(failed)? {
         merge(&new.join(&name), &old.join(&name), &below.join(&name), extra)?;
     }
-    // Not every file system has modes.
-    let _ = fs::set_permissions(old, found.unwrap_or(wanted).permissions());
+    set_mode(old);
     Ok(())
+}
+
+/// The shared mode, without the rights that the user has taken from others.
+fn stricter(wanted: &fs::Metadata, found: Option<&fs::Metadata>) -> fs::Permissions {
+    cfg_select! {
+        unix => {
+            use std::os::unix::fs::{MetadataExt, PermissionsExt};
+            PermissionsExt::from_mode(wanted.mode() & (found.map_or(u32::MAX, MetadataExt::mode) | 0o700))
+        }
+        _ => found.unwrap_or(wanted).permissions(),
+    }
+}
+
+fn hash(path: &Path) -> Option<blake3::Hash> {
+    Some(blake3::Hasher::new().update_reader(fs::File::open(path).ok()?).ok()?.finalize())
 }
 
 fn make_writable(directory: &Path) -> io::Result<()> {

@@ -148,19 +148,25 @@ pub(crate) async fn fetch_directly(
     updates: bool,
     progress: &Progress,
 ) -> Answer {
-    let mut builder = TemporaryNode::builder().update(updates);
+    let (mut builder, mut close) = (TemporaryNode::builder().update(updates), None);
     let addresses = link.invitation().map(|it| it.addresses()).unwrap_or_default();
     if addresses.iter().any(|address| address.key().is_some()) {
         let relay = link.invitation().and_then(|it| it.relay()).or(relay);
-        builder = builder.transport(crate::config::network::iroh(relay, false)?);
+        let iroh = crate::config::network::iroh(relay, false)?;
+        (builder, close) = (builder.transport(iroh.transport), Some(iroh.close));
     }
-    match builder.fetch(link, to, fetching(progress, to)).await {
+    let (fetched, is_relayed) =
+        (builder.fetch(link, to, fetching(progress, to)).await, close.is_some());
+    if let Some(close) = close {
+        close.await;
+    }
+    match fetched {
         Ok(fetched) => Ok(replies::received(&fetched)),
         Err(FetchError::Incomplete { path, missing, .. }) => Ok(replies::lacking(&path, &missing)),
         Err(error @ (FetchError::Ended | FetchError::HoldersLost { .. } | FetchError::Changed)) => {
             Err(Error::from(error).map_text(|it| format!("{it}. {STAGED}")))
         }
-        Err(error @ FetchError::Unreachable { .. }) => {
+        Err(error @ FetchError::Unreachable { .. }) if !is_relayed => {
             let text = format!(
                 "{error}. A sharer behind a router needs `--transport iroh`: see `rs2p help share`"
             );

@@ -88,10 +88,9 @@ pub(super) fn received(copy: &Fetched) -> Output {
 /// The reply to a `fetch` in which some files have failed.
 pub(super) fn lacking(path: &Path, missing: &Paths) -> Output {
     let path = path.to_string_lossy();
-    with_missing(
-        Output::reply("fetch").field("path", &*path).line([(Style::Bold, path.into())]),
-        missing,
-    )
+    let advice = "with a new link, `rs2p fetch --update LINK PATH` completes this copy";
+    let output = Output::reply("fetch").field("path", &*path).line([(Style::Bold, path.into())]);
+    with_missing(output, missing).line([(Style::Faint, advice.to_owned())])
 }
 
 fn with_missing(output: Output, missing: &Paths) -> Output {

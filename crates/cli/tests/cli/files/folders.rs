@@ -1,7 +1,7 @@
 //! Folders that change, earlier copies, and what a share selects.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt, symlink};
 
 use rs2p_testkit::Process;
 use serde_json::{Value, json};
@@ -72,6 +72,13 @@ fn only_what_differs_is_sent_beside_an_earlier_copy_or_into_it() {
     assert!(read("photos/beach.jpg") == b"sand" && read("photos (2)/film") == film());
     assert_fails(&mut rs2p(&there, &["fetch", "--update", &link]), 2, "PATH");
     assert_fails(&mut rs2p(&there, &["fetch", "--update", &link, "photos/mine"]), 1, "exists");
+    assert_fails(&mut rs2p(&there, &["fetch", "--update", &link, "."]), 1, "that copy itself");
+    let state = || {
+        ["photos/film", "photos/beach.jpg"].map(|it| fs::metadata(there.path().join(it)).unwrap())
+    };
+    fs::set_permissions(there.path().join("photos/beach.jpg"), PermissionsExt::from_mode(0o600))
+        .unwrap();
+    let unchanged = state()[0].ino();
     let (status, into) = fetch(&there, &["--update", &link, "photos"]);
     assert_eq!((status, &into["extra_paths"]), (Some(0), &json!(["mine"])));
     assert!(
@@ -79,6 +86,7 @@ fn only_what_differs_is_sent_beside_an_earlier_copy_or_into_it() {
             && read("photos/film") == film()
             && read("photos/mine") == b"stays"
     );
+    assert_eq!((state()[0].ino(), state()[1].mode() & 0o777), (unchanged, 0o600));
     assert!([beside, into].iter().all(|it| it["received"].as_u64().unwrap() < 300_000));
 }
 
@@ -89,11 +97,12 @@ fn several_paths_arrive_under_their_given_names_without_what_is_excluded() {
     fs::create_dir_all(at("photos/.git/objects")).unwrap();
     fs::write(at("photos/a.log"), "text").unwrap();
     symlink("photos/a.log", at("paper.pdf")).unwrap();
-    let sharer = share(&top, &["photos", "paper.pdf", "--exclude", ".git,*.log"]);
+    let sharer = share(&top, &["photos", "paper.pdf", "--exclude", ".git, *.log,[a]"]);
     assert_eq!(stdout(&mut rs2p(&top, &["fetch", &format!("`{}`.", sharer.line())])), "files");
     assert_photos(&at("files/photos"));
     assert_eq!(fs::read_dir(at("files/photos")).unwrap().count(), 2);
     assert_eq!(fs::read(at("files/paper.pdf")).unwrap(), b"text");
+    assert_eq!(sharer.stop("SIGTERM").2.matches("excludes nothing").count(), 1);
     assert_fails(
         &mut rs2p(&top, &["share", "--listen", "0", "photos", "files/photos"]),
         1,
@@ -120,4 +129,21 @@ fn a_script_is_warned_that_a_kad_node_publishes() {
     super::photos(node.directory());
     let done = node.command(&["share", "photos"]).output().unwrap();
     assert!(String::from_utf8_lossy(&done.stderr).contains("everybody can read this"), "{done:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_terminal_is_asked_before_a_kad_node_publishes_also_with_quiet() {
+    let mut node = Node::start_as("kad", &[]);
+    super::photos(node.directory());
+    for (answer, files) in [("\n", 0), ("y\n", 1)] {
+        let terminal = nix::pty::openpty(None, None).unwrap();
+        nix::unistd::write(&terminal.master, answer.as_bytes()).unwrap();
+        let mut session = std::process::Command::new("setsid");
+        session.args(["--ctty", "--wait"]);
+        let mut share =
+            rs2p_testkit::through(session, &node.command(&["share", "--quiet", "photos"]));
+        assert_eq!(Process::spawn(share.stdin(terminal.slave)).wait().success(), files > 0);
+        assert_eq!(node.ask("status")["shared_files"], files);
+    }
 }
