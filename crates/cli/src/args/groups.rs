@@ -35,7 +35,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Write keys", "set del clear cas update delta pop popitem set_signed"),
     ("Locks and leases", "lock lock_acquire lock_renew lock_release lock_holder renew release"),
     ("Files and published values", "share fetch shared unshare put withdraw"),
-    ("Messages", "send whisper reply"),
+    ("Messages", "send send_to whisper reply"),
     (
         "Peers and routing",
         "peers connect disconnect bootstrap request_peers join unjoin ring explain ping find table",

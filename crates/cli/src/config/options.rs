@@ -45,6 +45,10 @@ pub(crate) struct NodeOptions {
     #[arg(long, env = "RS2P_FAIL_FAST")]
     pub(crate) fail_fast: bool,
 
+    /// End the node when standard input ends, as a pipe does with the program that holds it
+    #[arg(long, env = "RS2P_END_WITH_INPUT")]
+    pub(crate) end_with_input: bool,
+
     /// Print one JSON object per line on standard output
     #[arg(long, env = "RS2P_JSON")]
     pub(crate) json: bool,

@@ -25,6 +25,8 @@ pub(crate) enum Command {
     Set(Key, Value, Write),
     Del(Key, Write),
     SetIf(Key, Condition, Value, Write),
+    /// As `SetIf`, with the expected value in place of its tag.
+    Swap(Key, Value, Value, Write),
     Cas {
         key: Key,
         old: Option<Value>,
@@ -105,6 +107,12 @@ impl Command {
                 Self::Set(key()?, words::value(value)?, Write::parse(name, rest)?)
             }
             ("del", [_, rest @ ..]) => Self::Del(key()?, Write::parse(name, rest)?),
+            (SET_IF, [_, old, new, rest @ ..]) if old.starts_with(words::JSON) => Self::Swap(
+                key()?,
+                words::value(old)?,
+                words::value(new)?,
+                Write::parse("set", rest)?,
+            ),
             (SET_IF, [_, tags, value, rest @ ..]) => Self::SetIf(
                 key()?,
                 Condition(tags.clone()),
@@ -194,6 +202,7 @@ impl Command {
             Self::Get(_) | Self::Entry(_) => "get",
             Self::Set(..)
             | Self::SetIf(..)
+            | Self::Swap(..)
             | Self::Cas { .. }
             | Self::SetDefault(..)
             | Self::Update(_)

@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 
 use crate::model::json::{self, BIN, Dialect, EXT, F32, F64, MAP, Reader};
 use crate::model::key;
+use crate::model::output::Output;
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
@@ -116,6 +117,24 @@ fn expiry(time: &Value) -> Result<Time, &'static str> {
     let seconds = time.as_f64().filter(|seconds| (0.0..1e11).contains(seconds));
     let seconds = seconds.ok_or("\"expires\" must be a number of seconds since 1970")?;
     Ok(Time::from_secs(seconds as u64))
+}
+
+/// Adds the field `exact` if the form of an answer changes any of these values. It has them all, as an export does.
+pub(crate) fn with_exact<'a>(
+    output: Output,
+    values: impl IntoIterator<Item = &'a Value> + Clone,
+) -> Output {
+    fn is_changed(value: &Value) -> bool {
+        match value {
+            Value::Array(values) => values.iter().any(is_changed),
+            Value::Map(pairs) => names(pairs).is_none() || pairs.iter().any(|it| is_changed(&it.1)),
+            _ => false,
+        }
+    }
+    if !values.clone().into_iter().any(is_changed) {
+        return output;
+    }
+    output.field("exact", values.into_iter().map(encode).collect::<Json>())
 }
 
 fn encode(value: &Value) -> Json {

@@ -38,6 +38,7 @@ pub(crate) enum MeshOperation {
     Send(Vec<Value>),
     Whisper(Vec<Value>),
     Reply(Vec<Value>),
+    SendTo(NodeId, Vec<Value>),
     /// An address, or the beginning of an id.
     Disconnect(String),
 }
@@ -98,6 +99,10 @@ impl Operation {
             ("send", _) => Self::Mesh(MeshOperation::Send(words::values(words)?)),
             ("whisper", _) => Self::Mesh(MeshOperation::Whisper(words::values(words)?)),
             ("reply", _) => Self::Mesh(MeshOperation::Reply(words::values(words)?)),
+            ("send_to", [id, packets @ ..]) => Self::Mesh(MeshOperation::SendTo(
+                id.parse().map_err(|_| expected("the full id of a node", id))?,
+                words::values(packets)?,
+            )),
             ("disconnect", [peer]) => Self::Mesh(MeshOperation::Disconnect(peer.clone())),
 
             ("share", _) => Self::Files(share(spec.usage, words)?),

@@ -202,7 +202,7 @@ fn beginning(word: &str) -> String {
 }
 
 /// What begins a word that is JSON.
-const JSON: &str = "json:";
+pub(super) const JSON: &str = "json:";
 
 /// Words of a line. Each costs memory, however short it is.
 const MAX_WORDS: usize = 500_000;

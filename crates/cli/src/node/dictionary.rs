@@ -15,6 +15,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::model::command::{Command, LockStep, Range, Write};
 use crate::model::condition::{Condition, etag};
 use crate::model::error::{Error, ErrorKind};
+use crate::model::export::with_exact;
 use crate::model::names::{ITEMS_PAGE, LS_PAGE, SET_IF};
 use crate::model::output::{Answer, Output, Style, row};
 use crate::model::{json, key};
@@ -153,6 +154,13 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
             let text = format!("keys may be missing: {gap}. Use another node, or try again later");
             Err(Error::new(ErrorKind::Incomplete, text))
         })
+    };
+    let command = match command {
+        Command::Swap(key, old, new, options) => {
+            let tag = if old.is_nil() { "!*".to_owned() } else { node.etag(&old) };
+            Command::SetIf(key, Condition(tag), new, options)
+        }
+        command => command,
     };
     match &command {
         Command::Clear(..) => certain()?,
@@ -398,11 +406,13 @@ pub(crate) fn store_text(path: &Path, size: Option<u64>, problem: Option<&str>) 
 }
 
 fn with_value(output: Output, value: &Value) -> Output {
-    output.field("value", json::from_value(value)).line([plain_line(value_text(value))])
+    with_exact(output, [value])
+        .field("value", json::from_value(value))
+        .line([plain_line(value_text(value))])
 }
 
 fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
-    output.field("value", json::from_value(value)).line(pair(key, value))
+    with_exact(output, [value]).field("value", json::from_value(value)).line(pair(key, value))
 }
 
 /// Adds no text, because scripts read the value from that.
@@ -425,7 +435,7 @@ fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
 fn item_list(command: &str, items: &[Item]) -> Output {
     let item = |(key, value): &Item| json!([key::to_json(key), json::from_value(value)]);
     let output = Output::reply(command).field("items", items.iter().map(item).collect::<Json>());
-    lines(output, items, |(key, value)| pair(key, value))
+    lines(with_exact(output, items.iter().map(|it| &it.1)), items, |(key, value)| pair(key, value))
 }
 
 fn key_list(command: &str, keys: &[Bytes]) -> Output {

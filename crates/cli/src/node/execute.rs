@@ -88,7 +88,7 @@ impl Host {
         let mut output = self.layer.run(operation, progress).await?;
         if is_status {
             let version = env!("CARGO_PKG_VERSION");
-            output = self.with_http(
+            output = self.with_access(
                 output.field("version", version).line(row("program", format!("rs2p {version}"))),
             );
         }
@@ -103,8 +103,9 @@ impl Host {
         })
     }
 
-    /// Adds the HTTP interface to `ready` or `status`, if the node has one.
-    pub(crate) fn with_http(&self, output: Output) -> Output {
+    /// Adds the socket and the HTTP interface to `ready` or `status`.
+    pub(crate) fn with_access(&self, output: Output) -> Output {
+        let output = output.field("socket", self.socket.as_ref().map(|it| it.to_string_lossy()));
         let Some(HttpAccess { url, token_file }) = &self.http else { return output };
         let output = output.field("http", &**url);
         let text = format!("{url}, with the token in {}", token_file.display());

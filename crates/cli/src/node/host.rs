@@ -24,6 +24,7 @@ pub(crate) struct Host {
     pub(crate) layer: Box<dyn Layer>,
     /// The name by which other processes find it.
     pub(crate) name: String,
+    pub(crate) socket: Option<PathBuf>,
     pub(crate) http: Option<HttpAccess>,
     pub(super) watchers: Watchers,
     pub(super) grants: Grants,
@@ -66,6 +67,7 @@ impl Host {
         Self {
             layer,
             name,
+            socket: None,
             http,
             watchers,
             grants: Grants::default(),

@@ -17,6 +17,7 @@ use tokio::time::{Sleep, sleep};
 use super::host::Host;
 use super::layer::Changes;
 use crate::model::error::Error;
+use crate::model::export::with_exact;
 use crate::model::names::{RESUMED, STALE};
 use crate::model::output::{Output, Style, name};
 use crate::model::{json, key};
@@ -141,7 +142,7 @@ fn stale(reason: &str) -> Output {
 
 fn changed(change: &Change, author: Option<Author>) -> Output {
     let Some(value) = &change.value else { return deleted(&change.key) };
-    let output = Output::event("update")
+    let output = with_exact(Output::event("update"), [value])
         .field("key", key::to_json(&change.key))
         .field("value", json::from_value(value));
     let mut line = vec![

@@ -24,7 +24,7 @@ use crate::serve::LAST_WORDS;
 use crate::serve::server::serve;
 use crate::serve::session::{Client, End, Kind};
 use crate::term::editor::{Editor, Terminal};
-use crate::term::input::{is_interactive, read_input};
+use crate::term::input::{Input, is_interactive, read_input, read_input_then};
 use crate::term::logs;
 use crate::term::printer::{Format, Printer, shows_colours};
 use crate::term::signals::Signals;
@@ -111,8 +111,9 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
         let watchers = Watchers::new(options.http.http_max_connections.get());
-        let host =
-            Arc::new(Host::new(layer, home.name.clone(), home.store.clone(), access, watchers));
+        let mut host = Host::new(layer, home.name.clone(), home.store.clone(), access, watchers);
+        host.socket = home.presence.as_ref().and_then(|it| it.socket());
+        let host = Arc::new(host);
         // Before the first request, which has to wait for the network.
         if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
             host.set_entry(Entry::First);
@@ -154,7 +155,7 @@ struct Session<'a> {
 
 impl Session<'_> {
     async fn run(self, signals: Signals, editor: Option<Editor>) -> Result<(), Error> {
-        let ready = self.host.with_http(self.host.layer.ready().field("name", &*self.host.name));
+        let ready = self.host.with_access(self.host.layer.ready().field("name", &*self.host.name));
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {
             let (host, printer) = (self.host.clone(), self.printer.clone());
@@ -177,6 +178,9 @@ impl Session<'_> {
                 let host = self.host.clone();
                 editor
                     .read(host.layer.commands(), move |of, begun| host.layer.candidates(of, begun))
+            }
+            None if self.settings.node.end_with_input => {
+                read_input_then(|| Input::Line("stop".into()))
             }
             None => read_input(),
         };

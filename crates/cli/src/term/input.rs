@@ -49,13 +49,18 @@ pub(crate) fn is_interactive() -> bool {
 
 /// Reads standard input in a thread of its own, which ends with the program.
 pub(crate) fn read_input() -> Inputs {
+    read_input_then(|| Input::End)
+}
+
+/// The end of standard input counts as `last`.
+pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
     let (queue, typed) = mpsc::channel(QUEUE);
     std::thread::spawn(move || {
         let mut lines = Lines::of_script(io::stdin().lock(), MAX_LINE);
         loop {
             let (input, goes_on) = match lines.next() {
                 Ok(Some(line)) => (Input::Line(line), true),
-                Ok(None) => (Input::End, false),
+                Ok(None) => (last(), false),
                 Err(TextError::Io(error)) => {
                     (Input::Wrong(format!("standard input cannot be read: {error}")), false)
                 }

@@ -30,6 +30,11 @@ impl Presence {
         Ok(Some(Self { name: name.to_owned(), directories: held }))
     }
 
+    /// The preferred path of the socket.
+    pub(crate) fn socket(&self) -> Option<PathBuf> {
+        Some(socket_in(&self.directories.first()?.0, &self.name))
+    }
+
     /// A path beside the node's socket, which no other running node uses.
     pub(crate) fn file(&self, extension: &str) -> Option<PathBuf> {
         Some(self.directories.first()?.0.join(format!("{}.{extension}", self.name)))

@@ -38,6 +38,13 @@ impl Reader {
     }
 
     fn read(&mut self, text: &str, role: Role) -> Result<Value, serde_json::Error> {
+        if let Some(text) = text.strip_prefix("exact:").filter(|_| self.dialect == Dialect::Command)
+        {
+            self.dialect = Dialect::Export;
+            let value = self.read(text, Role::Value);
+            self.dialect = Dialect::Command;
+            return value;
+        }
         check(text).map_err(serde_json::Error::custom)?;
         self.bytes = 0;
         let mut parser = serde_json::Deserializer::from_str(text);

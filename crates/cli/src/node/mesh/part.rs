@@ -53,6 +53,14 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     text("whisper", "whisper TEXT...", "send a message to the connected peers only"),
     text("reply", "reply TEXT...", "answer the sender of the last message"),
     CommandSpec::new(
+        "send_to",
+        "send_to ID TEXT...",
+        "send a message to one node",
+        (2, None),
+        Completes::Peers,
+    )
+    .needs_network(),
+    CommandSpec::new(
         "disconnect",
         "disconnect ID",
         "disconnect a peer",
@@ -257,6 +265,12 @@ impl MeshPart {
                     Ok(sent("whisper", self.socket.whisper(packets).await?))
                 }
                 MeshOperation::Reply(packets) => self.reply(packets).await,
+                MeshOperation::SendTo(node, packets) => {
+                    let id = self.socket.send_to(node, packets).await?;
+                    Ok(Output::reply("send_to")
+                        .field("id", id.to_string())
+                        .line([(Style::Faint, "sent".to_owned())]))
+                }
                 MeshOperation::Disconnect(peer) => self.disconnect(&peer),
                 MeshOperation::RequestPeers => {
                     self.socket.request_peers()?;

@@ -3,6 +3,7 @@
 use rs2p_mesh::{PeerInfo, Receipt, Received};
 use rs2p_wire::{MainFlag, Value};
 
+use crate::model::export::with_exact;
 use crate::model::json;
 use crate::model::output::{Output, Style, name};
 
@@ -22,7 +23,11 @@ pub(super) fn message(received: &Received) -> Output {
     let output = Output::event("message")
         .field("sender", &*sender)
         .field("time", received.time())
-        .field("packets", json::from_values(&packets));
+        .field("packets", json::from_values(&packets))
+        .field("id", received.id().to_string())
+        .field("flag", received.sub_flag().map(u8::from))
+        .field("via", received.neighbour().to_string());
+    let output = with_exact(output, &packets);
     let text = |packet: &Value| match packet {
         Value::String(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
         other => json::from_value(other).to_string(),
