@@ -70,7 +70,7 @@ pub(crate) enum Command {
         mut_arg("subnet", |it| it.default_value("sync"))
     )]
     Sync(SyncOptions),
-    /// Run a node of a Chord DHT: a few nodes store each key, and all nodes find it.
+    /// Run a node of a ring: a few nodes store each key, and all nodes find it.
     ///
     /// Three nodes store each key, and a write succeeds when a majority of them has stored it. The
     /// node reads one command per line from standard input and replies on standard output. At a

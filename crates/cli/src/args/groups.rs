@@ -29,10 +29,40 @@ pub(super) fn grouped(program: Command) -> Command {
     program.help_template(template)
 }
 
+/// The help for one screen.
+pub(super) fn common(program: Command) -> Command {
+    program.help_template(COMMON)
+}
+
+const COMMON: &str = "\
+Shared keys, locks and files without a server
+
+{usage-heading} {usage}
+
+Run a node:
+  sync      A dictionary: every node has every key
+  chord     A ring: more data, or --partition consistency for strict locks
+  demo      Several nodes on this machine, with a dashboard
+
+Use the node that runs (-n NAME selects one of several):
+  set       Set a key; also get, del, ls and watch
+  lock      Run a command while holding a lock
+  status    Show how the node is doing; also health and members
+  stop      End it
+
+Without a node:
+  share     Print a link to a file or folder
+  fetch     Fetch such a link
+  network   Create the key that nodes on several machines need
+  doctor    Find out why nodes do not work or do not connect
+
+`rs2p help` lists all commands, and `rs2p help COMMAND` describes one.
+";
+
 const GROUPS: &[(&str, &str)] = &[
     ("Run a node", "sync chord kad mesh seed demo"),
-    ("Read keys", "get ls watch entry len keys values items copy get_signed"),
-    ("Write keys", "set del clear cas update delta pop popitem set_signed"),
+    ("Read keys", "get ls watch entry entries len keys values items copy get_signed"),
+    ("Write keys", "set del clear cas setdefault update delta pop popitem set_signed"),
     ("Locks and leases", "lock lock_acquire lock_renew lock_release lock_holder renew release"),
     ("Files and published values", "share fetch shared unshare put withdraw"),
     ("Messages", "send send_to whisper reply"),
@@ -40,13 +70,25 @@ const GROUPS: &[(&str, &str)] = &[
         "Peers and routing",
         "peers connect disconnect bootstrap request_peers join unjoin ring explain ping find table",
     ),
-    ("Manage a running node", "status health members id attach stop export import backup recover"),
+    (
+        "Manage a running node",
+        "status health members id attach stop export import backup recover withheld",
+    ),
     ("Tools", "network doctor inspect completions"),
 ];
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_common_commands_exist_and_fit_on_one_screen() {
+        let mut program = common(crate::args::command());
+        let help = program.render_help().to_string();
+        assert!(help.lines().count() < 24 && help.lines().all(|it| it.len() <= 80), "{help}");
+        let mut names = help.lines().filter_map(|it| it.strip_prefix("  ")?.split(' ').next());
+        assert!(names.all(|it| program.find_subcommand(it).is_some()));
+    }
 
     #[test]
     fn the_help_lists_each_command_once_under_a_heading() {

@@ -118,7 +118,7 @@ pub(crate) struct MeshOptions {
     #[arg(long, env = "RS2P_SUBNET", value_name = "NAME", required = false)]
     pub(crate) subnet: String,
 
-    /// Encrypt all links with the key in this file, and connect only to nodes that have it; see
+    /// Encrypt all connections with the key in this file, and connect only to nodes that have it; see
     /// `rs2p network new`
     #[arg(long, env = "RS2P_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
@@ -281,11 +281,11 @@ pub(crate) struct ChordOptions {
     pub(crate) store: StoreOptions,
 
     /// Use the network without storing data for it, until the command `join`
-    #[arg(long, env = "RS2P_NO_JOIN", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_NO_JOIN", help_heading = "Ring")]
     pub(crate) no_join: bool,
 
     /// Declare that the store is an old copy; files of `rs2p backup` declare that themselves
-    #[arg(long, env = "RS2P_RESTORED", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_RESTORED", help_heading = "Ring")]
     pub(crate) restored: bool,
 
     /// Has no effect
@@ -294,7 +294,7 @@ pub(crate) struct ChordOptions {
 
     /// Create the ring at once if no reachable node has one. With availability, use it on one node if all
     /// have --connect. With consistency, use it only for the first start
-    #[arg(long, env = "RS2P_CREATE", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
     pub(crate) create: bool,
 
     /// What happens to a key when most of its replicas are unreachable; the same on all members.
@@ -306,13 +306,13 @@ pub(crate) struct ChordOptions {
         value_name = "MODE",
         default_value = "availability",
         value_parser = partition,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) partition: Partition,
 
     /// Store only the replicas of a key, without the four backup copies that availability adds; use
     /// it on all nodes
-    #[arg(long, env = "RS2P_NO_MIRRORS", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_NO_MIRRORS", help_heading = "Ring")]
     pub(crate) no_mirrors: bool,
 
     /// Members that store each range of keys, from 1 to 8; the same on all members
@@ -322,7 +322,7 @@ pub(crate) struct ChordOptions {
         value_name = "N",
         default_value = "3",
         value_parser = clap::value_parser!(u8).range(1..=8),
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) replicas: u8,
 
@@ -333,7 +333,7 @@ pub(crate) struct ChordOptions {
         value_name = "DURATION",
         default_value = "10s",
         value_parser = timeout,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) timeout: Duration,
 
@@ -392,7 +392,7 @@ pub(crate) struct KadOptions {
         value_name = "HOST:PORT",
         value_delimiter = ',',
         value_parser = dial_address,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) join: Vec<Endpoint>,
 
@@ -407,7 +407,7 @@ pub(crate) struct KadOptions {
         env = "RS2P_ID",
         value_name = "KEY",
         value_parser = node_id,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) id: Option<Key>,
 
@@ -418,7 +418,7 @@ pub(crate) struct KadOptions {
         env = "RS2P_CAPACITY",
         value_name = "SIZE",
         value_parser = byte_size,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) capacity: Option<u64>,
 
@@ -429,17 +429,17 @@ pub(crate) struct KadOptions {
         env = "RS2P_SHARE",
         value_name = "PATH",
         value_delimiter = PATH_SEPARATOR,
-        help_heading = "DHT"
+        help_heading = "Ring"
     )]
     pub(crate) share: Vec<String>,
 
     /// Share hidden files and directories as well, which --share skips otherwise
-    #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "Ring")]
     pub(crate) share_hidden: bool,
 
     /// Start although a key, a subnet or an encrypted transport is set for other nodes, by a variable
     /// or at the top of the configuration file. This node is public in any case
-    #[arg(long, env = "RS2P_PUBLIC", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_PUBLIC", help_heading = "Ring")]
     pub(crate) public: bool,
 
     /// Whether `listen` is the user's choice, and not the default.
@@ -447,7 +447,7 @@ pub(crate) struct KadOptions {
     pub(crate) is_listen_given: bool,
 
     /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP); listen on 0.0.0.0 for that
-    #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "Ring")]
     pub(crate) port_forwarding: bool,
 }
 

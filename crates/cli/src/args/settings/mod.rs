@@ -32,7 +32,10 @@ pub(crate) fn parse(
     environment: impl Fn(&OsStr) -> Option<OsString>,
 ) -> Result<Cli, Error> {
     let words: Vec<_> = words.into_iter().collect();
-    let declared = args::command();
+    // Scripts read the whole list of commands.
+    let is_brief = words.iter().skip(1).all(|it| it == "--help" || it == "-h")
+        && std::io::IsTerminal::is_terminal(&std::io::stdout());
+    let declared = if is_brief { super::groups::common(args::command()) } else { args::command() };
     let command = declared.clone().mut_subcommands(|it| it.mut_args(flag));
     let matches = match command.clone().try_get_matches_from(&words) {
         // Only the original declaration shows the variables.

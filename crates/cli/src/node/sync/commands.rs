@@ -195,9 +195,24 @@ impl SyncNode {
                 );
                 Error::new(ErrorKind::Conflict, text)
             }
+            // The library's advice names the fields of its configuration.
+            SyncError::Write(WriteError::KeyTooLong { length, limit }) => Error::new(
+                ErrorKind::TooLarge,
+                format!("the key is {length} bytes long, the limit is {limit}: shorten it"),
+            ),
+            SyncError::Write(WriteError::TooManyItems { limit }) => Error::failed(format!(
+                "the value has more than {limit} items (array elements, map keys and map values): split it"
+            )),
+            SyncError::Write(WriteError::ValueTooLarge { .. }) => with_flag(error, "--max-value"),
+            SyncError::Write(WriteError::TooManyKeys { .. }) => with_flag(error, "--max-keys"),
+            SyncError::Write(WriteError::Full { .. }) => with_flag(error, "--max-bytes"),
             _ => Error::from(error),
         }
     }
+}
+
+fn with_flag(error: SyncError, flag: &str) -> Error {
+    Error::from(error).map_text(|it| format!("{it} (here: {flag})"))
 }
 
 #[async_trait]
