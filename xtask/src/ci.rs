@@ -13,7 +13,7 @@ use clap::ValueEnum;
 
 use crate::step::{Step, now, yield_processor};
 use crate::workspace::Workspace;
-use crate::{release, test, tools};
+use crate::{clients, release, test, tools};
 
 /// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages, long tests.
 ///
@@ -61,6 +61,8 @@ enum Check {
     Deploy,
     /// The dashboard: its lints and types, and the page in Chromium.
     Dashboard,
+    /// The clients for Python and Node.js: lints, types, tests, and their installed packages.
+    Clients,
     /// A folder and a dictionary pass two routers, through a local relay.
     Homes,
     /// Licences and sources of dependencies.
@@ -137,7 +139,15 @@ impl Check {
 
     /// Whether it runs nodes, and so has deadlines and mostly waits.
     fn runs_nodes(self) -> bool {
-        matches!(self, Self::Release | Self::Long | Self::Deploy | Self::Dashboard | Self::Homes)
+        matches!(
+            self,
+            Self::Release
+                | Self::Long
+                | Self::Deploy
+                | Self::Dashboard
+                | Self::Clients
+                | Self::Homes
+        )
     }
 
     fn run_timed(self, workspace: &Workspace) -> Ended {
@@ -187,6 +197,7 @@ impl Check {
             Self::Packages => return packages::check(workspace),
             Self::Deploy => return outside::deploy(workspace),
             Self::Dashboard => return outside::dashboard(workspace),
+            Self::Clients => return clients::check(&workspace.root).map(|()| Outcome::Passed),
             Self::Homes => return outside::homes(workspace),
             Self::Deny => return deny(workspace, "licenses bans sources"),
             Self::Advisories => return deny(workspace, "advisories"),

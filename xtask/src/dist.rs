@@ -11,7 +11,8 @@ use crate::workspace::Workspace;
 
 /// Package a static rs2p for Linux, with completions, manual pages and checksums, in target/archive.
 ///
-/// The program links musl if its Rust target and `musl-gcc` are installed, and glibc otherwise.
+/// The program links musl if its Rust target and `musl-gcc` are installed, and glibc otherwise. It also
+/// builds a wheel for Python with the program and iroh, which needs python3 with venv.
 #[derive(clap::Args)]
 #[command(
     after_help = "Example:\n  cargo xtask dist\n  cd target/archive && sha256sum -c SHA256SUMS"
@@ -45,9 +46,13 @@ pub(crate) fn run(Args { profile }: &Args, workspace: &Workspace) -> Result<(), 
     let archive = format!("{name}.tar.gz");
     let tar = format!("tar --owner=0 --group=0 --numeric-owner --sort=name -czf {archive} {name}");
     Step::new("archive", &tar).run(&dist)?;
-    let sums = output(Command::new("sha256sum").arg(&archive).current_dir(&dist))?;
+    let built =
+        crate::clients::wheel(root, &format!("--profile {profile} --features nat"), "target")?;
+    let wheel = built.file_name().unwrap_or_default();
+    fs::copy(&built, dist.join(wheel))?;
+    let sums = output(Command::new("sha256sum").arg(&archive).arg(wheel).current_dir(&dist))?;
     fs::write(dist.join("SHA256SUMS"), sums)?;
-    println!("\nWrote target/archive/{archive} and target/archive/SHA256SUMS.");
+    println!("\nWrote {archive}, {} and SHA256SUMS to target/archive.", wheel.display());
     Ok(())
 }
 

@@ -8,6 +8,7 @@
 mod api;
 mod bench;
 mod ci;
+mod clients;
 mod dist;
 mod docs;
 mod fuzz;
