@@ -25,7 +25,7 @@ pub(super) fn message(received: &Received) -> Output {
         .field("time", received.time())
         .field("packets", json::from_values(&packets))
         .field("id", received.id().to_string())
-        .field("flag", received.sub_flag().map(u8::from))
+        .field("flag", received.sub_flag().map(u64::from))
         .field("via", received.neighbour().to_string());
     let output = with_exact(output, &packets);
     let text = |packet: &Value| match packet {
