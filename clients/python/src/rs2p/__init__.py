@@ -1,0 +1,1 @@
+"""Shared dictionaries, locks and messages between processes, without a server."""
