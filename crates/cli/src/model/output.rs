@@ -95,6 +95,14 @@ impl Output {
         self
     }
 
+    /// An event as the node's own output has it: scripts compare a whole message.
+    pub(crate) fn brief(mut self) -> Self {
+        if self.get("event").is_some_and(|it| it == "message") {
+            self.json.retain(|name, _| !["id", "flag", "via", "exact"].contains(&name.as_str()));
+        }
+        self
+    }
+
     /// For programs: the fields of one of the [`replies`](super::replies).
     pub(crate) fn with(mut self, reply: impl Serialize) -> Self {
         if let Json::Object(fields) = serde_json::json!(reply) {

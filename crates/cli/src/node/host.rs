@@ -191,7 +191,7 @@ impl Host {
             // Receivers that are gone have been counted just now.
             let _ = self.events.send(Arc::new(output.clone()));
         }
-        printer.print(output).await
+        printer.print(output.brief()).await
     }
 
     /// Asks the node to end.
