@@ -80,9 +80,7 @@ impl Window {
         let own = taken.max(last) * length as u64 / (self.requested + length).max(1) as u64;
         if jump > Self::QUEUE_MILLIS.max(own) {
             let Jumps { count, sum } = self.jumps[1];
-            // A window that has collapsed gets few answers, and notices only the largest jumps.
-            let weight = if self.size <= 2 * Self::MIN { 4 } else { 1 };
-            self.jumps[1] = Jumps { count: count + weight, sum: sum + weight * jump };
+            self.jumps[1] = Jumps { count: count + 1, sum: sum + jump };
         }
         let (_, allowed) = self.times();
         let step = (length as u64 * allowed.abs_diff(taken) / taken) as usize;
