@@ -1,0 +1,197 @@
+"""The commands of a node. The blocking and the asyncio classes turn each into a method."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ._client import Client
+from ._connection import Steps
+from ._errors import Conflict, NotFound, Usage
+from ._values import (
+    Key,
+    Message,
+    Object,
+    duration_word,
+    items_of,
+    key_of,
+    key_word,
+    value_of,
+    value_word,
+)
+
+_REQUIRED: Any = object()
+
+
+def command(self: Client, name: str, *words: str) -> Steps[Object]:
+    """Runs a command of the JSON interface, and returns its reply as it is."""
+    if name in ("hold", "lock", "watch", "records", "quit", "exit"):
+        raise Usage(f"`{name}` would change a connection that other callers share")
+    return self._ask(name, *words)
+
+
+def status(self: Client) -> Steps[Object]:
+    """Returns the state of the node, as `rs2p status --json` does."""
+    return self._ask("status")
+
+
+def peers(self: Client) -> Steps[list[Object]]:
+    """Lists the connected peers, each with its `id` and `addr`."""
+    return list((yield from self._ask("peers"))["peers"])
+
+
+def connect(self: Client, address: str) -> Steps[str]:
+    """Connects to the node at `HOST:PORT`, and returns its id."""
+    return str((yield from self._ask("connect", address))["peer"])
+
+
+def disconnect(self: Client, peer: str) -> Steps[None]:
+    """Disconnects a peer for ten minutes, by its id or address."""
+    yield from self._ask("disconnect", peer)
+
+
+def send(self: Client, *packets: Any) -> Steps[str]:
+    """Sends a message to every other node, and returns its id."""
+    return str((yield from self._ask("send", *map(value_word, packets)))["id"])
+
+
+def whisper(self: Client, *packets: Any) -> Steps[str]:
+    """Sends a message to the connected peers only, and returns its id."""
+    return str((yield from self._ask("whisper", *map(value_word, packets)))["id"])
+
+
+def send_to(self: Client, node: str, *packets: Any) -> Steps[str]:
+    """Sends a message to the node with this id, and returns the message's id."""
+    return str((yield from self._ask("send_to", node, *map(value_word, packets)))["id"])
+
+
+def reply(self: Client, message: Message, *packets: Any) -> Steps[str]:
+    """Sends a message to the sender of `message`, and returns its id."""
+    return send_to(self, message.sender, *packets)
+
+
+def get(self: Client, key: Key, default: Any = None) -> Steps[Any]:
+    """Returns the value, or `default` if the key is absent. Raises `Incomplete` if unknown."""
+    value = value_of((yield from self._ask("get", key_word(key))))
+    return default if value is None else value
+
+
+def contains(self: Client, key: Key) -> Steps[bool]:
+    """Returns whether the key exists. Raises `Incomplete` if that is unknown."""
+    return (yield from get(self, key)) is not None
+
+
+def set(
+    self: Client,
+    key: Key,
+    value: Any,
+    *,
+    expire: int | None = None,
+    lease: float | None = None,
+    force: bool = False,
+) -> Steps[None]:
+    """Sets a key, which the network deletes after `expire` seconds.
+
+    In a `sync` network, other nodes cannot write the key for `lease` seconds, except with `force`.
+    """
+    yield from self._ask("set", key_word(key), _stored(value), *_options(expire, lease, force))
+
+
+def set_if(
+    self: Client,
+    key: Key,
+    old: Any,
+    new: Any,
+    *,
+    expire: int | None = None,
+    lease: float | None = None,
+) -> Steps[bool]:
+    """Sets a key if its value is `old`, and returns whether it did.
+
+    None stands for an absent key in both places. The order of a dict's entries counts. A `sync`
+    node compares with its own replica only.
+    """
+    words = [key_word(key), value_word(old), value_word(new), *_options(expire, lease, False)]
+    try:
+        yield from self._ask("set_if", *words)
+    except Conflict as error:
+        if "etag" not in error.answer:
+            raise  # Another node has the lease.
+        return False
+    return True
+
+
+def setdefault(self: Client, key: Key, default: Any = None) -> Steps[Any]:
+    """Sets a key unless it exists, by a conditional write, and returns its value."""
+    while (value := (yield from get(self, key))) is None:
+        if (yield from set_if(self, key, None, default)):
+            return default
+    return value
+
+
+def update(self: Client, other: Any = (), /, **more: Any) -> Steps[None]:
+    """Sets several keys: all or none on `sync`. In a ring, an error can leave some of them set."""
+    items = dict(other, **more).items()
+    words = [word for key, value in items for word in (key_word(key), _stored(value))]
+    if words:
+        yield from self._ask("update", *words)
+
+
+def merge(self: Client, key: Key, delta: Mapping[Any, Any]) -> Steps[Any]:
+    """Adds entries to the dict that is the key's value, and returns the result."""
+    return value_of((yield from self._ask("delta", key_word(key), value_word(delta))))
+
+
+def delete(self: Client, key: Key, *, force: bool = False) -> Steps[None]:
+    """Deletes a key, or raises `NotFound`. `force` overrides the lease of another node."""
+    yield from self._ask("del", key_word(key), *_options(None, None, force))
+
+
+def pop(self: Client, key: Key, default: Any = _REQUIRED) -> Steps[Any]:
+    """Deletes a key, and returns its value."""
+    try:
+        return value_of((yield from self._ask("pop", key_word(key))))
+    except NotFound:
+        if default is _REQUIRED:
+            raise
+        return default
+
+
+def popitem(self: Client) -> Steps[tuple[Key, Any]]:
+    """Deletes some key that this node can delete, and returns it with its value."""
+    answer = yield from self._ask("popitem")
+    return key_of(answer["key"]), value_of(answer)
+
+
+def clear(self: Client, prefix: Key = _REQUIRED, *, force: bool = False) -> Steps[None]:
+    """Deletes all keys, or those with a prefix. An empty prefix is an error."""
+    which = "--all" if prefix is _REQUIRED else key_word(prefix)
+    yield from self._ask("clear", which, *_options(None, None, force))
+
+
+def count(self: Client) -> Steps[int]:
+    """Counts the keys."""
+    return int((yield from self._ask("len"))["len"])
+
+
+def ls(self: Client, prefix: Key = "") -> Steps[list[Key]]:
+    """Lists the keys with a prefix."""
+    return [key_of(key) for key in (yield from self._ask("ls", key_word(prefix)))["keys"]]
+
+
+def copy(self: Client, prefix: Key = "") -> Steps[dict[Key, Any]]:
+    """Returns the keys with a prefix, and their values."""
+    return items_of((yield from self._ask("items", key_word(prefix))))
+
+
+def _stored(value: Any) -> str:
+    if value is None:
+        raise Usage("None stands for an absent key, and cannot be stored: delete the key instead")
+    return value_word(value)
+
+
+def _options(expire: int | None, lease: float | None, force: bool) -> list[str]:
+    words = [] if lease is None else [duration_word(lease)]
+    if expire is not None:
+        words.append(f"--expire={duration_word(expire)}")
+    return [*words, "--force"] if force else words

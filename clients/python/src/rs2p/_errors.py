@@ -1,0 +1,118 @@
+"""One exception for each kind of error that a node reports."""
+
+from __future__ import annotations
+
+import socket
+from typing import Any
+
+
+class Error(Exception):
+    """A failure. `answer` is the node's JSON object, and empty if the node has sent none."""
+
+    kind = "failed"
+
+    def __init__(self, text: str, answer: dict[str, Any] | None = None) -> None:
+        super().__init__(text)
+        self.answer = answer or {}
+
+    def __str__(self) -> str:
+        # KeyError would quote the text.
+        return str(self.args[0])
+
+
+class Timeout(Error, socket.timeout):
+    """The network did not answer in time. A write may still take effect."""
+
+    kind = "timeout"
+
+
+class NoPeers(Error):
+    """The command needs a peer, and the node has none."""
+
+    kind = "no_peers"
+
+
+class Full(Error):
+    """A store or a queue has reached its limit."""
+
+    kind = "full"
+
+
+class TooLarge(Error, ValueError):
+    """A key, value or message is over its limit. Nothing has changed."""
+
+    kind = "too_large"
+
+
+class NotSaved(Error):
+    """The write has taken effect, but is not on disk."""
+
+    kind = "not_saved"
+
+
+class Incomplete(Error):
+    """The node may lack keys, or messages were dropped. `answer` has any partial result."""
+
+    kind = "incomplete"
+
+
+class Usage(Error, ValueError):
+    """An argument or option is wrong. Nothing has changed."""
+
+    kind = "usage"
+
+
+class Unsupported(Error):
+    """Only another kind or version of node has the command."""
+
+    kind = "unsupported"
+
+
+class Unreachable(Error, ConnectionError):
+    """The node does not run, or has ended. A command in progress may have taken effect."""
+
+    kind = "unreachable"
+
+
+class Unresponsive(Error, ConnectionError):
+    """The node has stopped sending heartbeats. The command may still take effect."""
+
+    kind = "unresponsive"
+
+
+class NotFound(Error, KeyError):
+    """The key does not exist."""
+
+    kind = "not_found"
+
+
+class Conflict(Error):
+    """Another node has the lease of the key, or the lock is not free."""
+
+    kind = "conflict"
+
+
+class OtherNetwork(Error):
+    """The peer belongs to another network."""
+
+    kind = "other_network"
+
+
+class OtherVersion(Error):
+    """The peer speaks another version of the protocol."""
+
+    kind = "other_version"
+
+
+class LockLost(Error):
+    """The lock ended before its release, so another process may have held it meanwhile."""
+
+    kind = "lock_lost"
+
+
+def error_of(answer: dict[str, Any]) -> Error:
+    text = answer.get("error") or answer.get("incomplete") or answer.get("reason") or answer
+    return _BY_KIND.get(answer.get("kind", ""), Error)(str(text), answer)
+
+
+_BY_KIND = {error.kind: error for error in Error.__subclasses__()}

@@ -1,0 +1,157 @@
+"""Finds and runs the program."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import shutil
+import subprocess
+import sysconfig
+import threading
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import IO, Any, Optional, Union
+
+from . import _fork
+from ._errors import Error, Unreachable, Unresponsive, Unsupported, Usage, error_of
+from ._values import Object
+
+Program = Optional[Union[str, "os.PathLike[str]"]]
+log = logging.getLogger("rs2p")
+
+
+class Process:
+    """A child that ends when its standard input does, and so at the latest with this process."""
+
+    def __init__(self, program: Program, arguments: list[str]) -> None:
+        self._parent = os.getpid()
+        self._result: Object | None = None
+        self._failure: Object | None = None
+        self._last_logs: deque[str] = deque(maxlen=20)
+        self._answered = threading.Event()
+        self._ended = threading.Event()
+        command = [find_program(program), *arguments, "--json"]
+        pipe = subprocess.PIPE
+        with _fork.lock:
+            try:
+                # In a session of its own, the node survives a Ctrl-C that the caller handles.
+                # Pipes without buffers have no locks that a fork could inherit.
+                child = subprocess.Popen(
+                    command, bufsize=0, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True
+                )
+            except OSError as error:
+                raise Unreachable(f"cannot run {command[0]}: {error}") from error
+            assert child.stdin and child.stdout and child.stderr
+            _fork.private.update([child.stdin, child.stdout, child.stderr])
+        self._child, self._input, self.pid = child, child.stdin, child.pid
+        self._logger = threading.Thread(target=self._read_logs, args=[child.stderr], daemon=True)
+        self._logger.start()
+        threading.Thread(target=self._read_output, args=[child.stdout], daemon=True).start()
+
+    @classmethod
+    def node(cls, kind: str, program: Program, options: dict[str, Any]) -> Process:
+        # The program never deletes the folder of a node, so only named nodes get one.
+        if not any(options.get(name) for name in ("name", "store", "config")):
+            options = {"memory": True, **options}
+        arguments = [kind, "--end-with-input"]
+        for name, values in options.items():
+            flag = "--" + name.replace("_", "-")
+            for value in values if isinstance(values, (list, tuple)) else [values]:
+                if value is not None and value is not False:
+                    arguments.append(flag if value is True else f"{flag}={value}")
+        return cls(program, arguments)
+
+    @classmethod
+    def status(cls, name: str | None, program: Program, timeout: float) -> Process:
+        named = [] if name is None else [f"--name={name}"]
+        return cls(program, ["status", f"--timeout={round(timeout * 1000)}ms", *named])
+
+    def result(self, timeout: float) -> Object:
+        """Waits for the event `ready`, or the reply to `status`."""
+        if not self._answered.wait(timeout + _GRACE):
+            raise Unresponsive(f"the program has not answered within {timeout + _GRACE:g} s")
+        if self._result is None:
+            raise self._error()
+        if not self._result.get("socket"):
+            raise Unsupported("the node has no control socket, or is too old to report it")
+        return self._result
+
+    def stop(self, timeout: float) -> None:
+        """Ends the node, and raises if it fails to save or hand over its data."""
+        if os.getpid() != self._parent or self._input.closed or self._child.poll() is not None:
+            return
+        # Unlike the end of the input, a signal does not wait for dials in progress.
+        self._child.terminate()
+        if not self._ended.wait(timeout + _GRACE):
+            self.kill()
+            raise Unresponsive(f"the node was killed, after {timeout + _GRACE:g} s without ending")
+        if self._child.returncode != 0:
+            raise self._error()
+
+    def kill(self) -> None:
+        self._child.kill()
+
+    def abandon(self) -> None:
+        self._input.close()
+
+    def _error(self) -> Error:
+        if self._failure is not None:
+            return error_of(self._failure)
+        status = self._child.returncode
+        text = "\n".join([f"the program has ended with status {status}", *self._last_logs])
+        return Usage(text) if status == 2 else Unreachable(text)
+
+    def _read_output(self, output: IO[bytes]) -> None:
+        # A node whose output is not read slows down.
+        for line in _lines(output):
+            with suppress(ValueError):
+                if line.startswith(b'{"error"'):
+                    self._failure = json.loads(line)
+                elif line.startswith((b'{"event":"ready"', b'{"reply":"status"')):
+                    self._result = json.loads(line)
+                    self._answered.set()
+                elif line.startswith(b'{"event":"unreachable"'):
+                    log.warning("%(command)s: %(reason)s", json.loads(line))
+        self._logger.join()
+        self._child.wait()
+        self._input.close()
+        self._ended.set()
+        self._answered.set()
+
+    def _read_logs(self, logs: IO[bytes]) -> None:
+        for line in _lines(logs):
+            self._last_logs.append(line.decode(errors="replace"))
+            log.warning("%s", self._last_logs[-1])
+
+
+def find_program(program: Program) -> str:
+    if os.name != "posix":
+        raise Unsupported("the Python client needs Unix sockets")
+    found = program or os.environ.get("RS2P_BIN") or _installed() or shutil.which("rs2p")
+    if not found:
+        raise Unreachable("the program rs2p was not found: install the wheel, or set RS2P_BIN")
+    return os.fspath(found)
+
+
+def _installed() -> str | None:
+    from importlib import metadata  # This import is slow, and often not needed.
+
+    # The record of the wheel is also right after `pip install --user`.
+    with suppress(metadata.PackageNotFoundError):
+        for file in metadata.files("rs2p") or []:
+            if file.name == "rs2p" and (found := shutil.which(str(file.locate()))):
+                return found
+    return shutil.which("rs2p", path=sysconfig.get_path("scripts"))
+
+
+def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
+    # This reader does not own the descriptor, so a forked child can close `pipe`.
+    with pipe, open(pipe.fileno(), "rb", closefd=False) as buffered:
+        for line in buffered:
+            yield line.rstrip()
+
+
+#: Further seconds for a node to open or close its store, during which it sends no heartbeats.
+_GRACE = 60.0

@@ -1,0 +1,153 @@
+"""Keys, values and events, to and from the JSON interface."""
+
+from __future__ import annotations
+
+import json
+import math
+import struct
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Union
+
+from ._errors import Incomplete, Unsupported
+
+Key = Union[str, bytes]
+Object = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Ext:
+    """A value of a MessagePack extension type."""
+
+    type: int
+    data: bytes
+
+
+@dataclass(frozen=True)
+class Event:
+    """An event of a node, whose JSON object is `fields`. A watch yields these kinds:
+
+    - `update`, `delete`: `key` has changed. A slow reader gets only the latest `value`.
+    - `caught_up`: all current values have been delivered.
+    - `stale`, `resumed`: changes do not reach the node, or reach it again.
+    - `missed`: changes were dropped, so read the keys again.
+    """
+
+    kind: str
+    key: Key | None = None
+    value: Any = None
+    fields: Object = field(default_factory=dict, compare=False, repr=False)
+
+
+@dataclass(frozen=True)
+class Message:
+    """A message that the peer `via` has delivered. Without a network key, `sender` is unverified.
+
+    `flag` is 0 for a broadcast, and 2 for a whisper or reply. `time` is in seconds since 1970.
+    """
+
+    packets: list[Any]
+    sender: str
+    via: str
+    id: str
+    flag: int | None
+    time: int
+
+
+def key_word(key: Key) -> str:
+    if isinstance(key, str):
+        # The node would read these as bytes, or as an option.
+        return "hex:" + key.encode().hex() if key.startswith(("hex:", "-")) else key
+    if isinstance(key, (bytes, bytearray, memoryview)):
+        return "hex:" + key.hex()
+    raise TypeError(f"a key is str or bytes, not {type(key).__name__}")
+
+
+def value_word(value: Any) -> str:
+    return "json:exact:" + to_json(_encode(value))
+
+
+def duration_word(seconds: float) -> str:
+    return f"{round(seconds * 1000)}ms"
+
+
+def key_of(key: str | Object) -> Key:
+    return key if isinstance(key, str) else bytes.fromhex(key["bin"])
+
+
+def value_of(answer: Object) -> Any:
+    return _decode(answer["exact"][0] if "exact" in answer else answer.get("value"))
+
+
+def items_of(answer: Object) -> dict[Key, Any]:
+    values = answer.get("exact") or [value for _, value in answer["items"]]
+    return {key_of(key): _decode(value) for (key, _), value in zip(answer["items"], values)}
+
+
+def event_of(event: Object) -> Event:
+    key = key_of(event["key"]) if "key" in event else None
+    return Event(event["event"], key, value_of(event), event)
+
+
+def message_of(event: Object) -> Message | None:
+    if event["event"] == "missed":
+        raise Incomplete(f"the reader is too slow: {event['count']} events were dropped", event)
+    if event["event"] != "message":
+        return None
+    packets = _decode(event.get("exact", event["packets"]))
+    return Message(packets, *(event[name] for name in ("sender", "via", "id", "flag", "time")))
+
+
+def _encode(value: Any) -> Any:
+    if value is None or isinstance(value, (str, int)):
+        return value
+    if isinstance(value, float):
+        return value if math.isfinite(value) else {"$f64": struct.pack(">d", value).hex()}
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return {"bin": value.hex()}
+    if isinstance(value, (list, tuple)):
+        return [_encode(item) for item in value]
+    if isinstance(value, Ext):
+        return {"ext": {"type": value.type, "data": value.data.hex()}}
+    if isinstance(value, Mapping):
+        if all(isinstance(key, str) and key not in _TAGS for key in value):
+            return {key: _encode(item) for key, item in value.items()}
+        return {"$map": [[_encode(key), _encode(item)] for key, item in value.items()]}
+    raise TypeError(f"MessagePack cannot represent {type(value).__name__}")
+
+
+def _decode(value: Any) -> Any:
+    if isinstance(value, list):
+        return [_decode(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if len(value) == 1:
+        [(tag, content)] = value.items()
+        try:
+            if tag in _TAGS:
+                return _decode_tagged(tag, content)
+        except (KeyError, TypeError, ValueError, struct.error):
+            pass  # An event without `exact` can have an ordinary map with such a key.
+    return {key: _decode(item) for key, item in value.items()}
+
+
+def _decode_tagged(tag: str, content: Any) -> Any:
+    if tag == "bin":
+        return bytes.fromhex(content)
+    if tag == "ext":
+        return Ext(content["type"], bytes.fromhex(content["data"]))
+    if tag == "$map":
+        return {_hashable(_decode(key)): _decode(item) for key, item in content}
+    if tag == "$f32" and isinstance(content, float):
+        return content
+    return struct.unpack(">f" if tag == "$f32" else ">d", bytes.fromhex(content))[0]
+
+
+def _hashable(key: Any) -> Any:
+    if isinstance(key, dict):
+        raise Unsupported("the value has a map as the key of a map, which a dict cannot hold")
+    return tuple(map(_hashable, key)) if isinstance(key, list) else key
+
+
+to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+_TAGS = frozenset(["bin", "ext", "$f32", "$f64", "$map"])
