@@ -1,0 +1,125 @@
+// Keys and values in the forms of the JSON interface.
+"use strict";
+
+const { randomUUID } = require("node:crypto");
+const { Rs2pError } = require("./error.js");
+
+/** @typedef {string | Uint8Array} Key Text and its UTF-8 bytes are the same key. */
+/** @typedef {Record<string, any>} Answer One line of the node. */
+
+/** A MessagePack extension value. */
+class Ext {
+  /** @param {number} type @param {Uint8Array} data */
+  constructor(type, data) {
+    this.type = type;
+    this.data = data;
+  }
+}
+
+/** Always as bytes, so that no key is mistaken for an option. @param {Key} key */
+function keyWord(key) {
+  if (key instanceof Uint8Array || (typeof key === "string" && key.isWellFormed())) {
+    return `hex:${hex(key)}`;
+  }
+  throw new Rs2pError("usage", "a key is a well-formed string or a Uint8Array");
+}
+
+/** @param {unknown} value */
+const valueWord = (value) => `json:exact:${encode(value, 0)}`;
+
+/** @param {number} milliseconds */
+const timeWord = (milliseconds) => `${Math.ceil(milliseconds)}ms`;
+
+/** @param {any} value @param {number} depth @returns {string} */
+function encode(value, depth) {
+  if (depth > MAX_DEPTH) throw new Rs2pError("usage", "the value is circular or nested too deeply");
+  const inner = (/** @type {unknown} */ item) => encode(item, depth + 1);
+  if (value === null || typeof value === "boolean" || typeof value === "bigint") return `${value}`;
+  if (typeof value === "string") return JSON.stringify(value);
+  if (typeof value === "number") return encodeNumber(value);
+  if (value instanceof Uint8Array) return `{"bin":"${hex(value)}"}`;
+  if (value instanceof Ext) return JSON.stringify({ ext: { ...value, data: hex(value.data) } });
+  if (Array.isArray(value)) return `[${Array.from(value, inner)}]`;
+  if (value instanceof Map) return `{"$map":${inner([...value])}}`;
+  if (!isPlain(value)) {
+    const type = value?.constructor?.name ?? typeof value;
+    throw new Rs2pError("usage", `a value of type ${type} cannot be stored or sent: convert it`);
+  }
+  const pairs = Object.entries(value);
+  if (tag(value)) return `{"$map":${inner(pairs)}}`;
+  return `{${pairs.map(([name, item]) => `${JSON.stringify(name)}:${inner(item)}`)}}`;
+}
+
+/** @param {number} value */
+function encodeNumber(value) {
+  if (Number.isSafeInteger(value) && !Object.is(value, -0)) return `${value}`;
+  if (Number.isFinite(value)) return value === 0 ? "-0.0" : value.toExponential();
+  const bits = Buffer.alloc(8);
+  bits.writeDoubleBE(value);
+  return `{"$f64":"${hex(bits)}"}`;
+}
+
+/** A key, or a value in its exact form. @param {any} json @returns {any} */
+function decode(json) {
+  if (json === null || typeof json !== "object") return json;
+  if (Array.isArray(json)) return json.map(decode);
+  switch (tag(json)) {
+    case "bin":
+      return bytes(json.bin);
+    case "ext":
+      return new Ext(json.ext.type, bytes(json.ext.data));
+    case "$f32":
+      return typeof json.$f32 === "string" ? bytes(json.$f32).readFloatBE() : json.$f32;
+    case "$f64":
+      return bytes(json.$f64).readDoubleBE();
+  }
+  /** @type {[unknown, unknown][]} */
+  const pairs = decode(tag(json) ? json.$map : Object.entries(json));
+  // Unlike an assignment, `fromEntries` treats `__proto__` as an ordinary name.
+  return pairs.every(([it]) => typeof it === "string") ? Object.fromEntries(pairs) : new Map(pairs);
+}
+
+/** @param {Answer} answer */
+const valueIn = (answer) => decode(answer.exact?.[0] ?? answer.value) ?? undefined;
+
+/**
+ * As `JSON.parse`, but an integer that it would round becomes a BigInt.
+ * @param {string} line
+ * @returns {Answer}
+ */
+function parse(line) {
+  if (!/[:,[]-?\d{16}/.test(line)) return JSON.parse(line);
+  const mark = randomUUID();
+  let inString = false;
+  const marked = line.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') inString = !inString;
+    const isBig = !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    return isBig ? `{"${mark}":"${token}"}` : token;
+  });
+  return JSON.parse(marked, (_, value) => (value?.[mark] ? BigInt(value[mark]) : value));
+}
+
+/** The only name of an object, if it stands for another type. @param {object} object */
+function tag(object) {
+  const names = Object.keys(object);
+  return names.length === 1 ? TAGS.find((it) => it === names[0]) : undefined;
+}
+
+/** Whether it is an object without a class, in any realm. @param {unknown} value */
+const isPlain = (value) =>
+  typeof value === "object" && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
+
+const hex = (/** @type {Key} */ data) => Buffer.from(data).toString("hex");
+const bytes = (/** @type {string} */ text) => Buffer.from(text, "hex");
+
+const TAGS = ["bin", "ext", "$f32", "$f64", "$map"];
+/** Protects the stack. The node's limit is lower. */
+const MAX_DEPTH = 512;
+
+exports.Ext = Ext;
+exports.keyWord = keyWord;
+exports.valueWord = valueWord;
+exports.timeWord = timeWord;
+exports.decode = decode;
+exports.valueIn = valueIn;
+exports.parse = parse;

@@ -1,0 +1,34 @@
+"use strict";
+
+/**
+ * The kinds of the JSON interface, and `lock_lost` and `no_program` of this client.
+ * @typedef {"failed" | "timeout" | "no_peers" | "full" | "too_large" | "not_saved" | "incomplete"
+ *   | "usage" | "unsupported" | "unreachable" | "unresponsive" | "not_found" | "conflict"
+ *   | "other_network" | "other_version" | "lock_lost" | "no_program" | (string & {})} Kind
+ */
+
+/** A failure. After `timeout`, `unresponsive` or `unreachable`, a write may still take effect. */
+class Rs2pError extends Error {
+  /**
+   * @param {Kind} kind
+   * @param {string} message
+   * @param {Record<string, any>} answer The node's answer, which can hold a partial result.
+   */
+  constructor(kind, message, answer = {}) {
+    super(message);
+    this.name = "Rs2pError";
+    this.kind = kind;
+    this.answer = answer;
+  }
+}
+
+/**
+ * A handler for `catch` that turns one kind of error into `undefined`.
+ * @type {(kind: Kind) => (error: Rs2pError) => undefined}
+ */
+const allow = (kind) => (error) => {
+  if (error.kind !== kind) throw error;
+};
+
+exports.Rs2pError = Rs2pError;
+exports.allow = allow;
