@@ -119,9 +119,7 @@ class Node(Client):
         self.close()
 
 
-class Dictionary(Node, MutableMapping[Key, Any]):
-    """The keys of a `sync` network or a ring. Values, `items()` and `values()` are copies."""
-
+class _Keys(Node):
     get = _method(_commands.get)
     set = _method(_commands.set)
     set_if = _method(_commands.set_if)
@@ -134,6 +132,10 @@ class Dictionary(Node, MutableMapping[Key, Any]):
     clear = _method(_commands.clear)
     ls = _method(_commands.ls)
     copy = _method(_commands.copy)
+
+
+class Dictionary(_Keys, MutableMapping[Key, Any]):
+    """The keys of a `sync` network or a ring. Values, `items()` and `values()` are copies."""
 
     def items(self) -> ItemsView[Key, Any]:
         return self.copy().items()

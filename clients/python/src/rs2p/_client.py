@@ -156,7 +156,7 @@ class Hold:
             return 0
         # The grant may have been delayed, and a monotonic clock stops during a suspend.
         steady, wall = self._deadlines
-        left = min(steady - monotonic(), wall - time())
+        left: float = min(steady - monotonic(), wall - time())
         if left <= 0:
             self._loss = "it was not renewed in time"
         return max(left, 0)

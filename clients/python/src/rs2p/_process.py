@@ -65,7 +65,7 @@ class Process:
 
     @classmethod
     def status(cls, name: str | None, program: Program, timeout: float) -> Process:
-        named = [] if name is None else [f"--name={name}"]
+        named = [] if name is None else [f"--node={name}"]
         return cls(program, ["status", f"--timeout={round(timeout * 1000)}ms", *named])
 
     def result(self, timeout: float) -> Object:
@@ -87,7 +87,8 @@ class Process:
         if not self._ended.wait(timeout + _GRACE):
             self.kill()
             raise Unresponsive(f"the node was killed, after {timeout + _GRACE:g} s without ending")
-        if self._child.returncode != 0:
+        # A node that was killed from outside counts as one that had ended before.
+        if self._child.returncode > 0:
             raise self._error()
 
     def kill(self) -> None:

@@ -25,7 +25,17 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 
 from . import _blocking, _values
-from ._errors import Conflict, Error, Full, Incomplete, NoPeers, OtherNetwork, Timeout, Unsupported
+from ._errors import (
+    Conflict,
+    Error,
+    Full,
+    Incomplete,
+    NoPeers,
+    OtherNetwork,
+    Timeout,
+    Unreachable,
+    Unsupported,
+)
 from ._process import log
 from ._values import Event, Key
 
@@ -204,6 +214,10 @@ class MeshSocket:
         except OtherNetwork as error:
             self._report(error)
             return False
+        except Error as error:
+            if error.kind == "failed":
+                raise Unreachable(str(error), error.answer) from None  # An OSError, as in py2p.
+            raise
         return None
 
     def disconnect(self, handler: Connection) -> None:
@@ -451,7 +465,13 @@ def bootstrap(
     **options: Any,
 ) -> S:
     """Starts a socket that finds its network through `seeds`, each given as `HOST:PORT`."""
-    return socket_type(addr, port, proto, *args, bootstrap=seeds, **options)
+    socket = socket_type(addr, port, proto, *args, **options)
+    try:
+        socket.node.command("bootstrap", *seeds)
+    except BaseException:
+        socket.close()
+        raise
+    return socket
 
 
 @contextmanager

@@ -1,0 +1,48 @@
+"""Waiting, and the processes of a test."""
+
+import os
+import time
+from pathlib import Path
+
+import rs2p
+
+ROOT = Path(__file__).resolve().parents[3]
+#: Seconds for anything that has to happen, on a loaded machine.
+LIMIT = 60
+TRANSIENT = (rs2p.Incomplete, rs2p.Timeout, rs2p.NoPeers)
+
+VALUES = [
+    *["", "two\nlines \u2028 成功 🦀", "json:1", "--force", b"", b"text", bytes(range(256))],
+    *[0, -(2**63), 2**64 - 1, 1.0, -0.0, 1e300, 0.1, float("inf"), True, False, [], {}],
+    *[[None, [b"\xff", {"a": {"b": 1.5}}]], {1: "a", "1": "b"}, {b"key": 1}],
+    *[{"bin": "00"}, {"bin": "text"}, {"$map": []}, {"$f32": 0.5}, {"ext": 1, "text": 2}],
+]
+
+
+def until(condition):
+    deadline, last = time.monotonic() + LIMIT, None
+    while time.monotonic() < deadline:
+        try:
+            if last := condition():
+                return last
+        except TRANSIENT as error:
+            last = error
+        time.sleep(0.05)
+    raise AssertionError(f"the condition does not hold: {last!r}")
+
+
+def next_of(stream, *kinds):
+    return until(lambda: (event := stream.get(1)) and event.kind in kinds and event)
+
+
+def states(pid):
+    """The states of the threads of a process; none once it has ended."""
+    try:
+        stats = [file.read_text() for file in Path(f"/proc/{pid}/task").glob("*/stat")]
+    except OSError:
+        return {"changing"}
+    return {stat.rpartition(")")[2].split()[0] for stat in stats} - {"Z"}
+
+
+def interop(path):
+    return Path(os.environ["RS2P_INTEROP_PEERS"], path)

@@ -1,0 +1,144 @@
+"""Keys, watches, locks and messages."""
+
+import socket
+from collections.abc import MutableMapping
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import LIMIT, VALUES, next_of, until
+
+import rs2p
+
+
+def test_values_keep_their_types(keys):
+    with keys.watch() as changes:
+        for value in [*VALUES, float("nan"), rs2p.Ext(5, b"\0"), b"x" * 300_000]:
+            keys["k"] = value
+            seen = [keys["k"], keys.copy()["k"], next_of(changes, "update").value]
+            assert keys.set_if("k", value, None)
+            next_of(changes, "delete")
+            assert repr(seen) == repr([value] * 3)
+
+
+def test_keys_are_never_read_as_options(keys):
+    names = ["hex:00", "--all", "a b\n", "é", b"\xff"]
+    keys.update(dict.fromkeys(names, 1))
+    assert set(keys) == set(names)
+    keys.clear("--all")
+    with pytest.raises(rs2p.Usage):
+        keys.clear("")
+    assert len(keys) == 4
+
+
+def test_a_dictionary_is_a_mapping(keys):
+    assert isinstance(keys, MutableMapping)
+    keys.update({"a/1": 0}, b={1: 2})
+    assert keys == {"a/1": 0, "b": {1: 2}}
+    assert ("a/1" in keys, "c" in keys, keys.get("c", 7)) == (True, False, 7)
+    assert (keys.ls("a/"), keys.copy("a/")) == (["a/1"], {"a/1": 0})
+    assert (keys.setdefault("a/1", 1), keys.setdefault("c", 2)) == (0, 2)
+    assert keys.merge("b", {"bin": "00"}) == {1: 2, "bin": "00"}
+    assert (keys.pop("c"), keys.pop("c", None)) == (2, None)
+    del keys["a/1"]
+    assert keys.popitem() == ("b", {1: 2, "bin": "00"})
+    for absent in (keys.__getitem__, keys.__delitem__, keys.pop, lambda _: keys.popitem()):
+        with pytest.raises(KeyError):
+            absent("c")
+
+
+def test_conditional_writes_and_expiry(keys):
+    assert not keys.set_if("k", 1, 2)
+    assert keys.set_if("k", None, 1)
+    assert not keys.set_if("k", None, 2)
+    assert keys.set_if("k", 1, 2, expire=1)
+    keys.set("other", 1, expire=1)
+    until(lambda: keys.copy() == {})
+
+
+def test_wrong_values_change_nothing(start):
+    node = start(max_value="1K")
+    wrong = [(None, rs2p.Usage), ({1}, TypeError), (2**64, rs2p.Error), ("\ud800", ValueError)]
+    for value, error in [*wrong, ("x" * 2000, rs2p.TooLarge)]:
+        with pytest.raises(error):
+            node["k"] = value
+    assert node == {}
+
+
+def test_a_lease_is_a_conflict(start):
+    first = start()
+    first["k"] = 1
+    second = start(connect=first.address)
+    until(lambda: second.copy() == {"k": 1})
+    with pytest.raises(rs2p.Conflict):
+        second["k"] = 2
+    with pytest.raises(rs2p.Conflict):
+        second.set_if("k", 1, 2)
+    second.set("k", 3, force=True)
+    until(lambda: first["k"] == 3)
+
+
+def test_unknown_is_not_absent(start):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        node = start(connect=f"127.0.0.1:{unused.getsockname()[1]}")
+        for read in (node.get, node.__contains__, node.ls, node.copy, lambda k: node.pop(k, 1)):
+            with pytest.raises(rs2p.Incomplete):
+                read("k")
+        with node.watch(current=True) as changes:
+            assert changes.get(LIMIT).kind == "stale"
+
+
+def test_a_watch_begins_with_current_values_and_ends_when_closed(keys):
+    keys.update({"a/1": 1, "b": 2})
+    with ThreadPoolExecutor() as pool, keys.watch("a/", current=True) as changes:
+        assert next_of(changes, "update", "caught_up") == rs2p.Event("update", "a/1", 1)
+        assert next_of(changes, "update", "caught_up").kind == "caught_up"
+        until(lambda: changes.get(0.01) is None)
+        rest = pool.submit(list, changes)
+        until(changes._reading.locked)
+    assert not any(event.key for event in rest.result())
+
+
+def test_a_lock_excludes_and_its_tokens_rise(keys):
+    with keys.lock("job") as first:
+        assert first.held
+        with pytest.raises(rs2p.Conflict), keys.lock("job", wait=0):
+            pass
+    assert not first.held and not first.lost.is_set()
+    with pytest.raises(ZeroDivisionError), keys.lock("job", lease=3600):
+        raise ZeroDivisionError
+    with keys.lock("job", wait=LIMIT) as second:
+        assert second.token > first.token
+
+
+def test_a_lock_is_renewed(start):
+    with start().lock("job", lease=15) as guard:
+        first = guard._deadlines
+        until(lambda: guard._deadlines > first)
+
+
+def test_an_overwritten_lock_is_lost(start):
+    first = start()
+    second = start(connect=first.address)
+    with pytest.raises(rs2p.LockLost), first.lock("job") as guard:
+        first["job"] = "mine"
+        until(lambda: "job" in second)
+        second.set("job", "taken", force=True)
+        assert guard.lost.wait(LIMIT) and not guard.held
+
+
+def test_a_mesh_sends_and_replies(start):
+    first, second = start("mesh"), start("mesh")
+    with first.messages() as questions, second.messages() as answers:
+        assert second.connect(first.address) == first.id
+        sent = second.send(*VALUES)
+        message = questions.get(LIMIT)
+        assert (message.id, message.sender, message.flag) == (sent, second.id, 0)
+        assert repr(message.packets) == repr(VALUES)
+        first.reply(message, None)
+        assert answers.get(LIMIT).packets == [None]
+
+
+def test_dropped_messages_are_an_error():
+    with pytest.raises(rs2p.Incomplete):
+        rs2p._values.message_of({"event": "missed", "count": 3})

@@ -1,0 +1,88 @@
+"""What the tests of py2p leave out."""
+
+import json
+import os
+import queue
+import signal
+import socket
+
+import pytest
+from support import LIMIT, until
+
+import rs2p
+from rs2p import compat
+
+
+@pytest.fixture
+def create(stack, home):
+    def create(kind):
+        socket = kind("127.0.0.1", 0, compat.Protocol(os.path.basename(home), "Plaintext"))
+        stack.callback(socket.node._process.kill)
+        return socket
+
+    return create
+
+
+def test_a_protocol_has_the_id_of_py2p():
+    assert (
+        compat.Protocol("mesh", "Plaintext").id == b"EpAmyZWv9rZUKmjQgU3FTUD4GrJHvVEXizmghVBc8eGD"
+    )
+
+
+def test_a_mesh_emits_events_and_survives_a_failing_listener(create):
+    first, second = create(compat.MeshSocket), create(compat.MeshSocket)
+    first.once("connect")(lambda socket: socket.send("hello", flag=compat.flags.whisper))
+    second.once("message", lambda _: 1 / 0)
+    second.connect(*first.out_addr)
+    assert until(second.recv).packets == (2, "hello")
+    first.send(1)
+    assert until(lambda: second.recv(5))[0].sender == first.id
+    assert [type(error) for error in second.status] == [ZeroDivisionError]
+    assert list(second.outgoing) == [first.id]
+    second.disconnect(second.routing_table[first.id])
+    until(lambda: not second.routing_table)
+    os.kill(first.node.pid, signal.SIGKILL)
+    with pytest.raises(rs2p.Unreachable):
+        until(first.recv)
+
+
+def test_a_refused_connection_is_an_os_error(create):
+    with socket.socket() as unused, pytest.raises(OSError):
+        unused.bind(("127.0.0.1", 0))
+        create(compat.MeshSocket).connect(*unused.getsockname())
+
+
+def test_a_dictionary_emits_its_changes(create):
+    shared, events = create(compat.SyncSocket), queue.Queue()
+    shared.on("update", lambda _, key, value, meta: events.put((key, value, meta.owner)))
+    shared.on("delete", lambda _, key: events.put(key))
+    shared["k"] = [{"bin": "text"}, b"\0"]
+    assert events.get(timeout=LIMIT) == (b"k", [{"bin": "text"}, b"\0"], shared.id)
+    with pytest.raises(TypeError):
+        shared.apply_delta("k", {"a": 1})
+    del shared["k"]
+    assert events.get(timeout=LIMIT) == b"k"
+
+
+def test_a_ring_returns_promises(create):
+    first, second, added = create(compat.ChordSocket), create(compat.ChordSocket), []
+    first.on("add", lambda _, key: added.append(key))
+    first.join()
+    second.connect(*first.out_addr)
+    second.join()
+    until(lambda: second.apply_delta("k", {"a": 1}).get(LIMIT) == {"a": 1})
+    until(lambda: first.get("k").then(len).get(LIMIT) == 1)
+    until(lambda: first.getSync("absent", 7) == 7)
+    until(lambda: list(first) == [b"k"] and b"k" in added)
+    assert first.get(7).catch(type).get(LIMIT) is TypeError
+    second.unjoin()
+
+
+def test_bootstrap_finds_nodes_through_a_seed(spawn, stack):
+    seed = spawn(os.environ["RS2P_BIN"], "seed", "--memory", "--json", "--listen=127.0.0.1:0")
+    seeds = [json.loads(seed.stdout.readline())["listen"]]
+    for _ in range(2):
+        network = compat.Protocol("seeded", "Plaintext")
+        mesh = compat.bootstrap(compat.MeshSocket, network, "127.0.0.1", 0, seeds=seeds)
+        stack.callback(mesh.close)
+    until(lambda: mesh.routing_table)
