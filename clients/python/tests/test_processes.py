@@ -72,11 +72,12 @@ def test_a_frozen_node_is_an_exception(start, frozen):
         node.get("k")
 
 
-def test_heartbeats_outlast_the_time_limit(start, frozen):
+def test_only_a_frozen_node_exceeds_the_time_limit(start, frozen):
     node = start(client_timeout=8)
-    with node.watch() as changes:
-        assert changes.get(9) is None
-        node["k"] = 1
+    with node.watch("k") as changes:
+        with node.lock("job"), pytest.raises(rs2p.Conflict):
+            node.command("lock_acquire", "job", "9s", "9s")
+        assert changes.get(0) is None
         with frozen(node), ThreadPoolExecutor() as pool:
             calls = [pool.submit(list, changes), pool.submit(node.set, "k", "x" * 900_000)]
             assert all(isinstance(call.exception(), rs2p.Unresponsive) for call in calls)

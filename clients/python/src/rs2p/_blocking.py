@@ -30,7 +30,7 @@ def sync(*, program: Program = None, client_timeout: float = TIMEOUT, **options:
     repeats one. Without `name`, `store` or `config`, the node keeps nothing on disk.
 
     `program` defaults to RS2P_BIN, then to the program of the wheel, then to the one on PATH. A
-    call raises `Unresponsive` after `client_timeout` seconds without a heartbeat of the node.
+    call raises `Unresponsive` after `client_timeout` seconds without a sign of life.
     """
     return _open(Dictionary, Process.node("sync", program, options), client_timeout)
 

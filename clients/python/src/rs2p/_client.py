@@ -11,12 +11,12 @@ from time import monotonic, time
 from typing import Generic
 
 from . import _fork
-from ._connection import Connection, Steps, T
+from ._connection import Connection, NotSent, Steps, T
 from ._errors import Error, LockLost, Unreachable, error_of
 from ._process import Process, log
 from ._values import Key, Object, duration_word, key_word
 
-#: Seconds without a heartbeat after which a node counts as frozen.
+#: Seconds without a sign of life after which a node counts as frozen.
 TIMEOUT = 15.0
 
 
@@ -34,13 +34,28 @@ class Client:
         self._connections: weakref.WeakSet[Connection] = weakref.WeakSet()
         self._is_closed = False
         if process:
-            weakref.finalize(self, process.abandon)
+            # Exit handlers of the application may still need the node.
+            weakref.finalize(self, process.abandon).atexit = False  # type: ignore[misc]
 
     def __repr__(self) -> str:
         return f"<rs2p {type(self).__name__} at {self.address}>"
 
     def _ask(self, *words: str) -> Steps[Object]:
-        connection, answer = yield from self._exchange(words)
+        """A connection has one caller, and ends if that caller does not take its answer."""
+        while True:
+            try:
+                idle = self._idle.pop()
+            except IndexError:
+                idle = None
+            connection = idle or (yield from self._connect())
+            try:
+                answer = yield from connection.ask(words, True)
+                break
+            except BaseException as error:
+                connection.close()
+                # A fork, or a restart of the node, ends idle connections.
+                if not (idle and isinstance(error, NotSent)):
+                    raise
         if len(self._idle) < _MAX_IDLE:
             self._idle.append(connection)
         else:
@@ -50,48 +65,33 @@ class Client:
         return answer
 
     def _dedicate(self, *words: str) -> Steps[tuple[Connection, Object]]:
-        connection, answer = yield from self._exchange(words)
-        if "error" in answer:
+        connection = yield from self._connect()
+        try:
+            # This starts heartbeats. It also makes each answer longer, so commands use probes.
+            yield from connection.ask(["records", str(round(self._timeout * 1000 / 5))])
+            answer = yield from connection.ask(words)
+            if "error" in answer:
+                raise error_of(answer)
+        except BaseException:
+            if words[0] == "hold":
+                connection.send_unlock()  # The grant may be on its way.
             connection.close()
-            raise error_of(answer)
+            raise
         return connection, answer
 
-    def _exchange(self, words: tuple[str, ...]) -> Steps[tuple[Connection, Object]]:
-        """A connection has one caller, and ends if that caller does not take its answer."""
-        while True:
+    def _connect(self) -> Steps[Connection]:
+        with _fork.lock:
             if self._is_closed:
                 raise Unreachable("the client is closed")
-            try:
-                connection, is_new = self._idle.pop(), False
-            except IndexError:
-                is_new = True
-            if is_new:
-                connection = Connection(self._path, self._timeout)
-            is_sent = False
-            try:
-                if is_new:
-                    yield from self._greet(connection)
-                yield from connection.send(words)
-                is_sent = True
-                return connection, (yield from connection.answer())
-            except BaseException as error:
-                if words[0] == "hold":
-                    connection.send_unlock()  # The grant may be on its way.
-                connection.close()
-                # A fork, or a restart of the node, ends idle connections. A command that was not
-                # sent is safe to repeat.
-                if is_new or is_sent or not isinstance(error, Unreachable):
-                    raise
-
-    def _greet(self, connection: Connection) -> Steps[None]:
-        with _fork.lock:
+            connection = Connection(self._path, self._timeout)
             self._connections.add(connection)
-        # Heartbeats distinguish a long command from a frozen node.
-        yield from connection.send(["records", str(round(self._timeout * 1000 / 5))])
-        yield from connection.send(["id"])
-        yield from connection.answer()
-        if (yield from connection.answer()).get("id") != self.id:
-            raise Unreachable("the node has ended, and another one has its name")
+        try:
+            if (yield from connection.ask(["id"])).get("id") != self.id:
+                raise Unreachable("the node has ended, and another one has its name")
+        except BaseException:
+            connection.close()
+            raise
+        return connection
 
     def _disconnect(self) -> None:
         self._is_closed = True

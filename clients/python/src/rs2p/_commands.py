@@ -108,7 +108,7 @@ def set_if(
 ) -> Steps[bool]:
     """Sets a key if its value is `old`, and returns whether it did.
 
-    None stands for an absent key in both places. The order of a dict's entries counts. A `sync`
+    None stands for an absent key in both places. In a ring, the order of a dict counts. A `sync`
     node compares with its own replica only.
     """
     words = [key_word(key), value_word(old), value_word(new), *_options(expire, lease, False)]

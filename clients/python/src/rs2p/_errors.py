@@ -75,7 +75,7 @@ class Unreachable(Error, ConnectionError):
 
 
 class Unresponsive(Error, ConnectionError):
-    """The node has stopped sending heartbeats. The command may still take effect."""
+    """The node shows no sign of life. The command may still take effect."""
 
     kind = "unresponsive"
 

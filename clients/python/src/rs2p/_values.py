@@ -64,7 +64,7 @@ def key_word(key: Key) -> str:
 
 
 def value_word(value: Any) -> str:
-    return "json:exact:" + to_json(_encode(value))
+    return "json:exact:" + _to_json(_encode(value))
 
 
 def duration_word(seconds: float) -> str:
@@ -149,5 +149,5 @@ def _hashable(key: Any) -> Any:
     return tuple(map(_hashable, key)) if isinstance(key, list) else key
 
 
-to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+_to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 _TAGS = frozenset(["bin", "ext", "$f32", "$f64", "$map"])
