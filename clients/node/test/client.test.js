@@ -1,0 +1,278 @@
+"use strict";
+
+const assert = require("node:assert/strict");
+const { spawn } = require("node:child_process");
+const { once } = require("node:events");
+const net = require("node:net");
+const { describe, it } = require("node:test");
+const rs2p = require("rs2p");
+const { Control } = require("../src/control.js");
+const { LONG, home, until, unique, start, script } = require("./support.js");
+
+const suite = { concurrency: 4, timeout: 4 * LONG };
+const fails = (promise, kind) => assert.rejects(promise, { name: "Rs2pError", kind });
+const lease = 10 * LONG;
+
+const VALUES = [
+  ...["", "json:1", "@file", "--force", 'a\n\u2028\0"\\', "测试🙂".repeat(20_000), true, false],
+  ...[0, -0, -1, 0.1, 1 / 3, 1e300, 5e-324, 2 ** 53 - 1, 2 ** 53, 2 ** 64, NaN, -Infinity],
+  ...[2n ** 53n, 2n ** 64n - 1n, -(2n ** 63n), ['\\":12345678901234567890\\', 2n ** 60n]],
+  ...[Buffer.alloc(0), Buffer.from("text"), Buffer.from([255]), new rs2p.Ext(5, Buffer.from("a"))],
+  ...[[], {}, [null, { a: [null] }], { bin: "00" }, { ext: 1 }, { $map: [] }, [{ $f64: "x" }]],
+  Array.from({ length: 500 }, (_, n) => Math.sin(n) * 10 ** (n - 250)),
+  JSON.parse('{"__proto__":{"polluted":true},"constructor":1}'),
+  new Map()
+    .set(7, NaN)
+    .set("7", 2n ** 63n)
+    .set(Buffer.from("7"), { bin: 1 }),
+];
+
+/** The next change that is not about the watch's source, which load can interrupt. */
+async function next(watch) {
+  const { value } = await watch.next();
+  return ["stale", "resumed"].includes(value.event) ? next(watch) : value;
+}
+
+for (const layer of [rs2p.sync, rs2p.chord]) {
+  const open = async (t) => {
+    const node = await start(t, layer, { args: layer === rs2p.chord ? ["--timeout=2m"] : [] });
+    await until(async () => (await node.size()) === 0);
+    return node;
+  };
+
+  describe(layer.name, suite, () => {
+    it("returns values as they went in", async (t) => {
+      const node = await open(t);
+      const watch = await node.watch("", { current: true });
+      assert.equal((await next(watch)).event, "caught_up");
+      await Promise.all(VALUES.map((value, n) => node.set(`${n}`, value)));
+      const seen = new Map();
+      while (seen.size < VALUES.length) await next(watch).then((it) => seen.set(it.key, it.value));
+      const listed = new Map(await node.entries());
+      for (const [n, value] of VALUES.entries()) {
+        assert.ok(await node.setIf(`${n}`, value, value));
+        for (const source of [node, seen, listed])
+          assert.deepEqual(await source.get(`${n}`), value);
+        assert.deepEqual(await node.pop(`${n}`), value);
+      }
+    });
+
+    it("refuses values that would change", async (t) => {
+      const node = await open(t);
+      const circular = [];
+      circular.push(circular);
+      for (const value of [null, undefined, new Date(), { a: undefined }, circular, () => {}]) {
+        await fails(node.set("a", value), "usage");
+      }
+      for (const value of [2n ** 64n, "\ud800"]) await assert.rejects(node.set("a", value));
+      for (const key of [1, undefined, "\ud800"]) await fails(node.set(key, 1), "usage");
+      await fails(node.set("a", 1, { ttl: 1000 }), "usage");
+      await fails(node.set("a", "x".repeat(2 ** 21)), "too_large");
+      await fails(node.command(), "usage");
+      assert.equal(await node.size(), 0);
+    });
+
+    it("lists and clears any keys by prefix", async (t) => {
+      const node = await open(t);
+      const keys = ["--all", "__proto__", "a/1", "a/2", "hex:00", Buffer.from([255])];
+      await node.update(keys.map((key) => [key, 1]));
+      assert.deepEqual(await node.keys(), keys);
+      assert.deepEqual(Object.fromEntries(await node.entries("a/")), { "a/1": 1, "a/2": 1 });
+      await fails(node.clear(""), "usage");
+      assert.equal(await node.clear("--all"), 1);
+      assert.deepEqual([await node.delete("a/1"), await node.delete("a/1")], [true, false]);
+      assert.equal(await node.pop("a/1"), undefined);
+      assert.equal(await node.clear("", { all: true }), 4);
+    });
+
+    it("compares, merges and expires", async (t) => {
+      const node = await open(t);
+      assert.equal(await node.setIf("a", undefined, { x: 1 }), true);
+      assert.equal(await node.setIf("a", undefined, 2), false);
+      assert.deepEqual(await node.merge("a", { bin: 2 }), { x: 1, bin: 2 });
+      assert.equal(await node.setIf("a", await node.get("a"), undefined), true);
+      assert.equal(await node.setIf("a", 1, 2), false);
+      await node.set("a", 1, { expire: 1000 });
+      await until(async () => !(await node.has("a")));
+    });
+
+    it("grants a lock to one holder at a time", async (t) => {
+      const node = await open(t);
+      const first = await node.lock("job", { lease });
+      await fails(node.lock("job", { wait: 0 }), "conflict");
+      await assert.rejects(node.lock("job", { signal: AbortSignal.timeout(50) }), {
+        name: "TimeoutError",
+      });
+      const second = node.withLock("job", (it) => !first.held && it.token > first.token, { lease });
+      await node.flush();
+      assert.ok(first.held);
+      await first.release();
+      assert.ok(await second);
+      assert.ok(!first.signal.aborted);
+      await assert.rejects(
+        node.withLock("job", () => assert.fail("own"), { lease }),
+        /own/,
+      );
+      await node.withLock("job", () => {}, { lease });
+    });
+  });
+}
+
+describe("nodes", suite, () => {
+  it("send, receive and reply", async (t) => {
+    const [a, b] = [await start(t, rs2p.mesh), await start(t, rs2p.mesh)];
+    await fails(a.send("nobody"), "no_peers");
+    const [atA, atB] = [await a.messages(), await b.messages()];
+    assert.equal(await a.connect(b.address), b.id);
+    const id = await a.send(...VALUES);
+    const message = await next(atB);
+    assert.deepEqual([message.id, message.sender, message.packets], [id, a.id, VALUES]);
+    await message.reply(null, 1);
+    assert.deepEqual((await next(atA)).packets, [null, 1]);
+    const waiting = atA.next();
+    await a.close();
+    assert.ok((await waiting).done);
+    await fails(a.send("closed"), "unreachable");
+  });
+
+  it("report the lease of another node, and an overwritten lock", async (t) => {
+    const a = await start(t, rs2p.sync);
+    const lock = await a.lock("job", { lease });
+    await a.set("a", 1);
+    const b = await start(t, rs2p.sync, { connect: a.address });
+    await until(async () => (await b.has("a")) && b.command("lock_holder", "job"));
+    await fails(b.setIf("a", 1, 2), "conflict");
+    await b.set("job", 1, { force: true });
+    await until(() => lock.signal.aborted);
+    await fails(lock.release(), "lock_lost");
+  });
+
+  it("do not report an unknown key as absent", async (t) => {
+    const server = net.createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+    t.after(() => server.close());
+    await once(server, "listening");
+    const node = await start(t, rs2p.sync, { connect: `127.0.0.1:${server.address().port}` });
+    const calls = ["get", "has", "pop", "delete", "keys", "entries", "size", "setIf"];
+    await Promise.all(calls.map((call) => fails(node[call]("a"), "incomplete")));
+    await fails(node.close(), "unreachable");
+  });
+
+  it("fail everything when killed, and serve an attached client after a restart", async (t) => {
+    const name = unique();
+    const node = await start(t, rs2p.sync, { name });
+    await (await rs2p.attach(name, { timeout: LONG })).close();
+    const client = await rs2p.attach(name, { timeout: LONG });
+    t.after(() => client.close());
+    await client.set("a", 1);
+    const [watch, lock] = [await client.watch("a"), await client.lock("job", { lease })];
+    const waits = [next(watch), client.lock("job")].map((it) => fails(it, "unreachable"));
+    process.kill(node.pid, "SIGKILL");
+    await Promise.all([...waits, until(() => lock.signal.aborted), node.close()]);
+    await fails(client.get("a"), "unreachable");
+    await start(t, rs2p.sync, { name });
+    assert.equal(await client.get("a"), 1);
+  });
+
+  it("are an error while frozen", async (t) => {
+    const node = await start(t, rs2p.sync);
+    const status = await node.status();
+    process.kill(node.pid, "SIGSTOP");
+    const client = new rs2p.Dictionary(new Control(status.socket, 200), status);
+    try {
+      await until(() => client.flush().catch((error) => error.kind === "unresponsive"));
+      await Promise.all(
+        ["get", "watch", "lock"].map((it) => fails(client[it]("a"), "unresponsive")),
+      );
+      await fails(rs2p.attach(node.name, { timeout: 200 }), "unresponsive");
+      process.kill(node.pid, "SIGCONT");
+      await until(async () => (await client.size()) === 0);
+    } finally {
+      process.kill(node.pid, "SIGCONT");
+      await client.close();
+    }
+  });
+
+  it("survive Ctrl-C that the parent handles, and end when it is killed", async (t) => {
+    const name = unique();
+    const code = `require("rs2p").sync({ name: "${name}", timeout: ${LONG} }).then((node) => {
+      process.on("SIGINT", () => node.set("interrupted", true));
+      console.log("ready");
+    })`;
+    const parent = spawn(process.execPath, ["-e", code], { cwd: __dirname, detached: true });
+    t.after(() => parent.kill("SIGKILL"));
+    await once(parent.stdout, "data");
+    const client = await rs2p.attach(name, { timeout: LONG });
+    t.after(() => client.close());
+    process.kill(-parent.pid, "SIGINT");
+    await until(() => client.get("interrupted"));
+    parent.kill("SIGKILL");
+    await until(() => client.flush().catch((error) => error.kind === "unreachable"));
+  });
+
+  it("explain why they do not start", async (t) => {
+    await assert.rejects(rs2p.sync({ program: `${home}/absent` }), {
+      kind: "no_program",
+      message: /cargo install/,
+    });
+    await assert.rejects(start(t, rs2p.sync, { noSuch: 1 }), {
+      kind: "usage",
+      message: /--no-such/,
+    });
+    await fails(start(t, rs2p.mesh, { listen: (await start(t, rs2p.mesh)).address }), "failed");
+    await fails(rs2p.attach(unique(), { timeout: LONG }), "unreachable");
+    await fails(rs2p.sync({ program: script("exec cat"), timeout: 50 }), "unresponsive");
+    await fails(start(t, rs2p.sync, { program: script("echo other") }), "unsupported");
+  });
+});
+
+describe("with a scripted node", suite, () => {
+  /** A client whose node answers each command with the given lines. */
+  async function scripted(t, answers) {
+    const path = `${home}/${unique()}`;
+    const server = net.createServer((socket) => {
+      socket.on("error", () => {});
+      socket.on("data", (line) => {
+        const [reply] = JSON.parse(line);
+        socket.write(
+          (answers[reply] ?? [{ reply }]).map((it) => `${JSON.stringify(it)}\n`).join(""),
+        );
+      });
+    });
+    await once(server.listen(path), "listening");
+    const client = new rs2p.Dictionary(new Control(path, LONG), {});
+    t.after(() => client.close().then(() => server.close()));
+    return client;
+  }
+
+  it("a watch passes on every notice, and throws when it cannot continue", async (t) => {
+    const events = [
+      { event: "stale", reason: "a" },
+      { event: "resumed" },
+      { event: "missed", count: 0, reason: "b" },
+    ];
+    const client = await scripted(t, { watch: [{ reply: "watch" }, ...events] });
+    const watch = await client.watch();
+    for (const event of events) assert.deepEqual((await watch.next()).value, event);
+    await fails(watch.next(), "incomplete");
+    await fails((await client.messages()).next(), "incomplete");
+  });
+
+  it("a lock ends at the earlier deadline, unless it is renewed", async (t) => {
+    const far = { left_ms: lease, until_ms: Date.now() + lease };
+    const grant = { reply: "hold", token: "1", ...far };
+    for (const near of [{ left_ms: 500 }, { until_ms: Date.now() }]) {
+      const client = await scripted(t, { hold: [{ ...grant, ...near }] });
+      await fails(
+        client.withLock("a", (it) => once(it.signal, "abort"), { lease: 1000 }),
+        "lock_lost",
+      );
+    }
+    const client = await scripted(t, {
+      hold: [
+        { ...grant, left_ms: 0 },
+        { event: "lock_renewed", ...far },
+      ],
+    });
+    assert.ok(await client.withLock("a", (lock) => lock.held));
+  });
+});

@@ -1,0 +1,65 @@
+// What the tests of js2p leave out.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { describe, it } = require("node:test");
+const { ChordSocket, MeshSocket, Protocol, SyncSocket } = require("rs2p/compat");
+const { LONG, home, until, unique } = require("./support.js");
+
+function open(t, Socket, options) {
+  const protocol = new Protocol((t.subnet ??= unique()), "Plaintext", {
+    timeout: LONG,
+    ...options,
+  });
+  const socket = new Socket("127.0.0.1", 0, protocol);
+  t.after(() => socket.close());
+  return socket;
+}
+
+describe("compat", { concurrency: 4, timeout: 4 * LONG }, () => {
+  it("a dictionary shows its writes at once, and takes back a refused one", async (t) => {
+    const [a, b] = [open(t, SyncSocket), open(t, SyncSocket)];
+    const written = a.set("__proto__", 1);
+    assert.deepEqual([...a.items()], [["__proto__", 1]]);
+    await written;
+    const [[, key, value, { owner }]] = await Promise.all([
+      once(b, "update"),
+      b.connect(...a.addr),
+    ]);
+    assert.deepEqual([key, value, owner], ["__proto__", 1, a.id]);
+    await assert.rejects(b.set(key, 2), { kind: "conflict" });
+    assert.deepEqual([...b.values()], [1]);
+    assert.deepEqual(a.popitem(), [key, 1]);
+    await once(b, "delete");
+    assert.equal(b.get(key, "fallback"), "fallback");
+    await Promise.all([a.set("last", 1), a.close()]);
+  });
+
+  it("a ring lists old and new keys", async (t) => {
+    const [a, b] = [0, 1].map(() => open(t, ChordSocket, { args: ["--timeout=2m"] }));
+    assert.throws(() => [...b.keys()], { kind: "incomplete" });
+    await a.join();
+    await a.set("old", 1);
+    assert.ok(await b.connect(...a.addr));
+    await b.set("new", 2);
+    await until(() => [...b.keys()].length === 2);
+    assert.deepEqual(await b.copy(), { old: 1, new: 2 });
+    assert.deepEqual((await Promise.all(b.values())).sort(), [1, 2]);
+    assert.equal(await a.pop("old"), 1);
+    await until(() => [...b.keys()].length === 1);
+    assert.equal(await b.get("old", "fallback"), "fallback");
+  });
+
+  it("failures are visible", async (t) => {
+    const [error] = await once(open(t, MeshSocket, { program: `${home}/absent` }), "error");
+    assert.equal(error.kind, "no_program");
+    const socket = open(t, SyncSocket);
+    assert.equal(await socket.send(["nobody"]), false);
+    assert.equal(socket.status[0].kind, "no_peers");
+    assert.throws(() => socket.send(["a"], 77), { kind: "unsupported" });
+    process.kill((await socket.ready).pid, "SIGKILL");
+    await once(socket, "error");
+    assert.throws(() => socket.get("a"), { kind: "unreachable" });
+  });
+});
