@@ -18,6 +18,8 @@ pub(super) struct Window {
     /// The round trip of the last answer, and its jumps in the same two periods.
     last: Option<u64>,
     jumps: [Jumps; 2],
+    /// When the last two answers came, in milliseconds.
+    arrivals: [u64; 2],
     /// Whether the connection carries nothing else.
     is_alone: bool,
 }
@@ -37,6 +39,7 @@ impl Window {
     const QUEUE_MILLIS: u64 = 20;
     /// The same without other messages. It only keeps requests within their time limit.
     const DEEP_QUEUE_MILLIS: u64 = 1_000;
+    const JUMP_MILLIS: u64 = 15;
     /// From this many jumps on, the path itself varies.
     const UNEVEN: u64 = 8;
     const MAX_NOISE_MILLIS: u64 = 250;
@@ -49,6 +52,7 @@ impl Window {
             shortest: [None; 2],
             period: 0,
             last: None,
+            arrivals: [0; 2],
             jumps: Default::default(),
             is_alone,
         }
@@ -76,9 +80,11 @@ impl Window {
         self.shortest[1] = Some(self.shortest[1].map_or(taken, |it| it.min(taken)));
         let last = self.last.replace(taken).unwrap_or(taken);
         let jump = taken.abs_diff(last);
-        // A piece itself takes up to its share of the round trip.
-        let own = taken.max(last) * length as u64 / (self.requested + length).max(1) as u64;
-        if jump > Self::QUEUE_MILLIS.max(own) {
+        // The line needs no longer for a piece than the time between two answers.
+        let (now, [last, earlier]) = (network_time.as_millis(), self.arrivals);
+        self.arrivals = [now, last];
+        let own = now.abs_diff(last).min(last.abs_diff(earlier));
+        if jump > Self::JUMP_MILLIS.max(own * 3 / 2) {
             let Jumps { count, sum } = self.jumps[1];
             self.jumps[1] = Jumps { count: count + 1, sum: sum + jump };
         }
@@ -138,7 +144,7 @@ mod tests {
         for now in 0..40_000_u64 {
             while let Some((_, sent, length)) = requests.pop_front_if(|(due, ..)| *due <= now) {
                 window.on_answer(
-                    Time::from_secs(now / 1_000),
+                    Time::from_secs(0) + Duration::from_millis(now),
                     length,
                     Duration::from_millis(now - sent),
                 );

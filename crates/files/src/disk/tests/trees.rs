@@ -92,7 +92,7 @@ fn only_an_exact_copy_is_complete() {
         chmod(&got.join("fixed"), 0o755);
         assert!(matches!(open(&from.manifest, &to), Ok(Opened::Complete(it)) if it.path == got));
         change(&got);
-        assert!(matches!(open(&from.manifest, &to), Ok(Opened::Empty(_))), "{number}");
+        assert!(matches!(open(&from.manifest, &to), Ok(Opened::Resumed(_))), "{number}");
     }
 }
 
