@@ -148,8 +148,14 @@ impl DhtNode {
     /// Fails if the node has stopped, or with the reason why it has not reached another node.
     pub async fn joined(&self) -> Result<(), DhtError> {
         let is_known = |dht: &mut Dht, _| (!dht.table().is_empty()).then_some(());
-        if let Some(joined) = self.node.within(JOINING, self.node.wait_for(is_known)).await {
-            return Ok(joined?);
+        // A node without seeds emits no event for its first contact.
+        const LOOKS: u32 = 200;
+        for _ in 0..LOOKS {
+            if let Some(joined) =
+                self.node.within(JOINING / LOOKS, self.node.wait_for(is_known)).await
+            {
+                return Ok(joined?);
+            }
         }
         let own = self.address;
         Err(self.node.call(|dht, _| dht.unreached(&own))?.into())
