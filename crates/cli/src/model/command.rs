@@ -25,8 +25,6 @@ pub(crate) enum Command {
     Set(Key, Value, Write),
     Del(Key, Write),
     SetIf(Key, Condition, Value, Write),
-    /// As `SetIf`, with the expected value in place of its tag.
-    Swap(Key, Value, Value, Write),
     Cas {
         key: Key,
         old: Option<Value>,
@@ -107,9 +105,9 @@ impl Command {
                 Self::Set(key()?, words::value(value)?, Write::parse(name, rest)?)
             }
             ("del", [_, rest @ ..]) => Self::Del(key()?, Write::parse(name, rest)?),
-            (SET_IF, [_, old, new, rest @ ..]) if old.starts_with(words::JSON) => Self::Swap(
+            (SET_IF, [_, old, new, rest @ ..]) if old.starts_with(words::JSON) => Self::SetIf(
                 key()?,
-                words::value(old)?,
+                Condition::equal_to(&words::value(old)?),
                 words::value(new)?,
                 Write::parse("set", rest)?,
             ),
@@ -202,7 +200,6 @@ impl Command {
             Self::Get(_) | Self::Entry(_) => "get",
             Self::Set(..)
             | Self::SetIf(..)
-            | Self::Swap(..)
             | Self::Cas { .. }
             | Self::SetDefault(..)
             | Self::Update(_)

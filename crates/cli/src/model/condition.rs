@@ -30,10 +30,38 @@ pub(crate) fn etag(value: &Value) -> String {
 #[derive(Debug)]
 pub(crate) struct Condition(pub(crate) String);
 
+/// Unlike an entity tag, it keeps the types of a map's keys, and ignores their order and the type of a number. Not every
+/// language can send those as it has received them.
+fn meaning(value: &Value) -> String {
+    match value {
+        Value::Array(values) => {
+            format!("[{}]", Vec::from_iter(values.iter().map(meaning)).join(","))
+        }
+        Value::Map(pairs) => {
+            let mut pairs = Vec::from_iter(
+                pairs.iter().map(|(key, it)| format!("{}:{}", meaning(key), meaning(it))),
+            );
+            pairs.sort_unstable();
+            format!("({})", pairs.join(","))
+        }
+        Value::F32(number) => f64::from(*number).to_string(),
+        Value::F64(number) => number.to_string(),
+        _ => json::from_value(value).to_string(),
+    }
+}
+
 impl Condition {
+    /// Holds for this value; for an absent key if it is nil.
+    pub(crate) fn equal_to(value: &Value) -> Self {
+        Self(format!("={}", meaning(value)))
+    }
+
     /// `None` stands for an absent key.
     pub(crate) fn holds(&self, value: Option<&Value>) -> bool {
-        self.holds_for_tag(value.map(etag).as_deref())
+        match self.0.strip_prefix('=') {
+            Some(expected) => meaning(value.unwrap_or(&Value::Nil)) == expected,
+            None => self.holds_for_tag(value.map(etag).as_deref()),
+        }
     }
 
     pub(crate) fn holds_for_tag(&self, tag: Option<&str>) -> bool {
@@ -45,6 +73,15 @@ impl Condition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_expected_value_differs_by_the_types_of_its_keys_and_not_by_their_order() {
+        let value = |text| crate::model::words::value(text).unwrap();
+        let condition = Condition::equal_to(&value(r#"json:{"1":1,"b":2}"#));
+        assert!(condition.holds(Some(&value(r#"json:{"b":2.0,"1":1}"#))));
+        assert!(!condition.holds(Some(&value(r#"json:exact:{"$map":[[1,1],["b",2]]}"#))));
+        assert!(!condition.holds(None) && Condition::equal_to(&Value::Nil).holds(None));
+    }
 
     #[test]
     fn a_condition_lists_tags_or_any_value_and_can_be_negated() {

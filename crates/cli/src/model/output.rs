@@ -95,9 +95,9 @@ impl Output {
         self
     }
 
-    /// An event as the node's own output has it: scripts compare a whole message.
+    /// An event as the node's own output has it: scripts compare a whole event.
     pub(crate) fn brief(mut self) -> Self {
-        if self.get("event").is_some_and(|it| it == "message") {
+        if self.get("event").is_some_and(|it| it == "message" || it == "update") {
             self.json.retain(|name, _| !["id", "flag", "via", "exact"].contains(&name.as_str()));
         }
         self

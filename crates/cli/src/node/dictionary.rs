@@ -155,13 +155,6 @@ pub(super) async fn run(node: &dyn Dictionary, command: Command, is_cut_off: boo
             Err(Error::new(ErrorKind::Incomplete, text))
         })
     };
-    let command = match command {
-        Command::Swap(key, old, new, options) => {
-            let tag = if old.is_nil() { "!*".to_owned() } else { node.etag(&old) };
-            Command::SetIf(key, Condition(tag), new, options)
-        }
-        command => command,
-    };
     match &command {
         Command::Clear(..) => certain()?,
         Command::SetIf(key, ..) | Command::Cas { key, .. } | Command::SetDefault(key, _) => {

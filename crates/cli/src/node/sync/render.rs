@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use rs2p_base::{NodeId, Time};
 use rs2p_sync::SyncEvent;
 
+use crate::model::export::with_exact;
 use crate::model::output::{Output, Style, name};
 use crate::model::{json, key};
 use crate::node::watch::deleted;
@@ -15,9 +16,10 @@ pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
         SyncEvent::Update { meta, .. } | SyncEvent::Delete { meta, .. } if meta.is_lock => None,
         SyncEvent::Update { key, value, meta } => {
             let owner = meta.owner.to_string();
-            let output = Output::event("update")
+            let decoded = value.to_value();
+            let output = with_exact(Output::event("update"), [&decoded])
                 .field("key", key::to_json(key))
-                .field("value", json::from_value(&value.to_value()))
+                .field("value", json::from_value(&decoded))
                 .field("owner", &*owner)
                 .field("timestamp", meta.timestamp);
             if meta.owner.node_id() == Some(me) {
