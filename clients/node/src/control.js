@@ -14,12 +14,14 @@ class Control {
   /** @type {Map<string, Connection>} */
   #shared = new Map();
   #path;
+  #id;
   #timer;
   isClosed = false;
 
-  /** @param {string} path @param {number} timeout */
-  constructor(path, timeout) {
+  /** @param {string} path @param {number} timeout @param {string} [id] */
+  constructor(path, timeout, id) {
     this.#path = path;
+    this.#id = id;
     // Connects at once, because waiting locks may later occupy all places of the node.
     this.shared("probe");
     // Counts ticks instead of time, so that a blocked event loop is not blamed on the node.
@@ -36,7 +38,7 @@ class Control {
   /** A new connection, which the caller ends. */
   connect() {
     if (this.isClosed) throw closed();
-    const connection = new Connection(this.#path);
+    const connection = new Connection(this.#path, this.#id);
     this.#open.add(connection);
     connection.socket.on("close", () => this.#open.delete(connection));
     return connection;
@@ -52,7 +54,8 @@ class Control {
   close() {
     this.isClosed = true;
     clearInterval(this.#timer);
-    for (const connection of this.#open) connection.end();
+    const text = "the client is closed; a write without an answer may still take effect";
+    for (const connection of this.#open) connection.end(new Rs2pError("unreachable", text));
   }
 }
 
@@ -60,6 +63,8 @@ class Control {
 class Connection {
   /** @type {{ resolve: (answer: Answer) => void, reject: (error: Error) => void }[]} */
   #waiting = [];
+  /** Lines that wait for the node's id. @type {string[] | undefined} */
+  #held;
   /** Why it has ended. @type {Rs2pError | undefined} */
   error;
   /** @type {(event: Answer) => void} */
@@ -67,8 +72,8 @@ class Connection {
   /** @type {(error: Rs2pError) => void} */
   onEnd = () => {};
 
-  /** @param {string} path */
-  constructor(path) {
+  /** @param {string} path @param {string} [id] */
+  constructor(path, id) {
     const fail = (/** @type {string} */ text) => this.end(new Rs2pError("unreachable", text));
     let rest = "";
     this.socket = net.connect(path).setEncoding("utf8");
@@ -84,6 +89,17 @@ class Connection {
         this.end(new Rs2pError("failed", `the node's answer cannot be read: ${error}`));
       }
     });
+    if (id === undefined) return;
+    // A later node can have the same name, and so the same socket.
+    this.ask(["id"]).then(
+      (answer) => {
+        if (answer.id !== id) return fail("the node has ended, and another one has its name");
+        for (const line of this.#held ?? []) this.socket.write(line);
+        this.#held = undefined;
+      },
+      (error) => this.end(error),
+    );
+    this.#held = [];
   }
 
   /** Rejects errors and partial replies. @param {string[]} words @returns {Promise<Answer>} */
@@ -92,7 +108,9 @@ class Connection {
       if (this.error) throw this.error;
       // The node would not answer, and later answers would reach the wrong callers.
       if (words.length === 0) throw new Rs2pError("usage", "the command is empty");
-      this.socket.write(`${JSON.stringify(words.map(String))}\n`);
+      const line = `${JSON.stringify(words.map(String))}\n`;
+      if (this.#held) this.#held.push(line);
+      else this.socket.write(line);
       this.#waiting.push({ resolve, reject });
     });
   }

@@ -61,6 +61,8 @@ class Dictionary extends Mesh {
   /** Sets several keys. @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries */
   async update(entries) {
     const pairs = Symbol.iterator in entries ? [...entries] : Object.entries(entries);
+    if (entries instanceof Promise || !pairs.every((it) => Array.isArray(it) && it.length === 2))
+      throw new Rs2pError("usage", "entries are an object, a Map or [key, value] pairs");
     const words = pairs.flatMap(([key, value]) => [keyWord(key), storedWord(value)]);
     if (words.length > 0) await this.ask(["update", ...words]);
   }
@@ -150,7 +152,10 @@ function storedWord(value) {
 }
 
 /** @param {WriteOptions} options */
-function optionWords({ expire, lease, force, ...unknown } = {}) {
+function optionWords(options = {}) {
+  if (typeof options !== "object")
+    throw new Rs2pError("usage", "options are an object, such as { expire: 1000 }");
+  const { expire, lease, force, ...unknown } = options;
   const [name] = Object.keys(unknown);
   if (name) throw new Rs2pError("usage", `\`${name}\` is not an option of a write`);
   const words = lease === undefined ? [] : [timeWord(lease)];

@@ -47,7 +47,7 @@ async function attach(name, { program, timeout = TIMEOUT } = {}) {
   const args = ["status", "--json", `--timeout=${timeWord(timeout)}`];
   if (name !== undefined) args.push(`--node=${name}`);
   const status = await new Program(program, args, timeout).description();
-  return new Dictionary(new Control(status.socket, timeout), { name, ...status });
+  return new Dictionary(new Control(status.socket, timeout, status.id), { name, ...status });
 }
 
 /**
@@ -70,7 +70,7 @@ async function start(Node, layer, { program, timeout = TIMEOUT, args = [], ...fl
     timeout,
   );
   const ready = await child.description();
-  const node = new Node(new Control(ready.socket, timeout), ready, child);
+  const node = new Node(new Control(ready.socket, timeout, ready.id), ready, child);
   await node.command("id").catch(async (error) => {
     await node.close();
     throw error;

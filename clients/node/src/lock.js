@@ -77,8 +77,11 @@ class Lock {
     return Math.max(0, Math.min(monotonic - performance.now(), wall - Date.now()));
   }
 
+  /** Once false, it stays false, and `release` rejects: the work may have stopped early. */
   get held() {
-    return this.remaining > 0;
+    if (this.remaining > 0) return true;
+    if (!this.#release) this.#lose("no renewal has arrived in time");
+    return false;
   }
 
   /** Rejects with `lock_lost` unless the node confirms that the lock has lasted until now. */

@@ -173,6 +173,17 @@ describe("nodes", suite, () => {
     assert.equal(await client.get("a"), 1);
   });
 
+  it("are not replaced by another node of their name", async (t) => {
+    const options = { name: unique(), memory: true };
+    const node = await start(t, rs2p.sync, options);
+    const client = await rs2p.attach(node.name, { timeout: LONG });
+    t.after(() => client.close());
+    await node.close();
+    const other = await start(t, rs2p.sync, options);
+    await assert.rejects(client.set("a", 1), { kind: "unreachable", message: /another/ });
+    assert.equal(await other.size(), 0);
+  });
+
   it("are an error while frozen", async (t) => {
     const node = await start(t, rs2p.sync);
     const status = await node.status();
@@ -255,6 +266,22 @@ describe("with a scripted node", suite, () => {
     for (const event of events) assert.deepEqual((await watch.next()).value, event);
     await fails(watch.next(), "incomplete");
     await fails((await client.messages()).next(), "incomplete");
+  });
+
+  it("arguments of another shape are refused", async (t) => {
+    const client = await scripted(t, {});
+    await fails(client.set("a", 1, 1000), "usage");
+    for (const it of [["ab"], Promise.resolve({})]) await fails(client.update(it), "usage");
+  });
+
+  it("work that has seen its lock lapse does not succeed", async (t) => {
+    const grant = { reply: "hold", token: "1", left_ms: 500, until_ms: Date.now() + lease };
+    const client = await scripted(t, { hold: [grant] });
+    const work = (lock) => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+      assert.ok(!lock.held);
+    };
+    await fails(client.withLock("a", work, { lease: 4 }), "lock_lost");
   });
 
   it("a lock ends at the earlier deadline, unless it is renewed", async (t) => {

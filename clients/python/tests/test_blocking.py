@@ -86,6 +86,9 @@ def test_unknown_is_not_absent(start):
                 read("k")
         with node.watch(current=True) as changes:
             assert changes.get(LIMIT).kind == "stale"
+        node["unsent"] = 1
+        with pytest.raises(rs2p.Unreachable):
+            node.close()
 
 
 def test_a_watch_begins_with_current_values_and_ends_when_closed(keys):

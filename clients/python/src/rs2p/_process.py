@@ -82,8 +82,8 @@ class Process:
         """Ends the node, and raises if it fails to save or hand over its data."""
         if os.getpid() != self._parent or self._input.closed or self._child.poll() is not None:
             return
-        # Unlike the end of the input, a signal does not wait for dials in progress.
-        self._child.terminate()
+        # Unlike after a signal, the node reports writes that have reached no peer.
+        self._input.close()
         if not self._ended.wait(timeout + _GRACE):
             self.kill()
             raise Unresponsive(f"the node was killed, after {timeout + _GRACE:g} s without ending")

@@ -68,6 +68,8 @@ def value_word(value: Any) -> str:
 
 
 def duration_word(seconds: float) -> str:
+    if not math.isfinite(seconds):
+        raise ValueError(f"{seconds} is not a duration: use None for no limit")
     return f"{round(seconds * 1000)}ms"
 
 
@@ -85,6 +87,9 @@ def items_of(answer: Object) -> dict[Key, Any]:
 
 
 def event_of(event: Object) -> Event:
+    # The node ends such a subscription, but leaves its connection open.
+    if event["event"] == "missed" and event.get("reason"):
+        raise Incomplete(event["reason"], event)
     key = key_of(event["key"]) if "key" in event else None
     return Event(event["event"], key, value_of(event), event)
 
