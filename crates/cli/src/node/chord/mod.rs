@@ -41,6 +41,7 @@ pub(crate) struct ChordNode {
     socket: ChordSocket,
     mesh: MeshPart,
     is_seed: bool,
+    ring_flags: String,
     /// Whether it stores from the start.
     joins: bool,
     discovery: Discovery,
@@ -93,6 +94,7 @@ impl ChordNode {
             socket,
             mesh,
             is_seed: command == "seed",
+            ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
             joins: !no_join,
             discovery,
             is_caught_up: Arc::new(AtomicBool::new(*no_join)),
@@ -114,6 +116,17 @@ impl ChordNode {
     fn chord(&self) -> Option<Handle<Chord>> {
         self.socket.mesh().protocol()
     }
+}
+
+/// The flags that a further member needs too.
+fn ring_flags(partition: Partition, replicas: u8, no_mirrors: bool) -> String {
+    let count = format!(" --replicas {replicas}");
+    let flags = [
+        (partition == Partition::Consistency).then_some(" --partition consistency"),
+        (usize::from(replicas) != ChordConfig::default().replicas).then_some(count.as_str()),
+        no_mirrors.then_some(" --no-mirrors"),
+    ];
+    flags.into_iter().flatten().collect()
 }
 
 /// All commands of such a node.
@@ -167,7 +180,7 @@ impl Layer for ChordNode {
     }
 
     fn invitation(&self) -> String {
-        self.mesh.invitation()
+        self.mesh.invitation() + &self.ring_flags
     }
 
     fn peer_count(&self) -> usize {
@@ -306,3 +319,15 @@ const HANDING_OVER: Duration = Duration::from_secs(10);
 const EXPLAIN_AFTER: Duration = Duration::from_secs(8);
 /// Records that one completion examines, while the node is blocked.
 const MAX_SCANNED: usize = 50_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invitation_repeats_what_members_agree_on() {
+        assert_eq!(ring_flags(Partition::Availability, 3, false), "");
+        let all = " --partition consistency --replicas 5 --no-mirrors";
+        assert_eq!(ring_flags(Partition::Consistency, 5, true), all);
+    }
+}
