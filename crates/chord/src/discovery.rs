@@ -3,7 +3,8 @@
 use crate::config::Partition;
 
 /// How an application finds the other nodes of a ring.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct Discovery {
     /// The mode of the ring.
     pub partition: Partition,

@@ -56,12 +56,11 @@ impl ChordNode {
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
         let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
-        let discovery = Discovery {
-            partition: *partition,
-            has_seeds: !mesh.connect.is_empty(),
-            uses_bootstrap: !mesh.bootstrap.is_empty(),
-            uses_lan: mesh.lan,
-        };
+        let mut discovery = Discovery::default();
+        discovery.partition = *partition;
+        discovery.has_seeds = !mesh.connect.is_empty();
+        discovery.uses_bootstrap = !mesh.bootstrap.is_empty();
+        discovery.uses_lan = mesh.lan;
         let creates = create.then_some(true).or(discovery.creates());
         let config =
             ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
