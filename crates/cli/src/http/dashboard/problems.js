@@ -76,7 +76,10 @@ export class ProblemsCard {
 
     const refusals = [
       ...status.limits.map((it) => [`Limit ${it.limit}`, number(it.count)]),
-      ...Object.entries(status.http_refusals ?? {}).map(([it, n]) => [`HTTP: ${it}`, number(n)]),
+      ...Object.entries(status.http_refusals ?? {}).map(([it, n = 0]) => [
+        `HTTP: ${it}`,
+        number(n),
+      ]),
       ...counted(NODE, status.counts),
       ...counted(SYNC, status.sync?.counts),
       ...counted(CHORD, status.chord?.counts),
