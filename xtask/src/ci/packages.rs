@@ -113,7 +113,9 @@ impl User<'_> {
         let project = self.project(&format!("{source}/readme"), example.code, used, requirement)?;
         let name = format!("README from {source}");
         self.cargo(&name, "build").run(&project)?;
-        expect(&self.cargo(&name, "run --quiet"), &project, "", example.output)
+        // `cargo run` would wait for the builds of other steps, which outlast its time limit.
+        let program = self.workspace.root.join("target/outside/debug/readme");
+        expect(&Step::new(name, "").arg(program.to_string_lossy()), &project, "", example.output)
     }
 
     fn run_program(&self, source: &str, location: &[&str]) -> Result {
