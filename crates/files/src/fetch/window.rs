@@ -14,6 +14,8 @@ pub(super) struct Window {
     requested: usize,
     /// The shortest round trip in milliseconds, in the previous and in the current period.
     shortest: [Option<u64>; 2],
+    /// The shortest of all periods.
+    floor: u64,
     period: u64,
     /// The round trip of the last answer, and its jumps in the same two periods.
     last: Option<u64>,
@@ -50,6 +52,7 @@ impl Window {
             size: 4 * Self::MIN,
             requested: 0,
             shortest: [None; 2],
+            floor: u64::MAX,
             period: 0,
             last: None,
             arrivals: [0; 2],
@@ -78,6 +81,7 @@ impl Window {
         self.begin_period(network_time.as_secs() / Self::PERIOD_SECONDS);
         let taken = (round_trip.as_millis() as u64).max(1);
         self.shortest[1] = Some(self.shortest[1].map_or(taken, |it| it.min(taken)));
+        self.floor = self.floor.min(taken);
         let last = self.last.replace(taken).unwrap_or(taken);
         let jump = taken.abs_diff(last);
         // The line needs no longer for a piece than the time between two answers.
@@ -116,7 +120,9 @@ impl Window {
     fn noise(&self) -> u64 {
         let [earlier, current] = self.jumps;
         let (count, sum) = (earlier.count + current.count, earlier.sum + current.sum);
-        if count < Self::UNEVEN { 0 } else { (3 * sum / count).min(Self::MAX_NOISE_MILLIS) }
+        // On a short path, long jumps are the bursts in which TCP sends a large window.
+        let limit = self.floor.saturating_mul(4).min(Self::MAX_NOISE_MILLIS);
+        if count < Self::UNEVEN { 0 } else { (3 * sum / count).min(limit) }
     }
 
     /// The round trip without a queue, and with the allowed one.
@@ -159,6 +165,16 @@ mod tests {
             }
         }
         bytes as f64 / 30.0 / 2.5e6
+    }
+
+    #[test]
+    fn bursts_on_a_short_path_allow_no_long_queue() {
+        let mut window = Window::new(false);
+        for taken in [2, 28].repeat(20) {
+            window.on_request(Window::MIN_PIECE);
+            window.on_answer(Time::from_secs(0), Window::MIN_PIECE, Duration::from_millis(taken));
+        }
+        assert_eq!(window.times(), (10, 30));
     }
 
     #[test]
