@@ -71,6 +71,7 @@ mod message;
 mod net;
 #[cfg(feature = "protocol")]
 mod paths;
+#[cfg(feature = "protocol")]
 mod serve;
 #[cfg(feature = "protocol")]
 mod storage;
