@@ -20,7 +20,7 @@ pub(super) struct Reporter {
     interest: Interest,
     /// Whether events for new and deleted keys are dropped.
     pub(super) is_muted: bool,
-    /// Whether listings lack keys that nobody has deleted.
+    /// Whether listings are incomplete, so that a missing key does not imply a deletion.
     pub(super) is_partial: bool,
     /// The keys that have a value, in the order of the ring.
     known: BTreeMap<Place, Option<Box<Seen>>>,

@@ -72,7 +72,7 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
         let warning = format!("the node `{}` {text}", node.node);
         let is_attended =
             io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
-        // Whoever has named the node knows what it is.
+        // An explicit --node counts as confirmation.
         if target.node.is_none() && is_attended {
             confirm(&warning)?;
         } else if !target.quiet {
