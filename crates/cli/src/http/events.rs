@@ -43,7 +43,7 @@ async fn events(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     Query::parse(&uri, &[])?;
-    Ok(respond(&api, &caller, api.host.watch_events()?, &headers))
+    Ok(respond(&api, &caller, api.host.watch_events().await?, &headers))
 }
 
 /// Marks a response whose connection serves nothing else.

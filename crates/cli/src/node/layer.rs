@@ -107,6 +107,9 @@ pub(crate) trait Layer: Monitored + Send + Sync + 'static {
         None
     }
 
+    /// Waits until the network has answered [`subscribe`](Self::subscribe).
+    async fn subscribed(&self) {}
+
     /// The next event; `None` when the node has stopped.
     async fn next_event(&self) -> Option<Output>;
 

@@ -12,7 +12,7 @@ use futures_util::stream::{self, BoxStream};
 use rs2p_mesh::{Author, Change, WatchEvent};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Sleep, sleep, timeout};
 
 use super::host::Host;
 use super::layer::Changes;
@@ -27,9 +27,21 @@ pub(crate) type Subscription = BoxStream<'static, Output>;
 
 impl Host {
     /// Subscribes to all events of the node.
-    pub(crate) fn watch_events(&self) -> Result<Subscription, Error> {
-        let held = (self.watchers.admit()?, self.layer.subscribe());
-        Ok(Box::pin(stream::unfold((self.events(), held), |(mut events, held)| async move {
+    pub(crate) async fn watch_events(&self) -> Result<Subscription, Error> {
+        let (place, events) = (self.watchers.admit()?, self.events());
+        let interest = self.layer.subscribe();
+        if interest.is_some() {
+            let subscribed = async {
+                self.tried().await;
+                if self.layer.peer_count() > 0 {
+                    self.layer.subscribed().await;
+                }
+            };
+            // The other events matter most while the network does not answer.
+            let _ = timeout(SUBSCRIBING, subscribed).await;
+        }
+        let held = (place, interest);
+        Ok(Box::pin(stream::unfold((events, held), |(mut events, held)| async move {
             let output = match events.recv().await {
                 Ok(output) => (*output).clone(),
                 Err(RecvError::Lagged(count)) => Output::missed(count),
@@ -163,3 +175,5 @@ pub(crate) fn deleted(key: &[u8]) -> Output {
 
 /// How often a watch checks that changes can reach its node.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// How long a watch of all events waits for the members of a ring.
+const SUBSCRIBING: Duration = Duration::from_secs(2);

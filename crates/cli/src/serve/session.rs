@@ -341,7 +341,7 @@ impl Client {
         let host = self.host.clone();
         let open = async {
             match words {
-                [] => host.watch_events(),
+                [] => host.watch_events().await,
                 [prefix] => host.watch_keys(parse_key(prefix)?, false).await,
                 [prefix, option] if option == CURRENT => {
                     host.watch_keys(parse_key(prefix)?, true).await

@@ -124,3 +124,32 @@ fn a_chord_node_reports_the_changes_of_the_whole_ring_also_across_its_restart() 
     member.say("del added");
     member.wait("delete", |line| *line == json!({ "event": "delete", "key": "added" }));
 }
+
+#[cfg(unix)]
+#[test]
+fn a_member_that_has_just_started_reports_each_key_that_is_added_after_its_answer() {
+    use std::io::Write as _;
+    use std::os::unix::net::UnixStream;
+
+    for _ in 0..6 {
+        let mut first = Node::start_chord(&["--memory"]);
+        first.ask("set before 1");
+        let second = Node::start_chord(&["--memory", "--connect", &first.address]);
+        let mut socket = UnixStream::connect(second.ready["socket"].as_str().unwrap()).unwrap();
+        socket.set_read_timeout(Some(DEADLINE)).unwrap();
+        let asked = rs2p_testkit::now();
+        socket.write_all(b"watch\n").unwrap();
+        let mut lines = BufReader::new(socket).lines();
+        let mut next = || serde_json::from_str::<Value>(&lines.next().unwrap().unwrap()).unwrap();
+        assert_eq!(next(), json!({ "reply": "watch" }));
+        // After so long, the node answers without that promise.
+        if asked.elapsed().as_secs() >= 2 {
+            continue;
+        }
+        let mut keys: BTreeSet<_> = (0..20).map(|number| format!("k{number}")).collect();
+        keys.iter().for_each(|key| first.say(&format!("set {key} 1")));
+        while !keys.is_empty() {
+            keys.remove(next()["key"].as_str().unwrap_or_default());
+        }
+    }
+}

@@ -250,6 +250,11 @@ impl Layer for ChordNode {
         Some(Box::new(chord.with(Chord::subscribe_keys).ok()?))
     }
 
+    async fn subscribed(&self) {
+        // After an error, the node keeps trying.
+        let _ = self.socket.subscribed().await;
+    }
+
     async fn next_event(&self) -> Option<Output> {
         self.mesh.next_event(|event| render::event(event.of::<Chord>()?)).await
     }
