@@ -109,6 +109,9 @@ class Connection {
       // The node would not answer, and later answers would reach the wrong callers.
       if (words.length === 0) throw new Rs2pError("usage", "the command is empty");
       const line = `${JSON.stringify(words.map(String))}\n`;
+      // The node would close the connection, which other commands share.
+      if (Buffer.byteLength(line) > MAX_LINE)
+        throw new Rs2pError("too_large", `the command is over the limit of ${MAX_LINE} bytes`);
       if (this.#held) this.#held.push(line);
       else this.socket.write(line);
       this.#waiting.push({ resolve, reject });
@@ -137,6 +140,7 @@ const closed = () => new Rs2pError("unreachable", "the client is closed");
 
 /** Probes per timeout. */
 const TICKS = 5;
+const MAX_LINE = 34 << 20;
 
 exports.Control = Control;
 exports.Connection = Connection;

@@ -15,6 +15,8 @@ class Watch {
   #queue = [];
   #wake = () => {};
   #isClosed = false;
+  /** @type {unknown} */
+  #failure;
   #connection;
   #items;
 
@@ -57,6 +59,7 @@ class Watch {
   /** @param {Control} control @param {(event: Answer) => T | undefined} convert */
   async *#read(control, convert) {
     try {
+      if (this.#failure) throw this.#failure;
       while (!this.#isClosed && !control.isClosed) {
         const event = this.#queue.shift();
         if (event) {
@@ -71,6 +74,11 @@ class Watch {
           await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
         }
       }
+    } catch (error) {
+      // A generator that has thrown would end normally at the next call.
+      this.#failure = error;
+      this.#items = this.#read(control, convert);
+      throw error;
     } finally {
       this.close();
     }

@@ -67,7 +67,7 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       for (const value of [2n ** 64n, "\ud800"]) await assert.rejects(node.set("a", value));
       for (const key of [1, undefined, "\ud800"]) await fails(node.set(key, 1), "usage");
       await fails(node.set("a", 1, { ttl: 1000 }), "usage");
-      await fails(node.set("a", "x".repeat(2 ** 21)), "too_large");
+      for (const mib of [2, 35]) await fails(node.set("a", "x".repeat(mib << 20)), "too_large");
       await fails(node.command(), "usage");
       assert.equal(await node.size(), 0);
     });
@@ -265,6 +265,8 @@ describe("with a scripted node", suite, () => {
     const watch = await client.watch();
     for (const event of events) assert.deepEqual((await watch.next()).value, event);
     await fails(watch.next(), "incomplete");
+    await fails(watch.next(), "incomplete");
+    await fails(watch[Symbol.asyncIterator]().next(), "incomplete");
     await fails((await client.messages()).next(), "incomplete");
   });
 
