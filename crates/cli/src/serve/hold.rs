@@ -33,8 +33,8 @@ pub(crate) async fn serve(
     let answer = tokio::select! {
         biased;
         () = ending(host) => return ControlFlow::Break(()),
-        typed = inputs.recv() => {
-            let answer = refusal(typed.input)?;
+        input = next_input(inputs) => {
+            let answer = refusal(input)?;
             printer.print(failed(Error::failed("another command has ended the wait for the lock"))).await;
             answer.unwrap_or_else(|| Output::reply(UNLOCK))
         }
@@ -86,7 +86,7 @@ async fn report(
         printer.print(output).await;
         output = tokio::select! {
             biased;
-            typed = inputs.recv() => match refusal(typed.input)? {
+            input = next_input(inputs) => match refusal(input)? {
                 Some(refusal) => refusal,
                 None if deadline.is_some() && !guard.is_held() && !host.is_closing() => {
                     printer.print(Output::event(LOCK_LOST).field("key", key)).await;
@@ -115,6 +115,17 @@ fn with_deadline(output: Output, deadline: std::time::Instant) -> Output {
     let left = Instant::from_std(deadline).saturating_duration_since(Instant::now());
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     output.with(LockDeadline { left_ms: millis(left), until_ms: millis(now + left) })
+}
+
+/// Skips blank lines and comments, which get no answer. Cancel safe.
+async fn next_input(inputs: &mut Inputs) -> Input {
+    loop {
+        match inputs.recv().await.input {
+            Input::Line(line)
+                if words::of_line(&line, false, &[]).is_ok_and(|it| it.is_empty()) => {}
+            input => return input,
+        }
+    }
 }
 
 /// The error that answers an input; nothing for `unlock`. Breaks at the end of the input.

@@ -68,7 +68,7 @@ fn a_connection_holds_a_lock_until_unlock_and_gets_each_deadline() {
     let mut socket = Socket::connect(&node);
     assert!(socket.ask("hold job")["error"].as_str().unwrap().starts_with("usage"));
     // Long enough for a renewal on a busy machine.
-    let held = socket.ask("hold job 12s");
+    let held = socket.ask("hold job 12s\n\n# no command");
     assert!(held["token"].is_string() && held["left_ms"].as_u64().unwrap() < 12_000, "{held}");
     let renewed = socket.next();
     assert_eq!(renewed["event"], "lock_renewed");
