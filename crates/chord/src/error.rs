@@ -74,7 +74,10 @@ pub enum WriteError {
     Key(#[from] KeyTooLong),
     /// The value is over the limit of [`ChordConfig::max_value`](crate::ChordConfig::max_value), or
     /// is nested too deep.
-    #[error("a value of {size} bytes is over the limit of {limit}, or nested too deep")]
+    #[error("{}", match size {
+        0 => "the value is nested too deep: flatten it".to_owned(),
+        _ => format!("a value of {size} bytes is over the limit of {limit}: split it over several keys"),
+    })]
     Value {
         /// Bytes of its encoding, 0 if it is nested too deep.
         size: usize,

@@ -23,6 +23,8 @@ fn operations_of_the_user_are_limited() {
     assert!(matches!(set("123456789", 1.into()), Err(WriteError::Key(it)) if it.limit == 8));
     let over = set("k", value(39));
     assert_eq!(over, Err(WriteError::Value { size: 41, limit: 40 }));
+    let deep = (0..200).fold(Value::from(1), |inner, _| Value::Array(vec![inner]));
+    assert!(set("k", deep).unwrap_err().to_string().starts_with("the value is nested too deep"));
     assert_eq!(set("k", Value::Nil), Err(WriteError::Nil));
     assert_eq!(set("12345678", value(38)), Ok(()));
     assert_eq!(set("k", 1.into()), Ok(()));

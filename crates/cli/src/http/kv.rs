@@ -82,7 +82,7 @@ async fn write(
         None if value.is_nil() => Command::Del(key, options),
         None => Command::Set(key, value, options),
     };
-    let response = match api.execute(command).await.map_err(|error| name_force(api, error))? {
+    let response = match api.execute(command).await.map_err(name_force)? {
         Reply::Rejected(text, held) => return Err(precondition::failed(&text, held.into())),
         reply => reply::json(StatusCode::OK, &reply.finish().await?),
     };
@@ -100,12 +100,12 @@ fn options(query: &Query) -> Result<Write, Problem> {
     })
 }
 
-/// On a `sync` node, a conflict is a lease, whose error names the flag of the command line.
-fn name_force(api: &Api, error: Error) -> Error {
-    match (error.kind, api.host.layer.name()) {
-        (ErrorKind::Conflict, "sync") => error.map_text(|it| format!("{it} (here: force=true)")),
-        _ => error,
+/// The error for a lease names the flag of the command line.
+fn name_force(error: Error) -> Error {
+    if error.kind == ErrorKind::Conflict && error.text().is_some_and(|it| it.contains("--force")) {
+        return error.map_text(|it| format!("{it} (here: force=true)"));
     }
+    error
 }
 
 fn with_etag(response: Response, tag: &str) -> Response {
@@ -136,7 +136,7 @@ async fn clear(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response
         let query = Query::parse(&uri, &["prefix", "all", "force"])?;
         let prefix = query.bytes("prefix").unwrap_or_default().to_vec();
         let command = Command::clear(prefix, query.switch("all")?, query.switch("force")?)?;
-        let reply = api.execute(command).await.map_err(|error| name_force(&api, error))?;
+        let reply = api.execute(command).await.map_err(name_force)?;
         Ok(reply::json(StatusCode::OK, &reply.finish().await?))
     };
     api.on_dictionary(handler).await

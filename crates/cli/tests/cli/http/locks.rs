@@ -65,7 +65,9 @@ fn the_deletion_of_a_prefix_does_not_pass_over_a_locked_key() {
     let (mut node, client) = start("sync", &["--memory"]);
     client.put("/v1/kv/a", "1");
     let token = acquire(&mut node);
-    client.send("DELETE /v1/kv?prefix=a", &[], b"").assert_error(409, "release the lock a");
+    let refused = client.send("DELETE /v1/kv?prefix=a", &[], b"");
+    refused.assert_error(409, "release the lock a");
+    assert!(!refused.text().contains("force"), "force does not override a lock of this node");
     node.ask(&format!("lock_release a {token}"));
     assert_eq!(node.ask("clear a")["deleted"], 1);
 }
