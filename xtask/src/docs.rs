@@ -1,6 +1,7 @@
 //! `cargo xtask docs`: the pages below `docs/` as a book.
 
 use std::error::Error;
+use std::fs;
 
 use crate::step::Step;
 use crate::workspace::Workspace;
@@ -34,6 +35,35 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     };
     let open = if args.open { " --open" } else { "" };
     Step::new("book", &format!("{mdbook} build docs{open}")).run(root)?;
+    let files = workspace.files();
+    let pages = files.iter().filter_map(|it| it.strip_prefix("docs/")?.strip_suffix(".md"));
+    for page in pages.filter(|page| *page != "SUMMARY").chain(["index"]) {
+        let file = root.join(format!("target/book/{page}.html"));
+        fs::write(&file, link_to_checkout(page, &fs::read_to_string(&file)?))?;
+    }
     println!("\nThe book is in target/book/index.html");
     Ok(())
+}
+
+/// Corrects the links that leave `docs/`: the book is one level deeper, and lacks the pages outside.
+fn link_to_checkout(page: &str, html: &str) -> String {
+    let outside = format!("href=\"{}", "../".repeat(page.split('/').count()));
+    let mut pieces = html.split(&outside);
+    let start = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(start, |done, piece| {
+        let (target, rest) = piece.split_at(piece.find('"').unwrap_or(0));
+        done + &outside + "../" + &target.replace(".html", ".md") + rest
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_links_that_leave_the_book_change() {
+        let html = r#"<a href="../../README.html#a"> <a href="../limits.html">"#;
+        let linked = r#"<a href="../../../README.md#a"> <a href="../limits.html">"#;
+        assert_eq!(link_to_checkout("tutorial/sync", html), linked);
+    }
 }
