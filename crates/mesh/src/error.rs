@@ -101,7 +101,7 @@ pub struct SeedRefusal {
 fn explain(error: Option<&ConnectError>) -> String {
     const REMEDY: &str = "use the key, subnet and transport of its network";
     match error {
-        None => "its links end right after the handshake: it may be full, or have banned this node"
+        None => "its connections end right after the handshake: it may be full, or have banned this node"
             .into(),
         Some(ConnectError::Closed(CloseReason::Refused | CloseReason::PeerRevoked)) => {
             "this node has banned it, or does not allow it: use another seed".into()

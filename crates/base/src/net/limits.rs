@@ -32,7 +32,7 @@ impl LimitReports {
     }
 }
 
-/// The limit that has closed a link, if any.
+/// The limit that has closed a connection, if any.
 pub(super) const fn of_close(reason: &CloseReason, is_dialled: bool) -> Option<&'static PeerLimit> {
     Some(match reason {
         CloseReason::Full => &PEERS,
@@ -114,7 +114,7 @@ const EARLY_DATA: PeerLimit = PeerLimit::new(
 
 const FRAME: PeerLimit = PeerLimit::new(
     "frame",
-    "closed a link whose peer sent too large a frame",
+    "closed a connection whose peer sent too large a frame",
     "use the same transport and limits on all nodes (in Rust: `Limits::frame`, \
      `Limits::decompressed`)",
 );
@@ -127,20 +127,20 @@ const MESSAGE: PeerLimit = PeerLimit::new(
 
 const DECOMPRESSION: PeerLimit = PeerLimit::new(
     "decompression",
-    "closed a link whose frames decompress to more than 64 times their size",
+    "closed a connection whose frames decompress to more than 64 times their size",
     "turn off compression on that peer, or block it",
 );
 
 const FRAME_TIMEOUT: PeerLimit = PeerLimit::new(
     "frame_timeout",
-    "closed a link on which a frame arrived too slowly",
+    "closed a connection on which a frame arrived too slowly",
     "check the connection to that peer (in Rust: `NetConfig::frame_timeout`, \
      `NetConfig::receive_memory`)",
 );
 
 const SEND_QUEUE: PeerLimit = PeerLimit::new(
     "send_queue",
-    "closed a link whose peer reads too slowly",
+    "closed a connection whose peer reads too slowly",
     "check the load of that peer and the connection to it (in Rust: \
      `NetConfig::hard_send_limit`, `LinkConfig::slow_reader_timeout`)",
 );

@@ -32,7 +32,7 @@ pub(crate) struct Target {
     #[arg(long)]
     pub(crate) json: bool,
 
-    /// Print nothing: the exit status is the answer
+    /// Print no reply: the exit status is the answer. `watch` and `export` still print their data
     #[arg(short, long, conflicts_with = "json")]
     pub(crate) quiet: bool,
 
@@ -338,7 +338,8 @@ Examples:
   rs2p lock backup --wait 0s -- ./backup.sh
 
 Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
-not found; 7 the lock was not free in time, or was lost.")]
+not found; 7 the lock was not free in time, or was lost; 1 the network does not answer, as without a
+majority; 3 no node runs.")]
     Lock {
         #[command(flatten)]
         options: lock::Options,

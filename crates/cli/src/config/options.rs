@@ -392,7 +392,7 @@ pub(crate) struct KadOptions {
         value_name = "HOST:PORT",
         value_delimiter = ',',
         value_parser = dial_address,
-        help_heading = "Ring"
+        help_heading = "Kademlia"
     )]
     pub(crate) join: Vec<Endpoint>,
 
@@ -407,7 +407,7 @@ pub(crate) struct KadOptions {
         env = "RS2P_ID",
         value_name = "KEY",
         value_parser = node_id,
-        help_heading = "Ring"
+        help_heading = "Kademlia"
     )]
     pub(crate) id: Option<Key>,
 
@@ -418,7 +418,7 @@ pub(crate) struct KadOptions {
         env = "RS2P_CAPACITY",
         value_name = "SIZE",
         value_parser = byte_size,
-        help_heading = "Ring"
+        help_heading = "Kademlia"
     )]
     pub(crate) capacity: Option<u64>,
 
@@ -429,17 +429,17 @@ pub(crate) struct KadOptions {
         env = "RS2P_SHARE",
         value_name = "PATH",
         value_delimiter = PATH_SEPARATOR,
-        help_heading = "Ring"
+        help_heading = "Kademlia"
     )]
     pub(crate) share: Vec<String>,
 
     /// Share hidden files and directories as well, which --share skips otherwise
-    #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "Ring")]
+    #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "Kademlia")]
     pub(crate) share_hidden: bool,
 
     /// Start although a key, a subnet or an encrypted transport is set for other nodes, by a variable
     /// or at the top of the configuration file. This node is public in any case
-    #[arg(long, env = "RS2P_PUBLIC", help_heading = "Ring")]
+    #[arg(long, env = "RS2P_PUBLIC", help_heading = "Kademlia")]
     pub(crate) public: bool,
 
     /// Whether `listen` is the user's choice, and not the default.
@@ -447,7 +447,7 @@ pub(crate) struct KadOptions {
     pub(crate) is_listen_given: bool,
 
     /// Ask the router to forward the node's port (UPnP, PCP, NAT-PMP); listen on 0.0.0.0 for that
-    #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "Ring")]
+    #[arg(long, env = "RS2P_PORT_FORWARDING", help_heading = "Kademlia")]
     pub(crate) port_forwarding: bool,
 }
 

@@ -77,7 +77,7 @@ scenario("a real ring loses a third and recovers", ["6"], async (page, command) 
 
 scenario("a real dictionary shows its links and leases", ["3", "--kind", "sync"], async (page) => {
   await shows(page, "#verdict", "All 3 members are ready");
-  await shows(page, "#selection", "2 links");
+  await shows(page, "#selection", "2 connections");
   await shows(page, "#entries tbody tr", /for \d+ min/);
 });
 

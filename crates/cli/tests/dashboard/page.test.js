@@ -147,7 +147,7 @@ scenario(
     await page.locator("#traffic-chart .line.received").first().waitFor({ state: "attached" });
     await shows(page, "#counters tr", /Received.*KiB/);
     await page.locator("#entries button").first().click();
-    await shows(page, "#selection", `${owner}: ready; version 0.1.0; 4 links`);
+    await shows(page, "#selection", `${owner}: ready; version 0.1.0; 4 connections`);
 
     const light = await style(page, "body", "background-color");
     await page.emulateMedia({ colorScheme: "dark" });

@@ -64,7 +64,7 @@ pub(super) fn check_displaced(
     let remedy = match setting.id.as_str() {
         _ if setting.is_off || setting.values.is_empty() => return Ok(()),
         "key" => {
-            "the links would not be encrypted. Remove one of the two. If only some nodes of a shared \
+            "the connections would not be encrypted. Remove one of the two. If only some nodes of a shared \
              file have a key, set it in their tables, such as [sync]"
         }
         // A flag or a table names the store of this node, but a variable can be inherited.

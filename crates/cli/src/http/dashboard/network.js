@@ -14,7 +14,7 @@ const LOST = { lost: "lost" };
 const MESH = {
   title: "Mesh",
   draw: drawMesh,
-  legend: { link: "link", own: "link of the selected member", ...LOST },
+  legend: { link: "connection", own: "connection of the selected member", ...LOST },
 };
 const DRAWINGS = {
   mesh: MESH,
@@ -141,7 +141,11 @@ function details({ kind, members, ranges, wanted }) {
   }
   if (kind !== "chord") {
     return {
-      titles: { Version: "clip", Links: "number", ...(kind === "sync" && { Keys: "number" }) },
+      titles: {
+        Version: "clip",
+        Connections: "number",
+        ...(kind === "sync" && { Keys: "number" }),
+      },
       cells: (it) => [it.version ?? "", number(it.peers.size), records(it)],
     };
   }
@@ -167,7 +171,7 @@ function describe({ id, version, lease, replicas, peers, state }, kind) {
     facts.push(`lease from ${from} to ${to} in epoch ${lease.epoch}`);
     facts.push(`copies on ${(replicas ?? []).map(shortId).join(", ")}`);
   } else if (kind !== "kad" && peers.size > 0) {
-    facts.push(`${count(peers.size, "link")}, to ${[...peers].map(shortId).join(", ")}`);
+    facts.push(`${count(peers.size, "connection")}, to ${[...peers].map(shortId).join(", ")}`);
   }
   return facts.join("; ");
 }

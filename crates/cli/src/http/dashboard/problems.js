@@ -8,7 +8,7 @@ import { Table } from "./table.js";
 
 /** The counters of refusals in `counts`, for a mesh and for kad. */
 const NODE = {
-  refused: "Links of banned or excluded nodes",
+  refused: "Connections of banned or excluded nodes",
   over_rate: "Messages over the rate limit",
   rate_limited: "Requests over the rate limit",
   oversized: "Oversized messages",

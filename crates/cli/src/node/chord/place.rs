@@ -240,14 +240,16 @@ pub(super) fn remedy(problem: &NotServing) -> &'static str {
             "start the other nodes of --connect; if there is no ring yet, one node can use --create"
         }
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
-        NotServing::NoMajority { .. } => "start those members, or restore the links to them",
-        NotServing::Stalled => "check the disks of the replicas, and the links to them",
+        NotServing::NoMajority { .. } => "start those members, or restore the connections to them",
+        NotServing::Stalled => "check the disks of the replicas, and the connections to them",
         NotServing::Unsaved => "make room on the disk, or repair it; the node returns by itself",
         NotServing::Overfull => "make room on the disk, or raise --max-records and --max-bytes",
         NotServing::Withdrawn { missing } if !missing.is_empty() => {
-            "restore the links to those members; the node returns by itself"
+            "restore the connections to those members; the node returns by itself"
         }
-        NotServing::Withdrawn { .. } => "check its load and its links; it returns within 30 s",
+        NotServing::Withdrawn { .. } => {
+            "check its load and its connections; it returns within 30 s"
+        }
         _ => "this usually ends within seconds",
     }
 }

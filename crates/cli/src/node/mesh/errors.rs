@@ -41,13 +41,13 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
                 format!("{to} does not speak this protocol over tcp ({reason})")
             }
             CloseReason::PeerClosed => format!(
-                "{to} was reached, but closed the link without an answer. If its network has a key, add \
+                "{to} was reached, but closed the connection without an answer. If its network has a key, add \
                  --key FILE; else --transport may differ"
             ),
             CloseReason::OtherTransport { transport } => {
                 format!("{to} uses another transport: it speaks {transport}")
             }
-            reason => format!("{to} was reached, but the link was closed: {reason}"),
+            reason => format!("{to} was reached, but the connection was closed: {reason}"),
         },
         error => error.to_string(),
     };

@@ -186,7 +186,7 @@ fn check_versions(report: &mut Report, node: &MeshSocket, peer: NodeId) {
     let handshake =
         node.node().read(|node| node.mesh().link(node.mesh().link_to(peer)?)?.peer().cloned());
     let Ok(Some(handshake)) = handshake else {
-        let text = "the node closed the link before its versions were compared";
+        let text = "the node closed the connection before its versions were compared";
         return report.doubtful("version", text, "it may have peers enough: try again");
     };
     let sync = Replica::new(SyncConfig::default()).versions();
