@@ -10,16 +10,16 @@ use crate::model::values::byte_size;
 pub(crate) struct ChordCapacity {
     /// Largest total of keys and values on this member, in bytes or with a unit such as 20G
     /// [default: 40 % of the room on the disk; 512M with --memory]
-    #[arg(long, env = "RS2P_MAX_BYTES", value_name = "SIZE", value_parser = byte_size, help_heading = "DHT")]
+    #[arg(long, env = "RS2P_MAX_BYTES", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
     max_bytes: Option<u64>,
 
     /// Largest number of records on this member, which keeps an index of them in memory
     /// [default: one for each 600 bytes of memory; 2000000 outside Linux]
-    #[arg(long, env = "RS2P_MAX_RECORDS", value_name = "COUNT", help_heading = "DHT")]
+    #[arg(long, env = "RS2P_MAX_RECORDS", value_name = "COUNT", help_heading = "Ring")]
     max_records: Option<usize>,
 
     /// Memory for recently used values; others are read from the store [default: 32M]
-    #[arg(long, env = "RS2P_CACHE", value_name = "SIZE", value_parser = byte_size, help_heading = "DHT")]
+    #[arg(long, env = "RS2P_CACHE", value_name = "SIZE", value_parser = byte_size, help_heading = "Ring")]
     cache: Option<u64>,
 }
 

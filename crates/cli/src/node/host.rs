@@ -118,11 +118,13 @@ impl Host {
             let refusal = self.refusal.borrow().as_ref().map(|it| format!(" ({it})"));
             return Some(text.to_owned() + &refusal.unwrap_or_default());
         }
-        let caught_up = timeout(CATCHING_UP, self.layer.caught_up()).await;
-        caught_up.err().map(|_| {
+        let Ok(caught_up) = timeout(CATCHING_UP, self.layer.caught_up()).await else {
             let waited = CATCHING_UP.as_secs();
-            format!("this node has not received everything from its peers after {waited} s")
-        })
+            return Some(format!(
+                "this node has not received everything from its peers after {waited} s"
+            ));
+        };
+        caught_up.err().map(|reason| format!("this answer is from this node alone: {reason}"))
     }
 
     /// Everything that happens from now on.

@@ -76,7 +76,10 @@ pub(crate) trait Layer: Monitored + Send + Sync + 'static {
     }
 
     /// Waits until the node can answer for its network: at once for a node that is alone.
-    async fn caught_up(&self);
+    /// Fails with the reason if its peers refuse it. A ring needs no wait: requests go to the owner of their key.
+    async fn caught_up(&self) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Runs a command that is not one of its dictionary.
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer;

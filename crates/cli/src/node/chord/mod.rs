@@ -192,9 +192,6 @@ impl Layer for ChordNode {
         status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
     }
 
-    /// Requests go to the owner of their key, so they need not wait until this node has joined.
-    async fn caught_up(&self) {}
-
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         match operation {
             Operation::Ring(operation) => match operation {

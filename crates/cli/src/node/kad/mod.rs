@@ -168,8 +168,6 @@ impl Layer for KadNode {
         self.node.status().map_or(0, |status| status.contacts)
     }
 
-    async fn caught_up(&self) {}
-
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         match operation {
             Operation::Kad(operation) => match operation {

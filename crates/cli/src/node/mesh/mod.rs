@@ -82,8 +82,6 @@ impl Layer for PlainMesh {
         self.0.peer_count()
     }
 
-    async fn caught_up(&self) {}
-
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
         self.0.run(operation, progress).await
     }

@@ -158,7 +158,7 @@ impl SyncNode {
 
     /// Whether the node has caught up, or does so soon: each new peer interrupts that for a moment.
     pub(super) async fn catches_up(&self) -> bool {
-        tokio::time::timeout(CATCHING_UP, self.socket.caught_up()).await.is_ok()
+        tokio::time::timeout(CATCHING_UP, self.socket.ready()).await.is_ok_and(|it| it.is_ok())
     }
 
     /// What was done, and how long others cannot undo it.

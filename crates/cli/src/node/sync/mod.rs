@@ -113,9 +113,8 @@ impl Layer for SyncNode {
         self.mesh.peer_count()
     }
 
-    async fn caught_up(&self) {
-        // It fails only if the node has stopped, which the session notices by itself.
-        let _ = self.socket.caught_up().await;
+    async fn caught_up(&self) -> Result<(), String> {
+        self.socket.ready().await.map_err(|error| error.to_string())
     }
 
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {

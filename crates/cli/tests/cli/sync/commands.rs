@@ -234,3 +234,20 @@ fn a_lease_of_another_node_is_overridden_with_force_only() {
         assert!(one.ask(wrong)["error"].is_string(), "{wrong}");
     }
 }
+
+#[test]
+fn a_refused_copy_answers_from_its_own_data_and_says_why() {
+    let (mut original, mut peer) = Node::sync_pair();
+    original.ask("set a 1");
+    peer.ask_until("get a", |it| it["value"] == "1");
+    let file = original.directory().join("copy").display().to_string();
+    original.ask(&json!(["backup", file]).to_string());
+    let mut copy = Node::start_sync(&["--store", &file, "--connect", &peer.address]);
+    copy.ask_until("health", |it| it.to_string().contains("two copies"));
+    assert_eq!(copy.ask("get a")["value"], "1");
+    assert_eq!(copy.ask("get b")["kind"], "incomplete");
+    assert!(copy.ask("set b 1")["error"].is_string());
+    copy.say("quit");
+    let errors = copy.end().1;
+    assert!(errors.contains("from this node alone"), "{errors}");
+}
