@@ -11,7 +11,7 @@ const { Watch } = require("./watch.js");
 /**
  * @typedef {object} Message
  * @property {string} id
- * @property {string} sender Verified only with a network key.
+ * @property {string} sender Verified only in a network whose members sign.
  * @property {string} via The peer that has delivered it.
  * @property {number} time Seconds since 1970.
  * @property {number | null} flag The sub-flag: 0 for a broadcast, 2 for a whisper.

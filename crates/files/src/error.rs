@@ -90,7 +90,7 @@ pub enum FetchError {
     #[error("the shared files have changed, or their holder cannot read them: ask for a new link")]
     Changed,
     /// Some files have changed, or their sharer cannot read them. The copy has all others.
-    #[error("{path:?} lacks {} of the files, such as {:?}, which the sharer has changed or cannot read: ask for a new link", .missing.count, .missing.first)]
+    #[error("{path:?} lacks {} of the files, such as {:?}, which have changed, or which the sharer had to leave out: ask for a new link", .missing.count, .missing.first)]
     #[non_exhaustive]
     Incomplete {
         /// The copy.

@@ -48,7 +48,7 @@ pub struct TopicMessage {
     pub topic: String,
     /// The id of the message, the same on all nodes.
     pub id: MessageId,
-    /// The claimed author. It is authenticated only in networks with a key.
+    /// The claimed author. It is authenticated only in networks whose members sign.
     pub sender: Option<NodeId>,
     /// The content.
     pub packets: Vec<Value>,

@@ -41,7 +41,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Message:
-    """A message that the peer `via` has delivered. Without a network key, `sender` is unverified.
+    """A message that the peer `via` has delivered. Unless members sign, `sender` is unverified.
 
     `flag` is 0 for a broadcast, and 2 for a whisper or reply. `time` is in seconds since 1970.
     """

@@ -99,7 +99,7 @@ fn with_missing(output: Output, missing: &Paths) -> Output {
         return output;
     }
     let text = format!(
-        "the copy lacks {count} of the entries, which the sharer has changed or cannot read"
+        "the copy lacks {count} of the entries, which have changed, or which the sharer had to leave out"
     );
     with_paths(output, "missing", "missing", missing).incomplete(&text)
 }
