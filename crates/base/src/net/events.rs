@@ -99,8 +99,17 @@ impl<T> EventStream<T> {
 
     /// Changes the limits, and whether the node waits for the reader.
     pub fn configure(&self, config: StreamConfig) {
-        self.shared.lock().config = config;
-        self.room.notify_waiters();
+        let mut queue = self.shared.lock();
+        self.wake_node(&queue);
+        queue.config = config;
+    }
+
+    /// Wakes the node if it may be waiting for this stream. Any other call would restart its timeout
+    /// for the reader of another stream.
+    fn wake_node(&self, queue: &Queue<T>) {
+        if queue.config.backpressure && !self.shared.has_ample_room(queue) {
+            self.room.notify_waiters();
+        }
     }
 
     /// Waits for an event, and returns it with the other queued events: at least one, at most
@@ -172,11 +181,10 @@ impl<T> Stream for EventStream<T> {
 impl<T> Drop for EventStream<T> {
     fn drop(&mut self) {
         let mut queue = self.shared.lock();
+        self.wake_node(&queue);
         queue.closed = true;
         queue.events = VecDeque::new();
         queue.bytes = 0;
-        drop(queue);
-        self.room.notify_waiters();
     }
 }
 

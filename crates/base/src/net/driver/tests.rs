@@ -45,6 +45,28 @@ async fn a_stopped_node_waits_for_no_reader() {
     assert!(!driver.is_congested());
 }
 
+#[tokio::test(start_paused = true)]
+async fn other_streams_do_not_prolong_the_wait_for_a_reader() {
+    let network = Arc::new(Memory::new());
+    let typed = TypedDriver::new(Echo(false), network, Vec::new(), NetConfig::default(), None);
+    let paced = StreamConfig { events: 1, backpressure: true, ..StreamConfig::default() };
+    let subscribe = || {
+        let (subscriber, events) = stream(paced, typed.any.room.clone(), |_| Some(()), |()| 0);
+        typed.with(|hosted, _| hosted.subscribe(subscriber));
+        events
+    };
+    let _unread = subscribe();
+    let driver = typed.any.clone();
+    driver.input(Input::Heard { link: LinkId(0) });
+    let waiting = tokio::spawn(async move { driver.wait_for_room().await });
+    for _ in 0..4 {
+        assert!(!waiting.is_finished());
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        subscribe().configure(paced);
+    }
+    assert!(waiting.is_finished());
+}
+
 /// Emits an event every millisecond.
 struct Ticker {
     next: Time,
