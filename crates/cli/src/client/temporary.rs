@@ -67,7 +67,7 @@ pub(super) struct TemporaryOptions {
     #[arg(long, env = "RS2P_RELAY", value_name = "URL", help_heading = HEADING)]
     relay: Option<String>,
 
-    /// Leave out what has this name or path, such as .git, '*.log' or build/cache; separate several by commas
+    /// Leave out all paths that end with these names, such as .git, '*.log' or build/cache; separate several by commas
     #[arg(long, value_name = "PATTERN", value_delimiter = ',', conflicts_with = "node", help_heading = HEADING)]
     exclude: Vec<String>,
 
