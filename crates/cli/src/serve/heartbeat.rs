@@ -9,20 +9,18 @@ use crate::node::host::Host;
 use crate::term::printer::Printer;
 
 /// Sends a heartbeat after each interval, given in milliseconds, until the connection ends.
-pub(crate) fn start(host: Arc<Host>, printer: Printer, interval: &str) {
+pub(crate) async fn send(host: Arc<Host>, printer: Printer, interval: String) {
     let interval = Duration::from_millis(interval.parse().unwrap_or(u64::MAX));
-    tokio::spawn(async move {
-        loop {
-            tokio::select! {
-                () = printer.closed() => return,
-                () = tokio::time::sleep(interval.clamp(SHORTEST, LONGEST)) => {}
-            }
-            // This blocks if the state machine of the node is stuck.
-            host.layer.peer_count();
-            // A client with a full queue has enough to read.
-            printer.try_print(&Output::event(HEARTBEAT));
+    loop {
+        tokio::select! {
+            () = printer.closed() => return,
+            () = tokio::time::sleep(interval.clamp(SHORTEST, LONGEST)) => {}
         }
-    });
+        // This blocks if the state machine of the node is stuck.
+        host.layer.peer_count();
+        // A client with a full queue has enough to read.
+        printer.try_print(&Output::event(HEARTBEAT));
+    }
 }
 
 const SHORTEST: Duration = Duration::from_millis(10);

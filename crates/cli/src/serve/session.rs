@@ -248,7 +248,8 @@ impl Client {
             (RECORDS, [] | [_]) if matches!(self.kind, Kind::Process) => {
                 self.printer = self.printer.with_format(Format::Records);
                 if let [interval] = words {
-                    super::heartbeat::start(self.host.clone(), self.printer.clone(), interval);
+                    let (host, printer) = (self.host.clone(), self.printer.clone());
+                    self.watching.spawn(super::heartbeat::send(host, printer, interval.clone()));
                 }
                 Ok(Output::reply(RECORDS).field("layer", self.host.layer.name()))
             }
@@ -458,7 +459,7 @@ impl Client {
                 }
                 typed = inputs.recv(), if !stopped => {
                     if let Input::Line(line) = typed.input
-                        && words::split(&line).is_ok_and(|words| help::built_in(&words).is_some())
+                        && words::of_line(&line, false, &[]).is_ok_and(|words| help::built_in(&words).is_some())
                     {
                         stopped = true;
                         self.background.cancel();

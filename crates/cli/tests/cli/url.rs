@@ -251,8 +251,12 @@ fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
     fs::write(token_file(&node), "short").unwrap();
     node.ask_until("health", |it| it["warnings"].to_string().contains("token file"));
     assert_eq!(old.get("/v1/kv/a").status, 200);
+    let watch =
+        Process::start(at(&directory, url(&node), "watch --current").env("RS2P_TOKEN", &old.token));
+    assert!(watch.line().contains('a'));
     fs::write(token_file(&node), TOKEN).unwrap();
     until("the end of the old token", || old.get("/v1/kv/a").status == 401);
+    assert_eq!(watch.end().0, Some(3));
 }
 
 #[test]
