@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     Step::new("book", &format!("{mdbook} build docs{open}")).run(root)?;
     let files = workspace.files();
     let pages = files.iter().filter_map(|it| it.strip_prefix("docs/")?.strip_suffix(".md"));
-    for page in pages.filter(|page| *page != "SUMMARY").chain(["index"]) {
+    for page in pages.filter(|page| *page != "SUMMARY").chain(["index", "print"]) {
         let file = root.join(format!("target/book/{page}.html"));
         fs::write(&file, link_to_checkout(page, &fs::read_to_string(&file)?))?;
     }
