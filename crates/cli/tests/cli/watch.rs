@@ -131,6 +131,7 @@ fn a_member_that_has_just_started_reports_each_key_that_is_added_after_its_answe
     use std::io::Write as _;
     use std::os::unix::net::UnixStream;
 
+    let mut checked = 0;
     for _ in 0..6 {
         let mut first = Node::start_chord(&["--memory"]);
         first.ask("set before 1");
@@ -151,5 +152,7 @@ fn a_member_that_has_just_started_reports_each_key_that_is_added_after_its_answe
         while !keys.is_empty() {
             keys.remove(next()["key"].as_str().unwrap_or_default());
         }
+        checked += 1;
     }
+    assert!(checked > 0, "no subscription was answered by the members");
 }
