@@ -50,7 +50,7 @@ impl DhtNode {
     /// `to` is the destination of the file, or of a collection's directory. If `to` is an existing
     /// directory or ends in a separator, the fetch creates its result inside it. The name then
     /// comes from the description or link, is made [safe](safe_path), and gets a number if it is
-    /// taken. A collection always gets its own directory.
+    /// taken. It gets `_` in front if it begins with a dot. A collection always gets its own directory.
     ///
     /// The name ends in `.bytestag-incomplete` until the fetch completes. Dropping the future stops
     /// the fetch, and the next fetch of the same link resumes it. An existing file or directory
@@ -114,7 +114,12 @@ impl DhtNode {
             let key = link.key;
             let name = |name: Option<&str>| {
                 let name = name.or(link.magnet.name()).map(str::to_owned);
-                safe_path(name.as_slice(), &key)
+                let name = safe_path(name.as_slice(), &key);
+                // In a home directory, `.profile` or `.ssh` would give the sender control of the account.
+                match name.to_str() {
+                    Some(hidden) if hidden.starts_with('.') => format!("_{hidden}").into(),
+                    _ => name,
+                }
             };
             let places = |name: PathBuf| {
                 let to = link.to.to_owned();

@@ -481,3 +481,16 @@ async fn a_folder_is_fetched_from_its_sharer_although_lookups_of_its_parts_miss_
         assert_eq!(fs::read(to.join(number.to_string())).unwrap(), bytes(number, 1_000));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_creates_a_hidden_name_only_at_a_given_path() {
+    let [theirs, home] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    for (name, file) in [(".profile", ".profile"), (".ssh", ".ssh/config")] {
+        write(&theirs.path().join(file), b"theirs");
+        let (nodes, link) = sharing(&theirs.path().join(name)).await;
+        let fetched = within(nodes[1].fetch(&link, home.path(), |_| {})).await.unwrap();
+        assert_eq!(fetched.files, [home.path().join(format!("_{file}"))]);
+        let given = within(nodes[1].fetch(&link, home.path().join(name), |_| {})).await.unwrap();
+        assert_eq!(given.files, [home.path().join(file)]);
+    }
+}
