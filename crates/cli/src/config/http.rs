@@ -24,7 +24,7 @@ pub(crate) struct HttpOptions {
     pub(crate) http: Option<Endpoint>,
 
     /// Require one of the bearer tokens in this file for /v1: one on each line, which ` read-only`
-    /// may follow [default: a token that the node creates]
+    /// or ` no-backup` may follow [default: a token that the node creates]
     #[arg(long, env = "RS2P_HTTP_TOKEN", value_name = "FILE", help_heading = HEADING)]
     pub(crate) http_token: Option<PathBuf>,
 

@@ -21,13 +21,15 @@ pub(super) struct Guard {
     pub(super) serves_data: bool,
 }
 
-/// What an accepted request may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What an accepted request may use. Each level includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Access {
     Public,
     /// It has a read-only token.
     Read,
     Write,
+    /// It may also copy the store, which has the node's secret identity.
+    Backup,
 }
 
 impl Guard {

@@ -51,7 +51,7 @@ impl Token {
     pub(super) fn access(&self, candidate: &[u8]) -> Option<Access> {
         let secrets = self.secrets.borrow();
         let listed = secrets.iter().filter(|it| it.0.as_bytes().ct_eq(candidate).into());
-        listed.map(|it| it.1).min_by_key(|it| *it == Access::Write)
+        listed.map(|it| it.1).min()
     }
 
     pub(super) async fn revoked(self: Arc<Self>, token: Vec<u8>) {
@@ -85,9 +85,11 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, Access)>, Error> {
     };
     let text = text::read_file(path, 1 << 20).map_err(|error| failed(error.to_string()))?.text;
     let token = |line: &str| {
-        let (token, access) = line
-            .strip_suffix(" read-only")
-            .map_or((line, Access::Write), |it| (it.trim_end(), Access::Read));
+        let (token, access) = match line.rsplit_once(' ') {
+            Some((token, "read-only")) => (token.trim_end(), Access::Read),
+            Some((token, "no-backup")) => (token.trim_end(), Access::Write),
+            _ => (line, Access::Backup),
+        };
         let is_valid = (SHORTEST..=LONGEST).contains(&token.len())
             && token.bytes().all(|it| it.is_ascii_graphic());
         is_valid.then(|| (token.to_owned(), access))
@@ -103,7 +105,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, Access)>, Error> {
     tokens.filter(|all| !all.is_empty()).ok_or_else(|| {
         failed(format!(
             "a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, such as the \
-             output of `openssl rand -hex 32`, which ` read-only` may follow"
+             output of `openssl rand -hex 32`, which ` read-only` or ` no-backup` may follow"
         ))
     })
 }

@@ -24,7 +24,7 @@ use super::reply::Problem;
 use super::{Api, Routes};
 use crate::config::url::{BY_URL, local_only};
 use crate::model::error::ErrorKind;
-use crate::model::names::{RECORDS, WATCH};
+use crate::model::names::{BACKUP_STREAM, RECORDS, WATCH};
 use crate::model::words;
 use crate::serve::server::read_lines;
 use crate::serve::{Seat, serve_process};
@@ -55,7 +55,7 @@ fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> 
         let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
-    let may_write = request.extensions().get() == Some(&Access::Write);
+    let access = request.extensions().get().copied().unwrap_or(Access::Read);
     let revoked = caller.revoked();
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
@@ -65,7 +65,7 @@ fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> 
         let (queue, admitted) = mpsc::channel(1);
         let mut lines = read_lines(reader);
         let pass_on = async {
-            let line = admit(&mut lines, &queue, may_write).await;
+            let line = admit(&mut lines, &queue, access).await;
             // A node that stops waits for a command, as for a request.
             let _running = (line == Some(Line::Command)).then(|| api.begin_request());
             if line == Some(Line::Watch) {
@@ -93,7 +93,7 @@ enum Line {
 }
 
 /// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
-async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, may_write: bool) -> Option<Line> {
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, access: Access) -> Option<Line> {
     let mut is_first = true;
     loop {
         let mut typed = timeout(LONGEST_LINE, lines.recv()).await.ok()?;
@@ -106,9 +106,13 @@ async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, may_write: bool)
                 Ok([name, prefix @ ..]) if name == WATCH => prefix.first().map(|_| Line::Watch),
                 Ok([name, ..]) if name == "help" => Some(Line::Command),
                 Ok([name, ..]) => match BY_URL.iter().find(|it| it.1 == name) {
-                    Some((.., false)) if !may_write => {
+                    Some((.., false)) if access < Access::Write => {
                         Limit::READ_ONLY.count();
                         refusal = Some(READ_ONLY.to_owned());
+                        None
+                    }
+                    Some((_, BACKUP_STREAM, _)) if access < Access::Backup => {
+                        refusal = Some(NO_BACKUP.to_owned());
                         None
                     }
                     found => found.map(|_| Line::Command),
@@ -126,6 +130,8 @@ async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, may_write: bool)
         is_first = false;
     }
 }
+
+const NO_BACKUP: &str = "this token is marked no-backup: use another one, or `rs2p export`";
 
 /// Connections at the same time, as on the control socket.
 const MAX_TUNNELS: usize = 256;

@@ -260,6 +260,24 @@ fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
 }
 
 #[test]
+fn a_token_that_is_marked_no_backup_writes_and_gets_no_copy_of_the_store() {
+    let (node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
+    let full = Http::of(&node);
+    let writer = full.clone().with_token(TOKEN);
+    fs::write(token_file(&node), format!("{}\n{TOKEN}\n{TOKEN} no-backup\n", full.token)).unwrap();
+    until("the new token", || writer.put("/v1/kv/a", "1").status == 200);
+    let command = |line| at(&directory, url(&node), line);
+    assert!(command("set a 2").output().unwrap().status.success());
+    for line in ["backup -", "backup copy"] {
+        assert_fails(&mut command(line), 2, "no-backup");
+    }
+    assert!(!directory.path().join("copy").exists());
+    assert!(
+        command("backup copy").env("RS2P_TOKEN", &full.token).output().unwrap().status.success()
+    );
+}
+
+#[test]
 fn a_self_signed_certificate_is_checked_reported_and_renewed() {
     let directory = TempDir::new().unwrap();
     let [cert, key] = ["cert", "key"].map(|it| directory.path().join(it).display().to_string());
