@@ -208,17 +208,33 @@ impl Places {
             return Ok(None);
         };
         if let Some(name) = request.name {
-            return self.settle(data, name, request);
+            let home = self.settle(data, name, request)?;
+            if let (Some(_), Some(kind)) = (&home, request.start.other_kind_in(&data.join(name))) {
+                tracing::warn!(
+                    "`{name}` was a node of the kind `{kind}`, and now begins without data: its store stays in \
+                     the folder, and opens again with the earlier command and options"
+                );
+            }
+            return Ok(home);
         }
         let choice = request.start.choose(data);
         for name in &choice.own {
             if let Some(home) = self.settle(data, name, request)? {
+                if let Some(other) = choice.of_other_key.first()
+                    && request.start.adopts
+                    && !choice.of_other_key.contains(name)
+                {
+                    tracing::warn!(
+                        "this node is `{name}`, so --adopt-store does not move the data of `{other}`, which has \
+                         another key: add --name {other} for that"
+                    );
+                }
                 return Ok(Some(home));
             }
         }
         for name in names(request.start.network).filter(|name| is_unused(&data.join(name))) {
             if let Some(home) = self.settle(data, &name, request)? {
-                if let Some(other) = choice.of_other_key {
+                if let Some(other) = choice.of_other_key.first() {
                     tracing::warn!(
                         "the data of the node `{other}` belongs to a network with another key, and stays in its \
                          folder: this node is `{name}`, and begins without data"

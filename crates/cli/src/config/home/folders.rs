@@ -55,8 +55,8 @@ enum Likeness {
 pub(super) struct Choice {
     /// Those that it may have used before, the most probable one first.
     pub(super) own: Vec<String>,
-    /// One that it cannot use only because of its key.
-    pub(super) of_other_key: Option<String>,
+    /// Those that were used with another key.
+    pub(super) of_other_key: Vec<String>,
 }
 
 impl Start<'_> {
@@ -66,15 +66,17 @@ impl Start<'_> {
         let is_alike = |(_, record): &(String, Record)| {
             record.kind == self.kind && record.network.as_ref().is_none_or(|it| *it == network)
         };
-        let (mut folders, others): (Vec<_>, Vec<_>) =
-            recorded(data, &network).filter(is_alike).partition(|(_, it)| self.may_open(it));
+        let mut folders: Vec<_> = recorded(data, &network).filter(is_alike).collect();
+        let others = folders.iter().filter(|(_, it)| self.lacks_key_of(it));
+        let of_other_key = others.map(|(name, _)| name.clone()).collect();
+        folders.retain(|(_, it)| self.adopts || !self.lacks_key_of(it));
         folders.sort_by_key(|(_, it)| Reverse((self.likeness(it), self.has_key_of(it))));
         let is_known = |record: &Record| self.likeness(record) > Likeness::Nothing;
         let is_own = |(index, (_, record)): &(usize, &(String, Record))| {
             is_known(record) || (*index == 0 && (folders.len() == 1 || self.may_replace(record)))
         };
         let own = folders.iter().enumerate().filter(is_own).map(|(_, (name, _))| name.clone());
-        Choice { own: own.collect(), of_other_key: others.into_iter().next().map(|it| it.0) }
+        Choice { own: own.collect(), of_other_key }
     }
 
     /// Records this start in the node's folder.
@@ -89,8 +91,14 @@ impl Start<'_> {
         update(&folder.join(OPTIONS), &format!("{}\n{}\n", self.kind, self.addresses))
     }
 
-    fn may_open(&self, record: &Record) -> bool {
-        record.keys.is_empty() || self.adopts || self.has_key_of(record)
+    /// The kind of the folder's last node, if it has left a store there and this kind has none.
+    pub(super) fn other_kind_in(&self, folder: &Path) -> Option<String> {
+        let has_store = |kind: &str| folder.join(kind).exists();
+        Some(Record::read(folder)?.kind).filter(|kind| has_store(kind) && !has_store(self.kind))
+    }
+
+    fn lacks_key_of(&self, record: &Record) -> bool {
+        !record.keys.is_empty() && !self.has_key_of(record)
     }
 
     fn has_key_of(&self, record: &Record) -> bool {

@@ -62,10 +62,23 @@ fn a_node_without_a_name_has_a_folder_for_each_key() {
             machine.stop();
         }
         assert!(machine.log().contains("another key"), "{}", machine.log());
+        start_with(&mut machine, &["--key", "friends", "--adopt-store"]);
+        machine.stop();
+        assert!(machine.log().contains("add --name"), "{}", machine.log());
         start_with(&mut machine, &["--key", "work"]);
         assert_eq!(machine.status()["id"].to_string(), id);
         assert_eq!(machine.run(&["get", "password"]), "secret\n");
     }
+}
+
+#[test]
+fn a_named_node_that_changes_its_kind_reports_the_store_that_it_leaves() {
+    let (mut machine, _) = at_work(&["sync", "--name", "node"]);
+    start_with(&mut machine, &["--key", "work", "--no-leasing"]);
+    machine.stop();
+    start_with(&mut machine, &["--key", "work"]);
+    assert_eq!(machine.run(&["get", "password"]), "secret\n");
+    assert_eq!(machine.log().matches("begins without data").count(), 1, "{}", machine.log());
 }
 
 #[test]
