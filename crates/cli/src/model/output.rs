@@ -213,9 +213,16 @@ impl Output {
         }
     }
 
-    /// Whether its data alone would mislead: the command has failed, or may have skipped or renamed files.
+    /// Whether its data alone would mislead: the command has failed, may have skipped or renamed files, or has
+    /// published nothing.
     pub(crate) fn needs_remarks(&self) -> bool {
-        self.kind.is_some() || self.get("reply").is_some_and(|it| it == "share" || it == "fetch")
+        let is_zero = |name| self.get(name).is_some_and(|it| it == 0);
+        self.kind.is_some()
+            || match self.get("reply").and_then(Json::as_str) {
+                Some("share" | "fetch") => true,
+                Some("put") => is_zero("stored") && is_zero("had"),
+                _ => false,
+            }
     }
 
     /// What a script wants of a reply, without quotes, titles or remarks; nothing where the reply

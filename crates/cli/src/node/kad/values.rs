@@ -33,23 +33,22 @@ impl KadNode {
         };
         let count = copies.stored + copies.had;
         let reason = self.node.why_unpublished(id)?.filter(|_| count == 0);
-        let text = match count {
-            0 => {
-                let why = reason.map_or_else(String::new, |reason| format!(": {reason}"));
-                format!("  is kept here, and published as soon as a node takes it{why}")
-            }
-            count => format!("  is at {}", nodes(count)),
-        };
         let output = Output::reply("put")
             .field("key", id.key.to_string())
             .field("index", id.index.to_string())
             .field("stored", copies.stored)
             .field("had", copies.had);
-        let output = match reason {
+        let output = match &reason {
             Some(reason) => output.field("reason", reason.to_string()),
             None => output,
         };
-        Ok(output.line([(Style::Bold, id.key.to_string()), (Style::Plain, text)]))
+        let key = (Style::Bold, id.key.to_string());
+        if count > 0 {
+            return Ok(output.line([key, (Style::Plain, format!("  is at {}", nodes(count)))]));
+        }
+        let why = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+        let text = format!("the value is kept here, and published as soon as a node takes it{why}");
+        Ok(output.line([key]).line([(Style::Faint, text)]))
     }
 
     pub(super) async fn get(&self, key: Key, index: Option<Key>) -> Answer {

@@ -130,6 +130,16 @@ fn other_commands_are_answered_while_a_get_goes_on() {
 }
 
 #[test]
+fn a_script_learns_that_no_node_has_taken_its_value() {
+    let nodes = network(1);
+    for (args, is_alone) in [(&["kad"][..], true), (&["kad", "--join", &nodes[0].address], false)] {
+        let (data, remarks) = crate::node::script(args, "put hello\n");
+        assert_eq!(data, "aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d\n");
+        assert_eq!(remarks.contains("kept here"), is_alone, "{remarks}");
+    }
+}
+
+#[test]
 fn a_script_needs_no_waits() {
     let mut nodes = network(1);
     let directory = TempDir::new().unwrap();
