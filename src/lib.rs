@@ -1,6 +1,6 @@
 //! Peer-to-peer networking, one layer at a time.
 //!
-//! `Node` runs a dictionary, a DHT, file sharing, topics and custom protocols with one identity, port and file.
+//! `Node` runs a dictionary, a ring, file sharing, topics and custom protocols with one identity, port and file.
 //!
 //! Each layer is a crate of its own, re-exported here behind a feature of the same name:
 //!
@@ -10,11 +10,11 @@
 //! | `base` | [`base`] | subnets, node ids, the handshake, the state machine interface |
 //! | `mesh` | [`mesh`] | peers, broadcast, whispers, replies |
 //! | `sync` | [`sync`] | a replicated dictionary with leases |
-//! | `chord` | [`chord`] | a Chord DHT with replicas |
+//! | `chord` | [`chord`] | a ring with replicas |
 //! | `files` | [`files`] | private transfer of files and folders |
 //! | `kad` | [`kad`] | Kademlia without I/O: keys, buckets, a routing table, a lookup |
 //! | `bytestag` | [`bytestag`] | the Kademlia DHT of Bytestag, and public files |
-//! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the DHT |
+//! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the ring |
 //! | `upnp` | `mesh::PortMapping`, `bytestag::PortMapping` | a router forwards the port of a node |
 //! | `net` | `base::net` | the tokio driver: real sockets for any machine |
 //! | `plain` | `base::net` | as `net`, without network keys and stores: it needs no C compiler |

@@ -1,4 +1,4 @@
-//! One node that hosts a dictionary, a DHT, file sharing, topics and custom protocols.
+//! One node that hosts a dictionary, a ring, file sharing, topics and custom protocols.
 
 use std::error::Error;
 use std::fmt;
@@ -81,10 +81,10 @@ impl Node {
         self.protocol().map(SyncSocket::new)
     }
 
-    /// A handle to the DHT.
+    /// A handle to the ring.
     ///
     /// # Errors
-    /// The node runs no DHT, or has stopped.
+    /// The node runs no ring, or has stopped.
     #[cfg(feature = "chord")]
     pub fn chord(&self) -> Result<ChordSocket, NotRunning> {
         self.protocol().map(ChordSocket::new)
@@ -188,7 +188,7 @@ impl NodeBuilder {
         self.protocol(Replica::new(config))
     }
 
-    /// Hosts a Chord DHT.
+    /// Hosts a ring.
     #[cfg(feature = "chord")]
     #[must_use]
     pub fn chord(mut self, config: ChordConfig) -> Self {
@@ -196,7 +196,7 @@ impl NodeBuilder {
         self.host_chord()
     }
 
-    /// Hosts a Chord DHT with further options, such as [`restored`](ChordOptions::restored).
+    /// Hosts a ring with further options, such as [`restored`](ChordOptions::restored).
     #[cfg(feature = "chord")]
     #[must_use]
     pub fn chord_options(mut self, options: ChordOptions) -> Self {
@@ -204,7 +204,7 @@ impl NodeBuilder {
         self.host_chord()
     }
 
-    /// It replaces the DHT of an earlier call.
+    /// It replaces the ring of an earlier call.
     #[cfg(feature = "chord")]
     fn host_chord(self) -> Self {
         let (config, options) = self.chord.clone();

@@ -14,7 +14,7 @@ async fn in_time<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), future).await.unwrap()
 }
 
-/// A node with a dictionary and a DHT.
+/// A node with a dictionary and a ring.
 fn both() -> NodeBuilder {
     Node::builder().subnet("app").sync(SyncConfig::default()).chord(ChordConfig::default())
 }

@@ -1,4 +1,4 @@
-//! The foundation of the rs2p protocols: node ids, handshakes, links, the interface of state
+//! The foundation of the rs2p protocols: node ids, handshakes, connections, the interface of state
 //! machines, and a tokio driver that runs them.
 //!
 //! Use it to build a protocol with its own topology. To build on a network that already connects
@@ -15,7 +15,7 @@
 //! | run a state machine on sockets | `net::NodeBuilder` (feature `net`, on by default) |
 //!
 //! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! encrypted links, and needs no C compiler.
+//! encrypted connections, and needs no C compiler.
 //!
 //! A [`Machine`] does no I/O and reads no clock. It receives inputs and the time, and returns
 //! outputs and its next deadline, so it runs on sockets and in the simulator `rs2p-simnet`:
@@ -31,7 +31,7 @@
 //! }
 //!
 //! impl Machine for IdleTimer {
-//!     type Payload = OutFrame; // links carry rs2p messages
+//!     type Payload = OutFrame; // connections carry rs2p messages
 //!     type Event = &'static str;
 //!
 //!     fn handle_input(&mut self, now: Time, _input: Input) {
@@ -62,7 +62,7 @@
 //!
 //! # Limits
 //!
-//! Links over `net::Tcp` are not encrypted, and nodes do not authenticate each other. `net::Noise`
+//! Connections over `net::Tcp` are not encrypted, and nodes do not authenticate each other. `net::Noise`
 //! does both. [`LinkConfig`] limits what a peer can send and how long it can stay silent.
 
 mod crypto;

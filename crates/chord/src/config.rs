@@ -1,4 +1,4 @@
-//! Options of the DHT.
+//! Options of the ring.
 
 use std::time::Duration;
 
@@ -25,9 +25,9 @@ use std::time::Duration;
 /// | deletions that count towards no limit | 1,048,576, with 128 MiB of keys | bounds memory during a flood | further ones count as records | |
 /// | announced keys | see `max_keys` | | the node does not remember further ones | `limit="chord.max_keys"` |
 /// | rounds of an owner | 64 incomplete; each up to 256 items and 128 KiB, or one larger record | covers a majority that is briefly late | the owner answers *not ready* | `retried`, at the client |
-/// | rounds that a replica lacks | 16 MiB | covers a pause or a new link | the oldest are dropped; the replica fetches the records when it answers again | |
+/// | rounds that a replica lacks | 16 MiB | covers a pause or a new connection | the oldest are dropped; the replica fetches the records when it answers again | |
 /// | replies that wait for the disk | 16,384 | far more than the rounds of all owners | they are dropped; the owner repeats its round | `dropped` |
-/// | send queue of a link | 8 MiB | half of `hard_send_limit` | messages are dropped, and repeated later | `dropped` |
+/// | send queue of a connection | 8 MiB | half of `hard_send_limit` | messages are dropped, and repeated later | `dropped` |
 /// | page of a transfer | 512 records, 224 KiB | other messages do not wait long | the receiver requests the rest | |
 /// | page of a listing | 512 keys, 32 KiB | as above | the client requests the rest | |
 /// | watches of a node | 256 | each has a request at every member | the call fails (`ReadError::TooManyWatches`) | |
@@ -42,15 +42,15 @@ use std::time::Duration;
 /// | nodes on a route | 48 | routes are logarithmic | the request is dropped | `malformed` |
 /// | writers that a record remembers | 20 | they travel with each write | a repeated write of a displaced one has an unknown outcome | |
 /// | values that merges and failed swaps have returned | 8 MiB | repeated attempts follow within seconds | a repeated attempt has an unknown outcome if the key has changed (`Unavailable::Forgotten`) | |
-/// | time of an operation on slow links | 30 times `timeout`, besides it; 120 s for one message | a value of 1 MiB crosses a link of 100 kbit/s | the operation times out; the peer is suspect | `suspected` |
+/// | time of an operation on slow connections | 30 times `timeout`, besides it; 120 s for one message | a value of 1 MiB crosses a connection of 100 kbit/s | the operation times out; the peer is suspect | `suspected` |
 /// | epoch, counter | 2^52 plus the time in milliseconds | a higher number always becomes available | the record or claim is rejected | `refused`, for records |
 /// | ranges with different promises | 128 | a node votes only near its id | the farthest is forgotten | |
 /// | uncommitted proposals for a point | 16 | a commit removes them | further ones are not acknowledged | |
 /// | lost ranges | 8,192, for 60 s | four times what 30 % of 100,000 members leave behind | the node announces the whole ring as lost instead | `dropped` |
 /// | ranges whose mirrors have to be written again | 1,024, for 60 s | with more, a good part of the ring needs them anyway | the node announces the whole ring instead | `dropped` |
-/// | offers to mirrors in progress | 32 to 256, and 4 KiB for each; fewer while replies are late | a slow link does not fill up | the others wait | |
+/// | offers to mirrors in progress | 32 to 256, and 4 KiB for each; fewer while replies are late | a slow connection does not fill up | the others wait | |
 /// | repeated offers to full or absent mirrors | 4 per heartbeat | idle traffic stays constant | the others wait | `refused`, at a full mirror |
-/// | peers of a member | 7/8 of `max_peers` | neighbours and replicas can connect, unless clients take all places | the least used link that a distant member has opened is closed | `displaced` |
+/// | peers of a member | 7/8 of `max_peers` | neighbours and replicas can connect, unless clients take all places | the least used connection that a distant member has opened is closed | `displaced` |
 /// | dials of members | 64 | the voters of one claim | the node dials later | |
 #[derive(Clone, Debug)]
 pub struct ChordConfig {
@@ -68,7 +68,7 @@ pub struct ChordConfig {
     /// store. A client with availability also uses a consistent ring, with the guarantees of that.
     pub partition: Partition,
     /// How long reads and writes may take. Default 10 s, as in py2p and js2p. Time in which large values
-    /// are crossing a slow link does not count, up to 30 times as much.
+    /// are crossing a slow connection does not count, up to 30 times as much.
     pub timeout: Duration,
     /// Nodes that store each range: its owner and the members before it. From 1 to 8. Default 3.
     /// A member needs the number of its ring and its store.
@@ -79,7 +79,7 @@ pub struct ChordConfig {
     /// How often an idle member checks its successor and its replicas. Use the same on all nodes. From
     /// 100 ms to one day. Default 5 s.
     pub stabilise: Duration,
-    /// Additional links to owners that lookups have found. Default 16.
+    /// Additional connections to owners that lookups have found. Default 16.
     pub shortcuts: usize,
     /// How long a deletion keeps its record, unless there are many. Default one day.
     pub tombstone_age: Duration,

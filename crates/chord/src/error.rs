@@ -126,7 +126,7 @@ pub struct TooManyOperations {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Unavailable {
-    /// This node has no link to a member that is nearer to the key.
+    /// This node has no connection to a member that is nearer to the key.
     #[error("no storing node is reachable: connect to one, or start one without seeds")]
     NoRoute,
     /// This node is the first of a consistent ring, which it creates five seconds after its start.

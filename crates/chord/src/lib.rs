@@ -54,7 +54,7 @@
 //! | ring | the 2^384 points on which ids and positions lie |
 //! | member | a node that stores data; other nodes are clients |
 //! | successor, predecessor | the next member clockwise, and counterclockwise |
-//! | finger | a link across the ring, which keeps lookups logarithmic |
+//! | finger | a connection across the ring, which keeps lookups logarithmic |
 //! | [range](Range) | the points from a member up to its successor |
 //! | owner | the member that answers for a range |
 //! | replica | one of the nodes that store a range: the owner and two members before it |

@@ -1,4 +1,4 @@
-//! The DHT on real sockets and files.
+//! The ring on real sockets and files.
 
 mod bootstrap;
 mod builder;

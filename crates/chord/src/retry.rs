@@ -1,4 +1,4 @@
-//! Which errors of a DHT allow a retry.
+//! Which errors of a ring allow a retry.
 
 use rs2p_base::{Retry, Retryable};
 

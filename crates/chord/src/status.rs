@@ -35,9 +35,9 @@ pub struct ChordStatus {
     pub predecessor: Option<NodeId>,
     /// The next members, the nearest first.
     pub successors: Vec<NodeId>,
-    /// Nodes at growing distances to which there are links.
+    /// Nodes at growing distances to which there are connections.
     pub fingers: usize,
-    /// Links to owners that lookups have found.
+    /// Connections to owners that lookups have found.
     pub shortcuts: usize,
     /// Peers that store.
     pub storing_peers: usize,
@@ -187,6 +187,6 @@ pub struct ChordCounts {
     pub malformed: u64,
     /// How often a peer stopped answering.
     pub suspected: u64,
-    /// Links of distant members that were closed to keep room for neighbours.
+    /// Connections of distant members that were closed to keep room for neighbours.
     pub displaced: u64,
 }

@@ -98,7 +98,7 @@ pub(crate) enum Command {
     Mesh(MeshOptions),
     /// Run a node of the bootstrap network, through which nodes of other networks find each other.
     ///
-    /// A seed is a node of a Chord DHT that stores data, with all commands of one. Other nodes use it
+    /// A seed is a member of a ring, with all commands of one. Other nodes use it
     /// with --bootstrap.
     #[command(after_help = SEED_HELP, mut_arg("subnet", |it| it.default_value(Bootstrap::SUBNET)))]
     Seed(SeedOptions),

@@ -20,7 +20,7 @@ use crate::gate::PeerMatch;
 /// | nodes in a list of revocations (`RevocationList::MAX_NODES`) | 10,000, fixed | a list is one message: half of the largest broadcast | `rs2p network revoke` fails | |
 /// | lists of revocations of which none contains another (`Revocations::MAX_LISTS`) | 32, fixed | they fit into one value of a store | the list is not adopted, and `status` reports it until the administrator revokes all nodes with one key file | |
 /// | size of a broadcast | see `max_broadcast` | every node sends it to several others | own ones fail; those of others are dropped | `oversized` |
-/// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for links; relays send it uncompressed as well | it is dropped | `oversized` |
+/// | decompressed size of a broadcast | 64 for each received byte, if it exceeds 64 KiB | as for connections; relays send it uncompressed as well | it is dropped | `oversized` |
 /// | new broadcasts of a peer (`broadcast_rate`) | 50,000 per second, twice as many at once | more than a processor core can relay to eight peers | they are dropped, and can arrive from other peers | `over_rate` |
 /// | remembered broadcasts | see `max_seen` | 2 MiB | the older half is forgotten; for 30 s, broadcasts with the same dates are dropped, unless they are at most 2 s old | `expired` |
 /// | messages that wait for a slow peer | 16 times `soft_send_limit`: 4 MiB | a peer that is a little slower misses nothing | it is skipped | `skipped` |
@@ -39,18 +39,18 @@ use crate::gate::PeerMatch;
 /// | bans | 1,024 | 100 KiB | the one that ends first is dropped | |
 #[derive(Clone, Debug)]
 pub struct MeshConfig {
-    /// Options of each link.
+    /// Options of each connection.
     pub link: LinkConfig,
     /// Addresses for joining the network. The node dials them at its start and whenever it has too
     /// few peers, and never forgets them.
     pub seeds: Vec<Endpoint>,
-    /// Number of links that the node opens automatically, to listed and to lost peers. Links opened
+    /// Number of connections that the node opens automatically, to listed and to lost peers. Connections opened
     /// by [`connect`](crate::Mesh::connect) count towards it, but are not limited. For a few
-    /// minutes after inbound links have failed, the node can open twice as many. With fewer than 3,
+    /// minutes after inbound connections have failed, the node can open twice as many. With fewer than 3,
     /// a network partitions easily. Default 4, as in legacy peers.
     pub max_outgoing: usize,
     /// Whether the node also requests peers lists from js2p peers while it has too few outgoing
-    /// links. A js2p dictionary node responds with its whole content. Default `true`.
+    /// connections. A js2p dictionary node responds with its whole content. Default `true`.
     pub asks_js2p: bool,
     /// Number of peers at which the node rejects inbound ones. It sends them a peers list and
     /// disconnects. Default 512.
@@ -60,7 +60,7 @@ pub struct MeshConfig {
     /// and maximum 64.
     pub max_listed: usize,
     /// Maximum number of stored addresses, without seeds. The node first evicts addresses of the
-    /// source that has listed the most. A node with enough links keeps 16 unused ones. Default 64.
+    /// source that has listed the most. A node with enough connections keeps 16 unused ones. Default 64.
     pub max_addresses: usize,
     /// Maximum number of broadcast ids that the node keeps for duplicate suppression. If more
     /// arrive within two minutes, it evicts the older half early. For 30 s, it can then drop

@@ -71,12 +71,12 @@ pub enum ConnectError {
     /// The dial failed.
     #[error(transparent)]
     Dial(#[from] DialError),
-    /// The link opened, but closed before the other node became a peer.
+    /// The connection opened, but closed before the other node became a peer.
     #[error("not connected: {reason}{}", advice(.0), reason = .0)]
     Closed(CloseReason),
 }
 
-/// Nodes with a network key, and those with another transport, close the link without an answer.
+/// Nodes with a network key, and those with another transport, close the connection without an answer.
 fn advice(reason: &CloseReason) -> &'static str {
     match reason {
         CloseReason::PeerClosed => {
@@ -94,7 +94,7 @@ fn advice(reason: &CloseReason) -> &'static str {
 pub struct SeedRefusal {
     /// One of the seeds.
     pub seed: Endpoint,
-    /// Why the last attempt to connect to it failed; `None` if its link ended right after the handshake.
+    /// Why the last attempt to connect to it failed; `None` if its connection ended right after the handshake.
     pub error: Option<ConnectError>,
 }
 
@@ -112,7 +112,7 @@ fn explain(error: Option<&ConnectError>) -> String {
     }
 }
 
-/// Why a message to a node without a link was not delivered.
+/// Why a message to a node without a connection was not delivered.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum DeliverError {

@@ -23,7 +23,7 @@ pub enum MeshEvent {
     Disconnected {
         /// The peer's id.
         peer: NodeId,
-        /// Why its link closed.
+        /// Why its connection closed.
         reason: CloseReason,
     },
     /// An application message that no handler accepted.
@@ -96,11 +96,11 @@ impl MeshEvent {
 pub struct PeerInfo {
     /// The peer's id.
     pub id: NodeId,
-    /// The address that the peer advertises or, if it has none, the remote address of its link.
+    /// The address that the peer advertises or, if it has none, the remote address of its connection.
     pub address: Endpoint,
-    /// Whether this node opened the link.
+    /// Whether this node opened the connection.
     pub outgoing: bool,
-    /// The link.
+    /// The connection.
     pub link: LinkId,
     /// Which implementation it runs.
     pub kind: PeerKind,
@@ -114,7 +114,7 @@ pub struct PeerInfo {
 }
 
 impl PeerInfo {
-    /// The node at the other end of a link, once its handshake is completed.
+    /// The node at the other end of a connection, once its handshake is completed.
     pub(crate) fn of(link: &Link) -> Option<Self> {
         let peer = link.peer()?;
         Some(Self {
@@ -219,7 +219,7 @@ impl Received {
         self.neighbour.id
     }
 
-    /// The link that delivered the message.
+    /// The connection that delivered the message.
     #[must_use]
     pub fn link(&self) -> LinkId {
         self.link

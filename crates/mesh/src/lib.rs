@@ -1,6 +1,6 @@
 //! Sends messages to all nodes of a network, and replies to their senders.
 //!
-//! Each node keeps links to a few others and relays their broadcasts, so a new node only has to
+//! Each node keeps connections to a few others and relays their broadcasts, so a new node only has to
 //! connect to one of them. Use it for chats, notifications and cache invalidation, or as the base
 //! of your own protocol.
 //!
@@ -41,8 +41,8 @@
 //!
 //! # Limits
 //!
-//! - By default, links are not encrypted, and any node can send under the id of another node. With
-//!   a network key (`MeshBuilder::key`), links are encrypted, ids are authenticated, and broadcasts
+//! - By default, connections are not encrypted, and any node can send under the id of another node. With
+//!   a network key (`MeshBuilder::key`), connections are encrypted, ids are authenticated, and broadcasts
 //!   are signed unless the key trusts its members.
 //! - Messages are not stored: nodes that are not connected do not receive them later.
 //! - By default, a broadcast has at most 1 MiB, and a message to one node 16 MiB. [`MeshConfig`]

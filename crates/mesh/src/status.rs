@@ -17,9 +17,9 @@ pub struct MeshStatus {
     pub uptime: Duration,
     /// Peers.
     pub peers: usize,
-    /// Peers whose link this node opened.
+    /// Peers whose connection this node opened.
     pub outgoing: usize,
-    /// Links whose handshake is not complete.
+    /// Connections whose handshake is not complete.
     pub opening: usize,
     /// Dials in progress.
     pub dialling: usize,
@@ -50,7 +50,7 @@ pub struct MeshStatus {
     /// The limits that have refused peers or their messages within the last 15 minutes, including
     /// those of the protocols on the mesh.
     pub limits: Vec<LimitReport>,
-    /// The message and link counters.
+    /// The message and connection counters.
     pub counts: MeshCounts,
     /// Recent errors, oldest first, followed by the current problems; at most 16 in total.
     pub recent_errors: Vec<(Time, String)>,
@@ -83,7 +83,7 @@ pub struct MeshCounts {
     pub other_nodes: u64,
     /// Invalid messages, which were dropped.
     pub malformed: u64,
-    /// Links closed because the node at the other end is banned, not allowed, or was penalized.
+    /// Connections closed because the node at the other end is banned, not allowed, or was penalized.
     pub refused: u64,
     /// Messages that [the application](crate::Mesh::classify_messages) ignored or rejected.
     pub rejected: u64,

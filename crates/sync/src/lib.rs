@@ -52,7 +52,7 @@
 //!
 //! # Limits
 //!
-//! - Without a network key, links are not encrypted, and every node of the network can write under the
+//! - Without a network key, connections are not encrypted, and every node of the network can write under the
 //!   id of any other node.
 //! - A lease is not a lock: a partitioned network can grant it once on each side.
 //! - [`SyncConfig`] limits the size and the number of keys and values. Local writes beyond a limit

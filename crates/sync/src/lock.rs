@@ -49,7 +49,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The network has no leases; the node [cannot join](Self::ready); the key cannot be written; too many calls wait;
-    /// the lease is too short for the links; the node has stopped.
+    /// the lease is too short for the connections; the node has stopped.
     pub async fn lock(
         &self,
         key: impl AsRef<[u8]>,
@@ -76,7 +76,7 @@ impl SyncSocket {
     }
 
     /// As [`lock`](Self::lock), but returns `None` once others have had the lock for `wait`. The time in which nodes
-    /// agree does not count, so a free lock is granted over any link.
+    /// agree does not count, so a free lock is granted over any connection.
     ///
     /// # Errors
     /// As [`lock`](Self::lock). The node has no peer after `wait`, or after five seconds if that is longer. Whatever

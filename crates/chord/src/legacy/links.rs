@@ -60,7 +60,7 @@ pub(super) struct Barrier {
 }
 
 impl Peer {
-    /// An rs2p node without the capability may run no DHT at all.
+    /// An rs2p node without the capability may run no ring at all.
     fn uses_dht(&self) -> bool {
         self.kind != PeerKind::Rs2p || self.is_storing.is_some()
     }
@@ -95,7 +95,7 @@ impl Links {
         Some(Contact { id, address: self.peers.get(&id)?.address.clone()? })
     }
 
-    /// The peers that use the DHT, each with a number for its connection.
+    /// The peers that use the ring, each with a number for its connection.
     pub(super) fn sessions(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.peers.iter().filter(|(_, peer)| peer.uses_dht()).map(|(id, peer)| (*id, peer.session))
     }

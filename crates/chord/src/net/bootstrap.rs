@@ -1,4 +1,4 @@
-//! Peer discovery for any network, through a dedicated DHT.
+//! Peer discovery for any network, through a dedicated ring.
 //!
 //! In the network `bootstrap` there is a key for each network, the text of its protocol id. Its value
 //! is a map from the ids of nodes to their addresses. A node that joins writes its own entry, and

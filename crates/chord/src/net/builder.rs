@@ -20,7 +20,7 @@ use crate::node::Chord;
 use crate::space::OtherSettings;
 use crate::storage::RestoreError;
 
-/// Starts a node with a DHT: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
+/// Starts a node with a ring: a shortcut for a [`MeshBuilder`] with that protocol. The order of the options
 /// does not matter.
 pub struct ChordBuilder {
     mesh: MeshBuilder,
@@ -134,7 +134,7 @@ impl ChordBuilder {
         self
     }
 
-    /// All options of the DHT at once. Options that have their own method take precedence.
+    /// All options of the ring at once. Options that have their own method take precedence.
     #[must_use]
     pub fn chord_config(mut self, config: ChordConfig) -> Self {
         self.chord = config;
@@ -150,7 +150,7 @@ impl ChordBuilder {
         self
     }
 
-    /// Further options of the DHT.
+    /// Further options of the ring.
     #[must_use]
     pub fn chord_options(mut self, options: ChordOptions) -> Self {
         self.options = options;

@@ -1,4 +1,4 @@
-//! What a DHT keeps in the file of its node.
+//! What a ring keeps in the file of its node.
 
 use std::error::Error;
 

@@ -62,7 +62,7 @@ impl ChordSocket {
     }
 
     /// As [`lock`](Self::lock), but returns `None` once others have had the lock for `wait`. It still waits for the
-    /// last answer of the owner, so a free lock is granted over any link.
+    /// last answer of the owner, so a free lock is granted over any connection.
     ///
     /// # Errors
     /// As [`lock`](Self::lock).

@@ -1,4 +1,4 @@
-//! The async handle to a node of a DHT.
+//! The async handle to a node of a ring.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -30,7 +30,7 @@ use crate::ring::Ring;
 use crate::space::Signed;
 use crate::status::ChordStatus;
 
-/// A running node of a DHT. Clones are handles to the same node; it stops when the last one is
+/// A running node of a ring. Clones are handles to the same node; it stops when the last one is
 /// dropped.
 ///
 /// ```
@@ -54,7 +54,7 @@ pub struct ChordSocket {
 }
 
 impl ChordSocket {
-    /// The DHT of a node that also runs other protocols, from
+    /// The ring of a node that also runs other protocols, from
     /// [`MeshSocket::protocol`](rs2p_mesh::MeshSocket::protocol).
     #[must_use]
     pub fn new(chord: Handle<Chord>) -> Self {
@@ -388,7 +388,7 @@ impl ChordSocket {
         }
     }
 
-    /// Subscribes to the events of the DHT. While such a stream exists, the node follows all keys of the
+    /// Subscribes to the events of the ring. While such a stream exists, the node follows all keys of the
     /// ring for [`Add`](ChordEvent::Add) and [`Delete`](ChordEvent::Delete): see [`subscribed`](Self::subscribed).
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The DHT as a protocol of a mesh node.
+//! The ring as a protocol of a mesh node.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::route::{REPLY, REQUEST};
 use crate::space::{Lease, RingSettings};
 use crate::status::{ChordCounts, ChordStatus, Membership};
 
-/// A node of a Chord DHT, without I/O.
+/// A node of a ring, without I/O.
 ///
 /// It is a [`Protocol`], so it can share a node with others. `ChordSocket` runs it on real sockets,
 /// and a [`ChordNode`] in the simulator. Operations return a [`RequestId`], and end with a
@@ -40,11 +40,11 @@ pub struct Chord {
     has_resolver: bool,
 }
 
-/// A node that runs a DHT and nothing else.
+/// A node that runs a ring and nothing else.
 pub type ChordNode = MeshNode<Chord>;
 
 impl Chord {
-    /// What rs2p nodes of a DHT announce to their peers. See `docs/protocol/chord.md`.
+    /// What rs2p nodes of a ring announce to their peers. See `docs/protocol/chord.md`.
     pub const CAPABILITY: Capability = super::CAPABILITY;
 
     /// A node without records.

@@ -1,4 +1,4 @@
-//! How much a member of a Chord DHT stores.
+//! How much a member of a ring stores.
 
 use clap::Args;
 use rs2p_chord::ChordBuilder;

@@ -271,7 +271,7 @@ impl SyncOptions {
     }
 }
 
-/// Options of a node of a Chord DHT.
+/// Options of a node of a ring.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ChordOptions {
     #[command(flatten)]
@@ -356,7 +356,7 @@ pub(crate) struct SeedOptions {
     pub(crate) create: bool,
 }
 
-/// A seed is a node of a Chord DHT that stores.
+/// A seed is a member of a ring.
 impl From<SeedOptions> for ChordOptions {
     fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
         let ChordConfig { timeout, partition, .. } = ChordConfig::default();

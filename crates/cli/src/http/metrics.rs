@@ -134,8 +134,8 @@ const HELP: &[(&str, &str)] = &[
     ("rs2p_frames_sent_total", "Frames sent"),
     ("rs2p_frames_duplicate_total", "Frames dropped because their message was known"),
     ("rs2p_frames_malformed_total", "Frames without a valid message"),
-    ("rs2p_links_opened_total", "Links opened"),
-    ("rs2p_links_closed_total", "Links closed"),
+    ("rs2p_links_opened_total", "Connections opened"),
+    ("rs2p_links_closed_total", "Connections closed"),
     ("rs2p_links_refused_total", "Connections refused for their number"),
     (
         "rs2p_links_rejected_total",

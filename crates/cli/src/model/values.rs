@@ -101,7 +101,7 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     Ok(timeout)
 }
 
-/// The behaviour of a DHT in a partition.
+/// The behaviour of a ring in a partition.
 pub(crate) fn partition(text: &str) -> Result<Partition, &'static str> {
     match text {
         "availability" => Ok(Partition::Availability),

@@ -114,7 +114,7 @@ impl MeshBuilder {
         self
     }
 
-    /// Encrypts all links, and connects only to nodes that have the same key. Default: no
+    /// Encrypts all connections, and connects only to nodes that have the same key. Default: no
     /// encryption, because legacy peers do not support keys.
     #[cfg(feature = "net")]
     #[must_use]
@@ -125,7 +125,7 @@ impl MeshBuilder {
 
     /// Restores the revocation lists that an earlier run of the node
     /// [adopted](crate::Revocations::encode). They apply in addition to those of the [key](Self::key),
-    /// from before the first link. Without a key, ids are not authenticated, and the lists have no
+    /// from before the first connection. Without a key, ids are not authenticated, and the lists have no
     /// effect.
     #[cfg(feature = "net")]
     #[must_use]

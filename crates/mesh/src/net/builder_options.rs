@@ -140,7 +140,7 @@ macro_rules! mesh_options {
 #[macro_export]
 macro_rules! key_option {
     ($this:ident.$mesh:ident) => {
-        /// Encrypts all links, and connects only to nodes that have the same key. Default: no
+        /// Encrypts all connections, and connects only to nodes that have the same key. Default: no
         /// encryption, because legacy peers do not support keys.
         #[must_use]
         pub fn key(mut $this, key: $crate::NetworkKey) -> Self {

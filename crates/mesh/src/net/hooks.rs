@@ -1,4 +1,4 @@
-//! The application's closures for links and messages. They can use the node, and their panics do not reach it.
+//! The application's closures for connections and messages. They can use the node, and their panics do not reach it.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,7 +18,7 @@ use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 
 impl MeshSocket {
-    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. If `accept` panics, the link is refused.
+    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. If `accept` panics, the connection is refused.
     ///
     /// The node waits for the closure, so it should be short. It can use the node. A handle that it owns keeps the node
     /// running until it is closed.

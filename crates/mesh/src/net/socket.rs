@@ -69,7 +69,7 @@ use crate::status::MeshStatus;
 /// | the closure of `set_if` | to read | the call panics |
 /// | the closure of `wait_for` or `Handle::read` | to read | the call panics |
 /// | the closure of `subscribe` | to read | the stream ends, and its reader panics |
-/// | `accept_links_if`, `classify_messages`, `on_message` | yes | the link is refused, or the message is skipped |
+/// | `accept_links_if`, `classify_messages`, `on_message` | yes | the connection is refused, or the message is skipped |
 /// | a custom protocol, or the closure of `Handle::with` | through its arguments | the node stops, because its state can be half changed |
 ///
 /// A closure that can only read must not write, watch or subscribe. It can drop guards, watches and
@@ -181,7 +181,7 @@ impl MeshSocket {
         &self.addresses
     }
 
-    /// Creates a link from a stream that was accepted elsewhere, such as a WebSocket of a web
+    /// Creates a connection from a stream that was accepted elsewhere, such as a WebSocket of a web
     /// server: see [`Node::accept`].
     pub fn accept(&self, from: SocketAddr, connection: Connection) {
         self.node.accept(from, connection);
@@ -247,7 +247,7 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.disconnect(now, peer))?)
     }
 
-    /// Closes the link to a peer that is not needed. The peer can reconnect: see [`Mesh::release`].
+    /// Closes the connection to a peer that is not needed. The peer can reconnect: see [`Mesh::release`].
     /// Returns `false` if it is not a peer.
     ///
     /// # Errors
@@ -370,7 +370,7 @@ impl MeshSocket {
     }
 
     /// A node does not wait for a few slow peers. But a task that sends without a pause can keep the tasks
-    /// of a link from running, and so make a peer slow that is not.
+    /// of a connection from running, and so make a peer slow that is not.
     async fn let_others_run(&self) {
         if self.is_anyone_behind.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;
@@ -399,7 +399,7 @@ impl MeshSocket {
     }
 
     /// Sends a reply to the author of a message, and connects to it first if it is not a peer.
-    /// Returns when the reply is queued on the link. Cancel safe: if the future is dropped while
+    /// Returns when the reply is queued on the connection. Cancel safe: if the future is dropped while
     /// the node looks for the author, the reply is still sent.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The commands of a DHT: keys and values, and whether the node stores.
+//! The commands of a ring: keys and values, and whether the node stores.
 
 use std::time::Duration;
 

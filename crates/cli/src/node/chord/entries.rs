@@ -1,4 +1,4 @@
-//! The command `entries` of a DHT.
+//! The command `entries` of a ring.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `rs2p chord`: a node of a DHT in a session; and `rs2p seed`, one of the bootstrap network.
+//! `rs2p chord`: a node of a ring in a session; and `rs2p seed`, one of the bootstrap network.
 
 mod commands;
 mod entries;
@@ -36,7 +36,7 @@ use crate::node::layer::{Changes, Interest, Layer};
 use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::term::progress::Progress;
 
-/// A node of a DHT, with the mesh that it stands on.
+/// A node of a ring, with the mesh that it stands on.
 pub(crate) struct ChordNode {
     socket: ChordSocket,
     mesh: MeshPart,

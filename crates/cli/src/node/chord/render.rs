@@ -1,4 +1,4 @@
-//! Renders the events of a DHT.
+//! Renders the events of a ring.
 
 use rs2p_chord::ChordEvent;
 

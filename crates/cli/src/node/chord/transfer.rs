@@ -1,4 +1,4 @@
-//! Export, import and backup of a DHT.
+//! Export, import and backup of a ring.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
