@@ -92,12 +92,17 @@ impl Hazards {
 /// Whether js2p can be told of a key with this value. It asks each value for its text, and an
 /// object in which that is something else, or that has no parent to ask, raises an exception.
 pub(crate) fn js_survives(key: &[u8], value: &RawValue) -> bool {
+    js_knows(key) && !has_trap(value.element())
+}
+
+/// The text of an array is made of those of its elements; that of an object is not.
+fn has_trap(value: Element<'_>) -> bool {
     let is_trap = |key: Element<'_>| key.text_bytes().is_some_and(|key| TRAPS.contains(&key));
-    let has_trap = match value.element() {
+    match value {
         Element::Map(entries) => entries.step_by(2).any(is_trap),
+        Element::Array(mut elements) => elements.any(has_trap),
         _ => false,
-    };
-    js_knows(key) && !has_trap
+    }
 }
 
 /// Whether a key means to js2p what it means to others. It takes keys for text, and different keys

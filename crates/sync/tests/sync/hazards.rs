@@ -53,9 +53,10 @@ fn js2p_is_not_told_of_values_that_cannot_tell_their_text() {
     bench.set("text", map("toString"));
     bench.set("parent", map("__proto__"));
     bench.set("binary", map(&b"toString"[..]));
+    bench.set("listed", vec![Value::Nil, vec![map("toString")].into()]);
     bench.set("harmless", map("constructor"));
     assert_eq!(bench.stored(js), ["harmless"]);
-    assert_eq!(bench.stored(py).len(), 4);
+    assert_eq!(bench.stored(py).len(), 5);
     let late = bench.join(Kind::Js2p);
     assert_eq!(bench.stored(late), ["harmless"]);
 }
