@@ -23,6 +23,9 @@ pub(crate) struct CatchUp {
     pub(crate) is_complete: bool,
     /// Whether the application was told.
     is_told: bool,
+    /// Whether a write has waited in vain. Further ones wait only while a peer sends what it holds.
+    #[cfg(feature = "plain")]
+    pub(crate) has_waited: bool,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,9 @@ impl CatchUp {
     #[cfg(feature = "plain")]
     pub(crate) fn is_joining(&self, store: &Store) -> bool {
         let pending = &self.pending;
+        if self.has_waited && pending.is_empty() {
+            return false;
+        }
         let has_dialled = pending.values().any(|pending| pending.is_outgoing);
         !store.was_complete || (has_dialled && pending.len() >= store.sources.len())
     }

@@ -91,6 +91,11 @@ impl Replica {
         self.comparisons.catch_up.is_joining(&self.store)
     }
 
+    #[cfg(feature = "plain")]
+    pub(crate) fn write_without_peers(&mut self) {
+        self.comparisons.catch_up.has_waited = true;
+    }
+
     pub(crate) fn writer(&mut self) -> Writer<'_> {
         Writer { store: &mut self.store, legacy: &mut self.legacy }
     }

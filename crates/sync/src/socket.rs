@@ -561,7 +561,9 @@ impl SyncSocket {
         // A write without knowledge of leases could take them over.
         if self.sync.read(Replica::is_joining)? {
             let has_joined = |sync: &Replica| (!sync.is_joining()).then_some(());
-            node.within(JOINING, self.wait_for(has_joined)).await.transpose()?;
+            if node.within(JOINING, self.wait_for(has_joined)).await.transpose()?.is_none() {
+                self.sync.with(|sync, _| sync.write_without_peers())?;
+            }
         }
         Ok(node.repeat_when_flushed(attempt).await??)
     }
@@ -580,7 +582,7 @@ impl SyncSocket {
 /// The result of a write, and the number of changes by then; `None` while the send queues are full.
 type Attempt<R> = Option<Result<(R, u64), WriteError>>;
 
-/// How long the first write waits for what other nodes hold.
+/// How long a write of a joining node waits for what other nodes hold.
 pub(crate) const JOINING: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for SyncSocket {

@@ -546,3 +546,16 @@ async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
         matches!(excluded, MeshError::Connect(ConnectError::Closed(CloseReason::Revoked)));
     assert!(is_excluded, "{excluded}");
 }
+
+#[tokio::test]
+async fn only_the_first_write_waits_for_a_seed_that_is_down() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let node = SyncSocket::builder().seeds([silent.local_addr().unwrap()]).start().await.unwrap();
+    let writes = async {
+        for number in 0..100 {
+            node.set("key", number).await.unwrap();
+        }
+    };
+    timeout(DEADLINE, writes).await.unwrap();
+    assert_eq!(node.get("key").unwrap(), Some(99.into()));
+}
