@@ -64,6 +64,8 @@ pub(super) fn merge(
             return Ok(());
         }
         set_mode(new);
+        #[cfg(unix)]
+        keep_group(new, found).map_err(failed)?;
     }
     if !wanted.is_dir() {
         return fs::rename(new, old).map_err(failed);
@@ -99,6 +101,18 @@ fn stricter(wanted: &fs::Metadata, found: Option<&fs::Metadata>) -> fs::Permissi
     }
 }
 
+/// The rights of the replaced file's group must not pass to another one.
+#[cfg(unix)]
+fn keep_group(new: &Path, found: &fs::Metadata) -> io::Result<()> {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+    let status = new.symlink_metadata()?;
+    if status.gid() == found.gid() || lchown(new, None, Some(found.gid())).is_ok() {
+        return Ok(());
+    }
+    let like_others = status.mode() & (!0o070 | status.mode() << 3);
+    fs::set_permissions(new, PermissionsExt::from_mode(like_others))
+}
+
 fn hash(path: &Path) -> Option<blake3::Hash> {
     Some(blake3::Hasher::new().update_reader(fs::File::open(path).ok()?).ok()?.finalize())
 }
@@ -109,5 +123,25 @@ fn make_writable(directory: &Path) -> io::Result<()> {
             Dir::open(parent)?.set_writable(name, true)
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::{MetadataExt as _, chown};
+
+    use super::*;
+
+    #[test]
+    fn a_replaced_file_keeps_its_group() {
+        let directory = tempfile::tempdir().unwrap();
+        let [new, old] = ["new", "old"].map(|name| directory.path().join(name));
+        fs::write(&new, "new").and_then(|()| fs::write(&old, "old")).unwrap();
+        // Root can choose any group, and other users one of theirs.
+        let own = old.metadata().unwrap().gid();
+        let other = (0..2_000).find(|it| *it != own && chown(&old, None, Some(*it)).is_ok());
+        merge(&new, &old, Path::new(""), &mut Paths::default()).unwrap();
+        assert_eq!(fs::read(&old).unwrap(), b"new");
+        assert_eq!(old.metadata().unwrap().gid(), other.unwrap_or(own));
     }
 }
