@@ -71,6 +71,7 @@ impl SyncSocket {
     ///
     /// The stream reports the latest values. A reader that is slow can miss values in between, but never the last
     /// one. Writes that do not change a value are not reported. The stream ends when the node stops.
+    /// It lacks records that the node rejects: see [`gap`](Self::gap).
     ///
     /// ```
     /// # async fn example(settings: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Stopped> {

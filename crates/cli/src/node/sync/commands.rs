@@ -356,6 +356,9 @@ impl Dictionary for SyncNode {
         if mesh.status().ok()?.0.isolated_since.is_some() {
             return Some("this node has lost all its peers".to_owned());
         }
+        if let Some(gap @ (Gap::OverLimit | Gap::FromTheFuture)) = self.socket.gap().ok()? {
+            return Some(gap.to_string());
+        }
         let silence = mesh
             .node()
             .call(|node, now| node.with(now, |_, cx| Some(now.since(cx.mesh().probe_peers(now)?))));

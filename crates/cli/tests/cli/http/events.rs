@@ -135,6 +135,19 @@ fn a_watch_of_a_dictionary_notices_frozen_peers_before_their_connections_end() {
 }
 
 #[test]
+fn a_running_watch_reports_that_its_node_has_rejected_a_record() {
+    let (mut node, client) = start("sync", &["--memory", "--max-value", "100"]);
+    let mut peer = Node::start_sync(&["--memory", "--connect", &node.address]);
+    peer.ask("set small 1");
+    node.ask_until("get small", |it| it["value"] == "1");
+    let mut watch = client.events("/v1/watch?current", &[]);
+    assert!(watch.any(|it| it["event"] == "caught_up"));
+    peer.ask(&format!("set large {}", "x".repeat(300)));
+    let event = watch.next().unwrap();
+    assert!(event["event"] == "stale" && event["reason"].to_string().contains("limit"), "{event}");
+}
+
+#[test]
 fn a_token_that_is_commented_out_loses_its_watches() {
     let (file, old) = (tempfile::NamedTempFile::new().unwrap(), "old-token-0123456789");
     std::fs::write(&file, old).unwrap();
