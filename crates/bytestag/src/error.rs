@@ -78,7 +78,7 @@ pub enum GetError {
     #[error("no node is known: join a network first")]
     Alone,
     /// None of the nodes closest to the key has the value.
-    #[error("no value under {key}: the {asked} nearest nodes that answered have none")]
+    #[error("no value under {key}: the nearest nodes have none ({asked} answered)")]
     Absent {
         /// The requested key.
         key: Key,

@@ -101,7 +101,8 @@ impl Clock {
         if difference != 0 {
             let which = if difference < 0 { "ahead of" } else { "behind" };
             let by = difference.unsigned_abs();
-            let result = if is_followed { "" } else { ", and they disagree by how much" };
+            let result =
+                if is_followed { "" } else { ", and too few of them agree for a correction" };
             let what = format_args!(
                 "this node's clock is {by} s {which} that of most peers{result}: set it"
             );

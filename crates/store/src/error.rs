@@ -19,7 +19,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The file is not a store. Nothing was changed.
-    #[error("{} is not an rs2p store: choose another file", path.display())]
+    #[error("{} is not an rs2p store: choose another file, or move this one away", path.display())]
     NotAStore {
         /// The path of the file.
         path: PathBuf,

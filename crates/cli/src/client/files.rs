@@ -120,7 +120,11 @@ pub(super) async fn fetch(target: &Target, options: &FetchOptions) -> Result<(),
         biased;
         done = fetch_private(target, &link, options) => done,
         signal = signals.next() => {
-            Err(temporary::unfinished(signal, &format!("the fetch was interrupted: the same command resumes it. {STAGED}")))
+            let remedy = match is_dash(&options.path) {
+                true => "only a fetch to a path can be resumed".to_owned(),
+                false => format!("the same command resumes it. {STAGED}"),
+            };
+            Err(temporary::unfinished(signal, &format!("the fetch was interrupted: {remedy}")))
         }
     }
 }

@@ -58,7 +58,7 @@ pub(crate) struct NodeOptions {
     #[arg(short, long, env = "RS2P_VERBOSE", action = ArgAction::Count)]
     pub(crate) verbose: u8,
 
-    /// Print no events, which can hold values; with --json they are printed
+    /// Print no events, which can hold values; a terminal and --json still show them
     #[arg(short, long, env = "RS2P_QUIET", conflicts_with = "verbose")]
     pub(crate) quiet: bool,
 

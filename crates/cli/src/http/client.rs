@@ -167,6 +167,9 @@ impl Url {
 
     fn tls_failure(&self, error: &std::io::Error) -> Error {
         let remedy = match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_))) => {
+                "If its certificate is self-signed, give that with --ca FILE"
+            }
             Some(rustls::Error::InvalidCertificate(_)) => {
                 "Use a name of its certificate, and give its authority with --ca FILE"
             }

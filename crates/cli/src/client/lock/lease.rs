@@ -141,7 +141,7 @@ impl Lease {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Reported => "another node has overwritten or taken the key",
+            Self::Reported => "the key was released, or another node has overwritten or taken it",
             Self::Disconnected => "the node has ended",
             Self::NotRenewed => "the node did not renew its lease in time",
         })

@@ -287,7 +287,7 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
     if lease.is_some() || force {
         return Err(Error::usage(format!(
             "a lease or --force is not an option of a write in a chord network, whose keys have no \
-             leases. usage: {}",
+             leases: leave it out. usage: {}",
             SET.usage
         )));
     }
