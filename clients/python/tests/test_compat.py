@@ -88,3 +88,9 @@ def test_bootstrap_finds_nodes_through_a_seed(spawn, stack):
         mesh = compat.bootstrap(compat.MeshSocket, network, "127.0.0.1", 0, seeds=seeds)
         stack.callback(mesh.close)
     until(lambda: mesh.routing_table)
+
+
+def test_a_node_that_advertises_no_address_has_the_one_on_which_it_listens(create, monkeypatch):
+    monkeypatch.setattr(rs2p.Node, "status", lambda _: {"advertised": None})
+    node = create(compat.MeshSocket)
+    assert "{}:{}".format(*node.out_addr) == node.node.address

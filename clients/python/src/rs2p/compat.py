@@ -170,7 +170,8 @@ class MeshSocket:
         self.protocol = prot
         self.debug_level = debug_level
         self.id = self.node.id.encode()
-        self.out_addr = out_addr or _host_and_port(self.node.status()["advertised"])
+        advertised = self.node.status()["advertised"] or self.node.address
+        self.out_addr = out_addr or _host_and_port(advertised)
         self._inbox: deque[Message] = deque()
         self._handlers: list[Listener] = []
         self._listeners: list[tuple[str, Listener, bool]] = []
