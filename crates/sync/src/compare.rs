@@ -10,6 +10,7 @@ mod exchange;
 mod fetch;
 mod fetching;
 mod history;
+mod probes;
 mod staged;
 
 use rand::RngExt as _;

@@ -44,6 +44,11 @@ impl Part {
         Self { start: position, depth: Self::DEEPEST }
     }
 
+    /// The smallest part that [splits](Self::split) into that of a position and others.
+    pub(crate) fn around(position: u64) -> Self {
+        Self { start: position >> BITS << BITS, depth: Self::DEEPEST - 1 }
+    }
+
     /// `None`: there is no such part.
     pub(crate) fn new(start: u64, depth: u8) -> Option<Self> {
         let part = Self { start, depth };

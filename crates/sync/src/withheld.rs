@@ -64,6 +64,11 @@ impl Withheld {
         self.suspects.extend(positions);
     }
 
+    /// Lets a comparison with a peer that has this horizon replace the confirmed records, if it can judge all of them.
+    pub(crate) fn doubt(&mut self, theirs: &Horizon) {
+        self.is_estimate |= theirs.time() >= self.horizon.time();
+    }
+
     /// Both sides have completed a comparison with a peer that has this horizon.
     pub(crate) fn confirm(&mut self, theirs: &Horizon) {
         if self.is_settled_by(theirs) {

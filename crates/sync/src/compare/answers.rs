@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use rs2p_base::LinkId;
 
-use crate::context::Cx;
+use super::fetch::most_parts;
+use super::probes::Probes;
+use crate::context::{Cx, limits};
 use crate::horizon::Horizon;
 use crate::key::Key;
 use crate::merkle::{FAN_OUT, Hash, Part};
@@ -22,6 +24,7 @@ pub(super) struct Answers {
     is_torn: bool,
     /// Whether the peer has asked for a record that its horizon covers.
     pub(super) has_withheld: bool,
+    pub(super) probes: Probes,
 }
 
 #[derive(Debug)]
@@ -61,8 +64,10 @@ impl Answers {
         }
         if is_staging && questions.iter().any(|it| it.part == Part::ALL) {
             (self.changed, self.is_torn) = (Some(BTreeSet::new()), false);
+            self.probes.on_fetch_begun();
         }
-        let is_of_fetch = questions.iter().any(|it| it.part.depth < Part::DEEPEST);
+        let is_of_fetch =
+            self.probes.has_any() || questions.iter().any(|it| it.part.depth < Part::DEEPEST);
         let mut split = Vec::new();
         for Question { part, known } in questions {
             match known {
@@ -103,6 +108,10 @@ impl Answers {
         theirs: &Horizon,
     ) -> Option<u64> {
         self.queue_changes();
+        let probes = self.probes.take_due(most_parts(&limits(cx)));
+        if !probes.is_empty() {
+            self.queue.push_front(Answer::Hashes(probes));
+        }
         match self.queue.front()? {
             Answer::Done { number, .. } => {
                 let number = *number;
@@ -156,20 +165,26 @@ impl Answers {
                 _ => break,
             };
             let items = store.table.tree.next_run(part, after.as_deref().and_then(Option::as_ref));
+            // A record that replaces one of the peer brings no key back.
+            let is_held = part.depth == Part::DEEPEST && !known.is_empty();
             let mut last = None;
             for item in items {
                 if last.is_some() && after.is_some() && bytes >= MAX_RECORDS {
                     break;
                 }
                 looked_at += 1;
-                if known.binary_search(&item.hash).is_err()
-                    && let Some(record) = store.table.get(&item.key)
+                if known.binary_search(&item.hash).is_ok() {
+                    self.probes.on_shared();
+                } else if let Some(record) = store.table.get(&item.key)
                     && !record.is_merged
                 {
-                    if record.live().is_some() && theirs.covers(&record.stamp) {
+                    let is_covered = record.live().is_some() && theirs.covers(&record.stamp);
+                    if is_covered && !is_held {
                         // Whether the peer has a changed record is not known.
-                        suspects.extend(after.is_some().then_some(item.position));
-                    } else if !store.withheld.contains(item.position) {
+                        if after.is_some() {
+                            self.probes.on_covered(item.position);
+                        }
+                    } else if is_covered || !store.withheld.contains(item.position) {
                         bytes += record.size(&item.key);
                         records.push((item.key.clone(), record));
                     }
@@ -178,7 +193,11 @@ impl Answers {
             }
             match after {
                 Some(after) if last.is_some() => *after = last,
-                _ => drop(self.queue.pop_front()),
+                Some(_) => {
+                    suspects.extend(self.probes.end_part(known.len()));
+                    self.queue.pop_front();
+                }
+                None => drop(self.queue.pop_front()),
             }
         }
         if !suspects.is_empty() {

@@ -61,8 +61,7 @@ impl Fetch {
     /// The questions about the next parts that differ; none at the end of the walk.
     pub(super) fn next_questions(&mut self, tree: &Tree, limits: &Limits) -> Vec<Question> {
         // The questions have to fit into a message, and so do the hashes that answer them.
-        let room = limits.frame.min(limits.decompressed) as usize / 2;
-        let most_parts = (room / size_of::<[Hash; FAN_OUT]>()).clamp(1, MAX_PARTS);
+        let (room, most_parts) = (room(limits), most_parts(limits));
         let most_hashes = (room / size_of::<Hash>()).clamp(SMALL, MAX_KNOWN);
         let (mut questions, mut hashes) = (Vec::new(), 0);
         while questions.len() < most_parts
@@ -106,6 +105,15 @@ impl Fetch {
         self.staged_bytes = 0;
         std::mem::take(&mut self.staged)
     }
+}
+
+/// How many parts one message describes.
+pub(super) fn most_parts(limits: &Limits) -> usize {
+    (room(limits) / size_of::<[Hash; FAN_OUT]>()).clamp(1, MAX_PARTS)
+}
+
+fn room(limits: &Limits) -> usize {
+    limits.frame.min(limits.decompressed) as usize / 2
 }
 
 /// Bytes that all fetches together may stage: the messages of a full replica with these limits.

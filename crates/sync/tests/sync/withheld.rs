@@ -214,6 +214,37 @@ fn after_a_restart_records_stay_withheld_and_are_dropped_only_after_a_comparison
     assert_eq!(net.node(AWAY).keys(), ["kept"]);
 }
 
+#[test]
+fn a_key_whose_lease_has_ended_meanwhile_is_withheld_on_no_node() {
+    for (signs, is_stale, more) in
+        [(false, true, 0), (true, true, 0), (false, false, 0), (false, true, 9_000)]
+    {
+        let mut net = Net::new(signs, FIRST);
+        (0..=more).for_each(|key| net.set(FIRST, &format!("kept {key}"), 1));
+        // The horizon covers the seconds of replaced writes.
+        net.set(FIRST, "0", 2);
+        net.sim.run_for(10 * SECOND);
+        if is_stale {
+            net.stop();
+        }
+        net.delete_all();
+        if is_stale {
+            net.start(Some(FIRST));
+            net.sim.run_for(30 * SECOND);
+        }
+        net.stop();
+        call(&mut net.sim, FIRST, Replica::release_all).unwrap();
+        net.start(Some(FIRST));
+        net.sim.run_for(30 * SECOND);
+        let dropped = [0, 1, 2].map(|it| call(&mut net.sim, NodeIndex(it), Replica::drop_withheld));
+        let stale = if is_stale { KEYS - 3 } else { 0 };
+        assert_eq!(dropped, [0, 0, stale].map(|it| Some(Ok(it))), "{signs} {is_stale} {more}");
+        net.sim.run_for(30 * SECOND);
+        assert_eq!(net.lengths(), [more + 2; 3]);
+        assert!(net.is_settled());
+    }
+}
+
 /// The second node has missed that newer values of its keys have expired.
 fn after_expiry() -> Two {
     let mut two = Two::with([config(), config()]);
