@@ -277,7 +277,7 @@ impl Remote<'_> {
     }
 
     /// Holds the records of a message that win. Returns how many; `None` if the message makes no sense.
-    /// Records that the `horizon` covers bring no key back.
+    /// Records that the `horizon` covers bring no key back, and replace no later write.
     fn take_records(
         &mut self,
         cx: &mut Cx<'_>,
@@ -293,7 +293,8 @@ impl Remote<'_> {
             if record.value.is_some()
                 && horizon.is_some_and(|horizon| horizon.covers(&record.stamp))
                 && self.store.table.get(key).is_none_or(|held| {
-                    held.value.is_none() && held.stamp.cmp(&record.stamp).is_lt()
+                    (held.value.is_none() || held.stamp.time > record.stamp.time)
+                        && held.stamp.cmp(&record.stamp).is_lt()
                 })
             {
                 self.store.refuse_forgotten(cx, source);

@@ -15,12 +15,14 @@ pub(crate) struct Withheld {
     horizon: Horizon,
     /// Whether `confirmed` can include records that peers have.
     is_estimate: bool,
+    /// Whether peers can have other versions of some suspects.
+    has_guesses: bool,
 }
 
 impl Withheld {
     /// After a restart: all records that a saved horizon covers.
     pub(crate) fn estimate(horizon: Horizon, confirmed: BTreeSet<u64>) -> Self {
-        Self { is_estimate: !confirmed.is_empty(), confirmed, suspects: BTreeSet::new(), horizon }
+        Self { is_estimate: !confirmed.is_empty(), confirmed, horizon, ..Self::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -55,22 +57,21 @@ impl Withheld {
         (!self.is_empty()).then_some(&self.horizon)
     }
 
-    /// A peer with this horizon lacks these records.
-    pub(crate) fn suspect(&mut self, theirs: &Horizon, positions: &[u64]) {
+    /// A peer with this horizon lacks these records; with `is_guess`, it may have other versions of some.
+    pub(crate) fn suspect(&mut self, theirs: &Horizon, positions: &[u64], is_guess: bool) {
         if self.is_empty() {
             *self = Self::default();
         }
         self.horizon.merge(theirs);
         self.suspects.extend(positions);
-    }
-
-    /// Lets a comparison with a peer that has this horizon replace the confirmed records, if it can judge all of them.
-    pub(crate) fn doubt(&mut self, theirs: &Horizon) {
-        self.is_estimate |= theirs.time() >= self.horizon.time();
+        self.has_guesses |= is_guess;
     }
 
     /// Both sides have completed a comparison with a peer that has this horizon.
     pub(crate) fn confirm(&mut self, theirs: &Horizon) {
+        if self.has_guesses {
+            return self.confirm_as_estimate();
+        }
         if self.is_settled_by(theirs) {
             self.confirmed.clear();
             self.is_estimate = false;
@@ -80,6 +81,7 @@ impl Withheld {
 
     /// A comparison has not ended. Its suspects must not stay hidden from the operator.
     pub(crate) fn confirm_as_estimate(&mut self) {
+        self.has_guesses = false;
         self.is_estimate |= !self.suspects.is_subset(&self.confirmed);
         self.confirmed.append(&mut self.suspects);
     }

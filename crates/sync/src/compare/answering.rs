@@ -97,10 +97,6 @@ impl Comparisons {
             return;
         }
         exchange.was_fetched = false;
-        let has_guessed = std::mem::take(&mut exchange.answers.probes.has_guessed);
-        if std::mem::replace(&mut exchange.has_guessed, has_guessed) {
-            store.withheld.doubt(&exchange.horizon);
-        }
         let is_relevant =
             exchange.answers.has_withheld || store.withheld.is_settled_by(&exchange.horizon);
         if is_relevant && store.confirm_withheld(cx, Some(&exchange.horizon)) {

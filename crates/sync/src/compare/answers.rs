@@ -11,6 +11,7 @@ use crate::horizon::Horizon;
 use crate::key::Key;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::messages::{self, MAX_KNOWN, Question};
+use crate::record::Record;
 use crate::store::Store;
 
 /// The answers to the questions of one peer.
@@ -24,7 +25,7 @@ pub(super) struct Answers {
     is_torn: bool,
     /// Whether the peer has asked for a record that its horizon covers.
     pub(super) has_withheld: bool,
-    pub(super) probes: Probes,
+    probes: Probes,
 }
 
 #[derive(Debug)]
@@ -156,7 +157,8 @@ impl Answers {
 
     /// Sends a message's worth of the records that come next. Several questions can share a message.
     fn send_records(&mut self, cx: &mut Cx<'_>, store: &mut Store, link: LinkId, theirs: &Horizon) {
-        let (mut records, mut suspects) = (Vec::new(), Vec::new());
+        let (mut records, mut suspects, mut has_guesses) = (Vec::new(), Vec::new(), false);
+        let is_old = |record: &Record| record.live().is_some() && theirs.covers(&record.stamp);
         let (mut bytes, mut looked_at) = (0, 0);
         while bytes < MAX_RECORDS && looked_at < MAX_LOOKED_AT {
             let (part, known, after) = match self.queue.front_mut() {
@@ -178,7 +180,7 @@ impl Answers {
                 } else if let Some(record) = store.table.get(&item.key)
                     && !record.is_merged
                 {
-                    let is_covered = record.live().is_some() && theirs.covers(&record.stamp);
+                    let is_covered = is_old(&record);
                     if is_covered && !is_held {
                         // Whether the peer has a changed record is not known.
                         if after.is_some() {
@@ -194,15 +196,21 @@ impl Answers {
             match after {
                 Some(after) if last.is_some() => *after = last,
                 Some(_) => {
-                    suspects.extend(self.probes.end_part(known.len()));
+                    let (missing, is_guess) = self.probes.end_part(known.len());
+                    suspects.extend(missing);
+                    has_guesses |= is_guess;
                     self.queue.pop_front();
                 }
                 None => drop(self.queue.pop_front()),
             }
         }
+        // A part can take several messages, and its keys can be written in between.
+        suspects.retain(|at| {
+            store.key_at(*at).and_then(|key| store.table.get(&key)).is_some_and(|it| is_old(&it))
+        });
         if !suspects.is_empty() {
             self.has_withheld = true;
-            store.withheld.suspect(theirs, &suspects);
+            store.withheld.suspect(theirs, &suspects, has_guesses);
         }
         let records: Vec<_> = records.iter().map(|(key, record)| (&key[..], record)).collect();
         messages::send_records(cx, link, &records);

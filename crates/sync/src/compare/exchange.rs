@@ -35,8 +35,6 @@ pub(super) struct Exchange {
     pub(super) was_fetched: bool,
     /// Whether it has done so since the last fetch of this node.
     pub(super) has_peer_completed: bool,
-    /// Whether the last comparison has [guessed](super::probes::Probes::has_guessed), so that the next replaces its result.
-    pub(super) has_guessed: bool,
     /// Whether the replicas were equal at the last comparison.
     pub(super) is_same: bool,
     /// The cause of a difference that the log has named.
@@ -59,7 +57,6 @@ impl Exchange {
             has_fetched: false,
             was_fetched: false,
             has_peer_completed: false,
-            has_guessed: false,
             is_same: false,
             logged: None,
         }

@@ -16,8 +16,6 @@ pub(super) struct Probes {
     due: Vec<Part>,
     /// How many there were in this fetch.
     count: usize,
-    /// Whether records have become suspects only because there were too many to probe.
-    pub(super) has_guessed: bool,
 }
 
 impl Probes {
@@ -29,16 +27,18 @@ impl Probes {
         self.covered.push(position);
     }
 
-    /// A part ends in which the peer has `known` records. Returns the positions that count as missing there.
-    pub(super) fn end_part(&mut self, known: usize) -> Vec<u64> {
+    /// A part ends in which the peer has `known` records. Returns the positions that count as missing there, and
+    /// whether they do so only because there were too many to probe.
+    pub(super) fn end_part(&mut self, known: usize) -> (Vec<u64>, bool) {
         let mut covered = std::mem::take(&mut self.covered);
-        if std::mem::take(&mut self.shared) < known {
+        let has_others = std::mem::take(&mut self.shared) < known;
+        if has_others {
             let count = covered.len().min(MAX_PROBES - self.count);
             self.due.extend(covered.drain(..count).map(Part::around));
             self.count += count;
-            self.has_guessed |= !covered.is_empty();
         }
-        covered
+        let is_guess = has_others && !covered.is_empty();
+        (covered, is_guess)
     }
 
     pub(super) fn take_due(&mut self, most: usize) -> Vec<Part> {

@@ -235,14 +235,61 @@ fn a_key_whose_lease_has_ended_meanwhile_is_withheld_on_no_node() {
         net.stop();
         call(&mut net.sim, FIRST, Replica::release_all).unwrap();
         net.start(Some(FIRST));
-        net.sim.run_for(30 * SECOND);
-        let dropped = [0, 1, 2].map(|it| call(&mut net.sim, NodeIndex(it), Replica::drop_withheld));
+        // An impatient operator.
+        let mut dropped = [0; 3];
+        for (node, _) in (0..3).cycle().zip(0..900) {
+            net.sim.run_for(SECOND / 30);
+            let count = call(&mut net.sim, NodeIndex(node), Replica::drop_withheld).unwrap();
+            dropped[node as usize] += count.unwrap_or(0);
+        }
         let stale = if is_stale { KEYS - 3 } else { 0 };
-        assert_eq!(dropped, [0, 0, stale].map(|it| Some(Ok(it))), "{signs} {is_stale} {more}");
+        assert_eq!(dropped, [0, 0, stale], "{signs} {is_stale} {more}");
         net.sim.run_for(30 * SECOND);
         assert_eq!(net.lengths(), [more + 2; 3]);
         assert!(net.is_settled());
     }
+}
+
+#[test]
+fn more_old_records_than_one_fetch_probes_can_be_dropped() {
+    let mut net = Net::new(false, FIRST);
+    (0..5_000).for_each(|key| net.set(FIRST, &format!("old {key}"), 1));
+    net.sim.run_for(10 * SECOND);
+    net.stop();
+    (0..5_000).for_each(|key| net.set(FIRST, &format!("old {key}"), Value::Nil));
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
+    assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(5_000 - 3)));
+}
+
+#[test]
+fn a_deleted_value_does_not_replace_that_of_a_node_that_joined_later() {
+    let mut net = Net::new(false, FIRST);
+    net.stop();
+    net.delete_all();
+    let new = add(&mut net.sim, &config());
+    net.sim.run_for(10 * SECOND);
+    (0..KEYS).for_each(|key| net.set(new, &format!("{key}"), 2));
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
+    for key in 0..KEYS {
+        assert_eq!(net.node(FIRST).get(format!("{key}")), Some(2.into()), "{key}");
+    }
+}
+
+#[test]
+fn another_old_value_of_a_withheld_key_stays_withheld() {
+    let mut bench = Bench::new(config());
+    let ([stale, current], time) = ([(); 2].map(|()| bench.join(Kind::Rs2p)), bench.time(0));
+    bench.whisper(stale, &records("key", 1, [TERM, time, time, 0, 3_600]));
+    bench.seconds(2);
+    let details = [1.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+    let horizon = Value::Binary(vec![0xff; 16]);
+    bench.whisper(current, &[&state(0, 0, true)[..], &details, &[horizon]].concat());
+    bench.whisper(current, &ask(1, &[(0, 0, Some(&[]))]));
+    bench.leave(current);
+    bench.whisper(stale, &records("key", 2, [TERM, time, time + 1, 0, 3_600]));
+    assert_eq!((bench.value("key").as_deref(), bench.status().withheld), (Some("2"), 1));
 }
 
 /// The second node has missed that newer values of its keys have expired.
