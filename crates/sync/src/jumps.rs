@@ -23,7 +23,8 @@ impl Jumps {
             self.holds_until = now + HOLD;
         }
         self.needs_times = now < self.holds_until;
-        let usual = if has_peers { left.min(LOOK_EVERY) } else { left };
+        // The timers of a driver stand still during a suspend, and miss a step of the clock.
+        let usual = left.min(LOOK_EVERY);
         // The mesh judges the clock at most once per second, and only when a message arrives.
         let wait = if self.needs_times { ASK_EVERY } else { usual };
         self.due = (!wait.is_zero()).then(|| now + wait);

@@ -128,3 +128,14 @@ fn an_expired_value_in_a_record_of_format_2_is_dropped_at_the_start() {
     assert_eq!((bench.value("k"), bench.status().tombstones), (None, 1));
     assert!(!has_secret(bench.save().records[0].1.as_ref().unwrap()));
 }
+
+/// Its driver would otherwise sleep through the expiry after a suspend.
+#[test]
+fn a_node_without_peers_keeps_looking_at_its_clock_while_a_value_can_expire() {
+    let mut bench = node(0, 0);
+    let options = WriteOptions::new().expire_after(3_600 * SECOND);
+    bench.call(|sync, cx| sync.set_with(cx, "key", 1, &options)).unwrap();
+    bench.seconds(600);
+    let next = rs2p_base::Machine::poll_timeout(bench.machine()).unwrap();
+    assert!(next.since(bench.now()) <= 5 * SECOND);
+}
