@@ -217,7 +217,8 @@ fn check_clock(report: &mut Report, node: &MeshSocket) {
 
 /// Kademlia nodes use datagrams alone.
 async fn answers_datagrams(target: &Endpoint) -> bool {
-    let Ok(node) = DhtNode::builder().start().await else { return false };
+    // The seed decides whether the node can reach other machines.
+    let Ok(node) = DhtNode::builder().seeds([target.clone()]).start().await else { return false };
     let joined = timeout(PATIENT, node.join([target.clone()])).await;
     // Nothing of it is kept.
     let _ = node.close().await;

@@ -147,3 +147,21 @@ fn a_script_that_has_missed_events_fails() {
     let error = String::from_utf8(done.stderr).unwrap();
     assert!(done.status.code() == Some(1) && error.contains("events were dropped"), "{error}");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_doctor_recognises_a_kad_node_on_another_machine() {
+    let here = match rs2p_testkit::Namespace::new() {
+        Ok(here) => here,
+        Err(cause) => return rs2p_testkit::skip(&cause),
+    };
+    let (there, directory) = (here.sibling().unwrap(), TempDir::new().unwrap());
+    here.run(&format!("ip link add v0 type veth peer name v0 netns {}", there.id())).unwrap();
+    here.run("ip address add 10.9.0.1/24 dev v0; ip link set v0 up").unwrap();
+    there.run("ip address add 10.9.0.2/24 dev v0; ip link set v0 up").unwrap();
+    let node = rs2p(&directory, &["kad", "--json", "--listen", "10.9.0.2:0"]);
+    let node = Process::with_input(&mut there.enter(&node));
+    let ready = node.object(|it| it["event"] == "ready");
+    let doctor = rs2p(&directory, &["doctor", ready["listen"].as_str().unwrap()]);
+    assert!(rs2p_testkit::run(&mut here.enter(&doctor)).contains("rs2p kad"));
+}
