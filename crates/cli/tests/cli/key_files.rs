@@ -55,6 +55,7 @@ fn nodes_one_step_of_a_rotation_apart_connect_and_the_old_key_loses_access() {
     let refused = output(&["sync", "--fail-fast", "--key", &first, "--connect", &node.address]);
     assert!(text(&refused.stderr).contains("another network key"), "{refused:?}");
     let revoked = output(&["network", "revoke", &key, &node.id]);
+    assert!(!text(&revoked.stderr).contains("too short"), "{revoked:?}");
     assert!(revoked.status.success(), "{revoked:?}");
 }
 
@@ -116,6 +117,7 @@ fn a_key_that_others_can_access_is_used_with_a_warning_and_rotated_into_a_privat
     chmod(&keys.path("key.admin"), 0o644).unwrap();
     let revoked = output(&["network", "revoke", &key, "2sei"]);
     assert!(revoked.status.success() && text(&revoked.stderr).contains("chmod 600"), "{revoked:?}");
+    assert!(text(&revoked.stderr).contains("`2sei` is too short"), "{revoked:?}");
 }
 
 /// Multicast stays in a network namespace without a route out, in which the test runs itself.
