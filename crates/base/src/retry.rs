@@ -6,7 +6,8 @@ use std::error::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {
-    /// The call has had no effect, and its cause can pass. Repeat it after a pause.
+    /// The call has had no effect, and its cause can pass. Repeat it after a pause. A call with several
+    /// steps, such as `clear` or `send_many`, can have completed the earlier ones.
     Safe,
     /// The call has or may have taken effect. Repeat it only if a second effect does no harm, as with `set`. Otherwise
     /// read the result first.

@@ -32,7 +32,7 @@ pub(crate) struct Target {
     #[arg(long)]
     pub(crate) json: bool,
 
-    /// Print no reply: the exit status is the answer. `watch` and `export` still print their data
+    /// Print no reply and no error: the exit status is the answer. `watch` and `export` still print their data
     #[arg(short, long, conflicts_with = "json")]
     pub(crate) quiet: bool,
 

@@ -293,7 +293,7 @@ pub(crate) struct ChordOptions {
     no_announce: bool,
 
     /// Create the ring at once if no reachable node has one. With availability, use it on one node if all
-    /// have --connect. With consistency, use it only for the first start
+    /// have --connect. With consistency, use it only for the first start. It does not wait for --lan
     #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
     pub(crate) create: bool,
 
