@@ -17,12 +17,15 @@ pub(crate) struct Withheld {
     is_estimate: bool,
     /// Whether peers can have other versions of some suspects.
     has_guesses: bool,
+    /// Whether the node has restarted with them, and so may have missed newer values.
+    pub(crate) is_restored: bool,
 }
 
 impl Withheld {
     /// After a restart: all records that a saved horizon covers.
     pub(crate) fn estimate(horizon: Horizon, confirmed: BTreeSet<u64>) -> Self {
-        Self { is_estimate: !confirmed.is_empty(), confirmed, horizon, ..Self::default() }
+        let is_estimate = !confirmed.is_empty();
+        Self { is_estimate, is_restored: is_estimate, confirmed, horizon, ..Self::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -31,11 +31,13 @@ impl Replica {
     /// Writes up to 256 [withheld](Self::withheld) records again, so that they return on all nodes. Returns how
     /// many; call it until that is 0. They keep their expiry, and get the shortest possible lease.
     ///
-    /// Until a restarted node has compared its replica, this also replaces newer values that it has missed.
-    ///
     /// # Errors
-    /// As [`set`](Self::set), but not because of a lease. No record was written then.
+    /// As [`set`](Self::set), but not because of a lease; [`WriteError::NotCompared`] until a restarted node has
+    /// caught up with a peer. No record was written then.
     pub fn offer_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
+        if self.store.withheld.is_restored && !self.comparisons.catch_up.once {
+            return Err(WriteError::NotCompared);
+        }
         let keys: Vec<Key> = self.store.withheld_keys().take(OFFERED_AT_ONCE).collect();
         for (offered, key) in keys.iter().enumerate() {
             match self.offer(cx, key) {

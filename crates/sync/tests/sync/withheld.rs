@@ -215,6 +215,22 @@ fn after_a_restart_records_stay_withheld_and_are_dropped_only_after_a_comparison
 }
 
 #[test]
+fn an_offer_after_a_restart_replaces_no_value_that_the_node_has_missed() {
+    let mut net = Net::stale(false);
+    net.stop();
+    net.set(FIRST, "kept", 2);
+    net.start(None);
+    assert_eq!(
+        call(&mut net.sim, AWAY, Replica::offer_withheld),
+        Some(Err(WriteError::NotCompared))
+    );
+    net.sim.run_for(120 * SECOND);
+    assert_eq!(call(&mut net.sim, AWAY, Replica::offer_withheld), Some(Ok(KEYS - 3)));
+    net.sim.run_for(20 * SECOND);
+    assert_eq!(net.node(FIRST).get("kept"), Some(2.into()));
+}
+
+#[test]
 fn a_key_whose_lease_has_ended_meanwhile_is_withheld_on_no_node() {
     for (signs, is_stale, more) in
         [(false, true, 0), (true, true, 0), (false, false, 0), (false, true, 9_000)]
