@@ -100,7 +100,17 @@ impl KadNode {
 
     pub(super) async fn unshare(&self, path: &str) -> Answer {
         let was_shared = self.node.unshare(place(path)).await?;
-        replies::unshared(path, was_shared, "other nodes delete their copies within a day")
+        let output =
+            replies::unshared(path, was_shared, "other nodes delete their copies within a day")?;
+        let real = std::fs::canonicalize(place(path)).unwrap_or_else(|_| place(path));
+        let within = self.node.shared_roots().into_iter().filter(|root| root.starts_with(&real));
+        Ok(within.fold(output, |output, root| {
+            let text = format!(
+                "{} was shared by itself, and stays public: unshare it, too",
+                root.display()
+            );
+            output.line([(Style::Faint, text)])
+        }))
     }
 
     pub(super) fn shared(&self) -> Answer {

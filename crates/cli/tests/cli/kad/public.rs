@@ -60,6 +60,15 @@ fn a_new_file_in_a_shared_directory_is_named_before_it_is_published() {
 }
 
 #[test]
+fn unshare_names_what_stays_public_in_the_directory() {
+    let directory = TempDir::new().unwrap();
+    write(directory.path(), "photos/cat");
+    let script = "share photos\nwait\nshare photos/cat\nwait\nunshare photos\n";
+    let (_, remarks) = run(&directory, &[], script);
+    assert!(remarks.contains("cat was shared by itself"), "{remarks}");
+}
+
+#[test]
 fn a_share_from_another_process_names_its_files() {
     let node = Node::start_as("kad", &[]);
     write(node.directory(), "photos/cat");
