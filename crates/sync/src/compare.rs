@@ -167,12 +167,11 @@ impl Comparisons {
             exchange.sent_horizon.clone_from(&store.horizon);
             store.horizon.to_bytes()
         });
-        let withheld = &store.withheld;
         let details = Details {
             progress,
             is_torn: exchange.answers.is_torn(),
             rejection: exchange.history.rejection(),
-            withheld: (!withheld.is_empty()).then(|| withheld.confirmed().len() as u64),
+            withheld: store.withheld.announced(),
             max_keys: store.config.max_keys as u64,
             max_bytes: store.config.max_bytes as u64,
             horizon,

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::owner::Owner;
+use crate::record::Record;
 use crate::stamp::Stamp;
 
 /// The records that a forgotten deletion may have removed. All times are in seconds.
@@ -55,6 +56,14 @@ impl Horizon {
     /// Whether a forgotten deletion may have removed this write.
     pub(crate) fn covers(&self, stamp: &Stamp) -> bool {
         self.covers_write(&stamp.owner, stamp.time)
+    }
+
+    /// Whether `old` may have been deleted, and would win over a deletion or a later write.
+    pub(crate) fn bars(&self, old: &Record, other: &Record) -> bool {
+        old.value.is_some()
+            && self.covers(&old.stamp)
+            && (other.value.is_none() || other.stamp.time > old.stamp.time)
+            && other.stamp.cmp(&old.stamp).is_lt()
     }
 
     /// As [`covers`](Self::covers), for a write of a legacy peer.

@@ -291,14 +291,14 @@ impl Remote<'_> {
         let mut taken = 0;
         for (key, record) in records {
             if record.value.is_some()
-                && horizon.is_some_and(|horizon| horizon.covers(&record.stamp))
-                && self.store.table.get(key).is_none_or(|held| {
-                    (held.value.is_none() || held.stamp.time > record.stamp.time)
-                        && held.stamp.cmp(&record.stamp).is_lt()
-                })
+                && let Some(horizon) = horizon.filter(|it| it.covers(&record.stamp))
+                && self.store.table.get(key).is_none_or(|held| horizon.bars(&record, &held))
             {
                 self.store.refuse_forgotten(cx, source);
                 continue;
+            }
+            if horizon.is_some() {
+                self.comparisons.on_version_of(self.store, peer, key, &record);
             }
             let before = self.legacy.before_change(self.store, key);
             let verdict = self.adopt(cx, key, record, message.is_verified());

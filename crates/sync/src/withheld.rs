@@ -41,6 +41,16 @@ impl Withheld {
         &self.confirmed
     }
 
+    /// Whether a whole comparison has shown that a peer lacks this one.
+    pub(crate) fn is_certain(&self, position: u64) -> bool {
+        !self.is_estimate && self.confirmed.contains(&position)
+    }
+
+    /// The number for peers. It is 0 while there are guesses, so that they soon fetch again.
+    pub(crate) fn announced(&self) -> Option<u64> {
+        (!self.is_empty()).then(|| if self.has_guesses { 0 } else { self.confirmed.len() as u64 })
+    }
+
     pub(crate) fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
     }

@@ -7,7 +7,9 @@ use rs2p_base::NodeId;
 use super::exchange::Exchange;
 use super::{Comparisons, Occasion};
 use crate::context::{Cx, Timer, has_bulk_room};
+use crate::key::position;
 use crate::messages::Question;
+use crate::record::Record;
 use crate::store::Store;
 
 impl Comparisons {
@@ -83,6 +85,25 @@ impl Comparisons {
         {
             (self.checker, self.next_check) = (Some(peer), cx.now() + BETWEEN_CHECKS);
             cx.set_timer(Timer::Check, LONGEST_CHECK);
+        }
+    }
+
+    /// A peer has this record. If it rejects that of this node as too old, that one is as good as missing there.
+    pub(crate) fn on_version_of(
+        &mut self,
+        store: &mut Store,
+        peer: NodeId,
+        key: &[u8],
+        theirs: &Record,
+    ) {
+        if let Some(exchange) = self.exchanges.get_mut(&peer).filter(|it| it.horizon.time() > 0)
+            && store
+                .table
+                .get(key)
+                .is_some_and(|own| own.live().is_some() && exchange.horizon.bars(&own, theirs))
+        {
+            exchange.answers.has_withheld = true;
+            store.withheld.suspect(&exchange.horizon, &[position(key)], false);
         }
     }
 

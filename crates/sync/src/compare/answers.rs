@@ -186,7 +186,9 @@ impl Answers {
                         if after.is_some() {
                             self.probes.on_covered(item.position);
                         }
-                    } else if is_covered || !store.withheld.contains(item.position) {
+                    } else if (is_covered && !store.withheld.is_certain(item.position))
+                        || !store.withheld.contains(item.position)
+                    {
                         bytes += record.size(&item.key);
                         records.push((item.key.clone(), record));
                     }

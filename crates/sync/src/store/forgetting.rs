@@ -151,11 +151,7 @@ impl Store {
             self.horizon.on_replaced(&held.stamp);
         }
         let is_same_write = held.stamp.time == record.stamp.time && held.value == record.value;
-        // Another node that has missed the deletion can have a later value.
-        let is_as_old = record.source != Source::OWN
-            && record.live().is_some()
-            && self.withheld.horizon().is_some_and(|it| it.covers(&record.stamp));
-        if !is_same_write && !is_as_old {
+        if !is_same_write {
             self.stop_withholding(key);
         }
     }

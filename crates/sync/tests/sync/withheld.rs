@@ -275,6 +275,12 @@ fn more_old_records_than_one_fetch_probes_can_be_dropped() {
     (0..5_000).for_each(|key| net.set(FIRST, &format!("old {key}"), Value::Nil));
     net.start(Some(FIRST));
     net.sim.run_for(30 * SECOND);
+    // The number of withheld records stays the same, and no third node causes a comparison.
+    net.sim.crash(NodeIndex(1), Crash::Process);
+    net.stop();
+    net.set(FIRST, "missed", 1);
+    net.start(Some(FIRST));
+    net.sim.run_for(30 * SECOND);
     assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(5_000 - 3)));
 }
 
@@ -291,21 +297,25 @@ fn a_deleted_value_does_not_replace_that_of_a_node_that_joined_later() {
     for key in 0..KEYS {
         assert_eq!(net.node(FIRST).get(format!("{key}")), Some(2.into()), "{key}");
     }
+    assert_eq!(call(&mut net.sim, AWAY, Replica::drop_withheld), Some(Ok(KEYS - 3)));
+    net.sim.run_for(30 * SECOND);
+    assert!(net.is_settled());
 }
 
 #[test]
-fn another_old_value_of_a_withheld_key_stays_withheld() {
-    let mut bench = Bench::new(config());
-    let ([stale, current], time) = ([(); 2].map(|()| bench.join(Kind::Rs2p)), bench.time(0));
-    bench.whisper(stale, &records("key", 1, [TERM, time, time, 0, 3_600]));
-    bench.seconds(2);
+fn a_peer_with_another_old_value_gets_no_withheld_record() {
+    let [_, mut stale] = after_expiry().nodes;
+    let (peer, key) = (stale.join(Kind::Rs2p), stale.sync().withheld(1).remove(0));
     let details = [1.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
-    let horizon = Value::Binary(vec![0xff; 16]);
-    bench.whisper(current, &[&state(0, 0, true)[..], &details, &[horizon]].concat());
-    bench.whisper(current, &ask(1, &[(0, 0, Some(&[]))]));
-    bench.leave(current);
-    bench.whisper(stale, &records("key", 2, [TERM, time, time + 1, 0, 3_600]));
-    assert_eq!((bench.value("key").as_deref(), bench.status().withheld), (Some("2"), 1));
+    stale.whisper(
+        peer,
+        &[&state(0, 0, true)[..], &details, &[Value::Binary(vec![0xff; 16])]].concat(),
+    );
+    let position =
+        u64::from_be_bytes(*<sha2::Sha256 as sha2::Digest>::digest(&key).first_chunk().unwrap());
+    stale.whisper(peer, &ask(1, &[(position, 16, Some(&[1; 16]))]));
+    assert!(stale.payloads(peer, rs2p_wire::SubFlag::Other(RECORDS)).is_empty());
+    assert_eq!(stale.status().counts.malformed, 0);
 }
 
 /// The second node has missed that newer values of its keys have expired.
