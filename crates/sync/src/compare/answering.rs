@@ -96,11 +96,12 @@ impl Comparisons {
         key: &[u8],
         theirs: &Record,
     ) {
-        if let Some(exchange) = self.exchanges.get_mut(&peer).filter(|it| it.horizon.time() > 0)
+        if let Some(exchange) = self.exchanges.get_mut(&peer)
+            && let Some(fetch) = exchange.fetch.as_ref().filter(|it| it.horizon.time() > 0)
             && store
                 .table
                 .get(key)
-                .is_some_and(|own| own.live().is_some() && exchange.horizon.bars(&own, theirs))
+                .is_some_and(|own| own.live().is_some() && fetch.horizon.bars(&own, theirs))
         {
             exchange.answers.has_withheld = true;
             store.withheld.suspect(&exchange.horizon, &[position(key)], false);

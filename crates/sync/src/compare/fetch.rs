@@ -9,6 +9,7 @@ use super::history::Outcome;
 use super::staged::Staged;
 use crate::catch_up::TIMEOUT;
 use crate::config::SyncConfig;
+use crate::horizon::Horizon;
 use crate::merkle::{FAN_OUT, Hash, Part, Tree};
 use crate::messages::{MAX_KNOWN, MAX_PARTS, Question};
 
@@ -19,6 +20,8 @@ pub(super) struct Fetch {
     /// The number of the last question.
     pub(super) question: u64,
     began: Time,
+    /// That of the peer at the beginning. A later one can cover what has replaced the staged records there.
+    pub(super) horizon: Horizon,
     /// When the peer last answered.
     pub(super) heard: Time,
     /// Parts that differ.
@@ -36,10 +39,11 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub(super) fn new(now: Time) -> Self {
+    pub(super) fn new(now: Time, horizon: Horizon) -> Self {
         Self {
             question: 0,
             began: now,
+            horizon,
             heard: now,
             parts: vec![Part::ALL],
             described: 0,

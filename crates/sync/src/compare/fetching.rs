@@ -53,8 +53,8 @@ impl Comparisons {
         }
         store.counts.different += 1;
         tracing::debug!(%peer, "the replicas differ");
-        let questions =
-            exchange.fetch.insert(Fetch::new(now)).next_questions(&store.table.tree, &limits(cx));
+        let fetch = exchange.fetch.insert(Fetch::new(now, exchange.horizon.clone()));
+        let questions = fetch.next_questions(&store.table.tree, &limits(cx));
         if exchange.sent_horizon.time() != store.horizon.time() {
             self.send_state(cx, store, peer, Occasion::Notice);
         }

@@ -387,3 +387,46 @@ fn a_horizon_that_covers_everything_destroys_nothing() {
     let legacy = bench.join(Kind::Py2p);
     assert_eq!(bench.stored(legacy).len(), KEYS + 1);
 }
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(100))]
+
+    #[test]
+    fn after_any_absences_a_drop_on_all_nodes_leaves_what_was_written(
+        steps in proptest::collection::vec((0..5, 0..KEYS, 1..12_usize), 1..24),
+    ) {
+        let (mut net, mut is_away) = (Net::new(false, FIRST), false);
+        let mut written = [Some(1); KEYS];
+        for (value, (step, first, count)) in (2..).zip(steps) {
+            match step {
+                0 | 1 => {
+                    for (key, slot) in written.iter_mut().enumerate().skip(first).take(count) {
+                        let new = (step == 0).then_some(value);
+                        if std::mem::replace(slot, new) != new {
+                            net.set(FIRST, &format!("{key}"), new.map_or(Value::Nil, Value::from));
+                        }
+                    }
+                }
+                2 => call(&mut net.sim, FIRST, Replica::release_all).unwrap(),
+                _ if std::mem::take(&mut is_away) => net.start(Some(FIRST)),
+                _ => {
+                    net.stop();
+                    is_away = true;
+                }
+            }
+            net.sim.run_for(count as u32 * SECOND / 4);
+        }
+        if is_away {
+            net.start(Some(FIRST));
+        }
+        for node in (0..3).map(NodeIndex) {
+            net.sim.run_for(30 * SECOND);
+            call(&mut net.sim, node, Replica::drop_withheld).unwrap().unwrap();
+        }
+        net.sim.run_for(30 * SECOND);
+        for (key, value) in written.into_iter().enumerate() {
+            assert_eq!(net.node(FIRST).get(format!("{key}")), value.map(Value::from), "{key}");
+        }
+        assert!(net.is_settled());
+    }
+}
