@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::owner::Owner;
-use crate::record::Record;
 use crate::stamp::Stamp;
 
 /// The records that a forgotten deletion may have removed. All times are in seconds.
@@ -58,12 +57,9 @@ impl Horizon {
         self.covers_write(&stamp.owner, stamp.time)
     }
 
-    /// Whether `old` may have been deleted, and would win over a deletion or a later write.
-    pub(crate) fn bars(&self, old: &Record, other: &Record) -> bool {
-        old.value.is_some()
-            && self.covers(&old.stamp)
-            && (other.value.is_none() || other.stamp.time > old.stamp.time)
-            && other.stamp.cmp(&old.stamp).is_lt()
+    /// Whether the value of `old` may have been deleted, and would win over a deletion or a later write.
+    pub(crate) fn bars(&self, old: &Stamp, other: &Stamp, is_deletion: bool) -> bool {
+        self.covers(old) && (is_deletion || other.time > old.time) && other.cmp(old).is_lt()
     }
 
     /// As [`covers`](Self::covers), for a write of a legacy peer.

@@ -292,7 +292,9 @@ impl Remote<'_> {
         for (key, record) in records {
             if record.value.is_some()
                 && let Some(horizon) = horizon.filter(|it| it.covers(&record.stamp))
-                && self.store.table.get(key).is_none_or(|held| horizon.bars(&record, &held))
+                && self.store.table.get(key).is_none_or(|held| {
+                    horizon.bars(&record.stamp, &held.stamp, held.value.is_none())
+                })
             {
                 self.store.refuse_forgotten(cx, source);
                 continue;

@@ -48,7 +48,8 @@ impl Withheld {
 
     /// The number for peers. It is 0 while there are guesses, so that they soon fetch again.
     pub(crate) fn announced(&self) -> Option<u64> {
-        (!self.is_empty()).then(|| if self.has_guesses { 0 } else { self.confirmed.len() as u64 })
+        let count = if self.has_guesses { 0 } else { self.confirmed.len() };
+        (!self.is_empty()).then_some(count as u64)
     }
 
     pub(crate) fn has_suspects(&self) -> bool {
