@@ -92,7 +92,7 @@ impl Replica {
     }
 
     #[cfg(feature = "plain")]
-    pub(crate) fn write_without_peers(&mut self) {
+    pub(crate) fn end_wait_for_seeds(&mut self) {
         self.comparisons.catch_up.has_waited = true;
     }
 

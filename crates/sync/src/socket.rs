@@ -562,7 +562,7 @@ impl SyncSocket {
         if self.sync.read(Replica::is_joining)? {
             let has_joined = |sync: &Replica| (!sync.is_joining()).then_some(());
             if node.within(JOINING, self.wait_for(has_joined)).await.transpose()?.is_none() {
-                self.sync.with(|sync, _| sync.write_without_peers())?;
+                self.sync.with(|sync, _| sync.end_wait_for_seeds())?;
             }
         }
         Ok(node.repeat_when_flushed(attempt).await??)

@@ -167,7 +167,7 @@ impl Answers {
                 _ => break,
             };
             let items = store.table.tree.next_run(part, after.as_deref().and_then(Option::as_ref));
-            // A record that replaces one of the peer brings no key back.
+            // The peer has a record of this key. It rejects an old one that its horizon bars.
             let is_held = part.depth == Part::DEEPEST && !known.is_empty();
             let mut last = None;
             for item in items {
