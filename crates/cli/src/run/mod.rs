@@ -193,7 +193,7 @@ impl Session<'_> {
         // People see errors, and programs get them as objects. A script has only the exit status.
         let is_script =
             !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
-        let failed = self.printer.failure().filter(|_| is_script && matches!(end, Ok(End::Quit)));
+        let script = (is_script && matches!(end, Ok(End::Quit))).then(|| self.printer.clone());
         let limit = match end {
             Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),
             Ok(End::Quit) => None,
@@ -201,10 +201,7 @@ impl Session<'_> {
         };
         let result = match end {
             Ok(End::Quit | End::Stop | End::NoInput) => {
-                match self.host.never_entered().or(failed) {
-                    Some(failure) => Err(failure),
-                    None => Ok(()),
-                }
+                self.host.never_entered().map_or(Ok(()), Err)
             }
             Ok(End::Interrupt) => Err(Error::interrupted("")),
             Ok(End::Signal(signal)) => signal.into_result(),
@@ -214,7 +211,9 @@ impl Session<'_> {
             Err(failure) => Err(failure),
         };
         let ended = self.end(client, events, limit).await;
-        result.and(ended)
+        // Only now: a gap can be among the last events.
+        let failed = script.and_then(|printer| printer.failure());
+        result.and(failed.map_or(ended, Err))
     }
 
     /// Disconnects from all peers, and prints what is left to print. A second signal ends it all at
@@ -236,7 +235,8 @@ impl Session<'_> {
                 let _ = timeout(LAST_WORDS, self.host.report_failed_stop(reason)).await;
             }
             // The events end with the node; only a reader that does not read can hold them up.
-            let _ = timeout(LAST_WORDS, events).await;
+            let is_patient = limit.is_none() && closed.is_ok();
+            let _ = timeout(if is_patient { Duration::MAX } else { LAST_WORDS }, events).await;
             closed.and(self.printer.finish(limit).await)
         };
         tokio::select! {

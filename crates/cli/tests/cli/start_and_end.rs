@@ -2,6 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
+use std::process::Stdio;
 
 use rs2p_testkit::{feed, until};
 use serde_json::{Value, json};
@@ -90,6 +91,32 @@ fn the_end_of_input_leaves_the_node_running() {
     assert_eq!(one.event("message")["packets"], json!(["hello"]));
     one.signal(nix::sys::signal::Signal::SIGTERM);
     assert_eq!(one.end().0.code(), Some(0));
+}
+
+#[test]
+fn a_script_whose_events_are_read_after_quit_gets_all_or_fails() {
+    const KEYS: usize = 8_000;
+    let directory = TempDir::new().unwrap();
+    let mut script = rs2p(&directory, &["chord", "--memory", "--name", "slow"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let run = |args: &[&str]| rs2p(&directory, args).output().unwrap().status.success();
+    let mut input = script.stdin.take().unwrap();
+    until("the node", || run(&["-n", "slow", "health"]));
+    // More than the pipe and the queues hold.
+    let line = |number| format!("{}\n", json!({"key": format!("{number:0100}"), "value": 1}));
+    let file = directory.path().join("keys");
+    std::fs::write(&file, (0..KEYS).map(line).collect::<String>()).unwrap();
+    let is_imported = run(&["-n", "slow", "import", file.to_str().unwrap()]);
+    input.write_all(b"quit\n").unwrap();
+    let done = script.wait_with_output().unwrap();
+    assert!(is_imported);
+    let events = String::from_utf8(done.stderr).unwrap();
+    let is_whole = events.matches("is a new key").count() == KEYS;
+    assert_eq!(done.status.success(), is_whole, "{:?}", events.lines().last());
 }
 
 #[test]
