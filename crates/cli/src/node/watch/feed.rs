@@ -98,6 +98,10 @@ impl Feed {
         self.log.has_changed().is_err()
     }
 
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.log.borrow().state == Some(WatchEvent::CaughtUp { gap: None })
+    }
+
     pub(super) fn reader(self: Arc<Self>, lists: bool) -> Reader {
         let start = self.log.borrow().end;
         Reader {

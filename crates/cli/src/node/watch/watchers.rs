@@ -90,7 +90,10 @@ impl Host {
         let mut shared = tokio::time::timeout(OPENING, source.lock()).await.map_err(|_| {
             Error::new(ErrorKind::Timeout, "the watch has not started in time: try again later")
         })?;
-        if let Some(feed) = shared.upgrade().filter(|feed| !feed.has_ended()) {
+        // A watch reports a gap only until it has caught up, so a later gap needs a new one.
+        let has_gap = lists && self.dictionary()?.lack()?.is_some();
+        let is_outdated = |feed: &Feed| feed.has_ended() || has_gap && feed.has_caught_up();
+        if let Some(feed) = shared.upgrade().filter(|feed| !is_outdated(feed)) {
             return Ok(feed);
         }
         let feed = Feed::start(

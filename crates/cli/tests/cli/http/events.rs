@@ -135,16 +135,25 @@ fn a_watch_of_a_dictionary_notices_frozen_peers_before_their_connections_end() {
 }
 
 #[test]
-fn a_running_watch_reports_that_its_node_has_rejected_a_record() {
+fn running_and_later_watches_report_that_their_node_has_rejected_a_record() {
     let (mut node, client) = start("sync", &["--memory", "--max-value", "100"]);
     let mut peer = Node::start_sync(&["--memory", "--connect", &node.address]);
     peer.ask("set small 1");
     node.ask_until("get small", |it| it["value"] == "1");
-    let mut watch = client.events("/v1/watch?current", &[]);
-    assert!(watch.any(|it| it["event"] == "caught_up"));
+    // From the second one on, watchers share a source.
+    let open = || client.events("/v1/watch?current", &[]);
+    let mut watches = [open(), open()];
+    assert!(watches.iter_mut().all(|watch| watch.any(|it| it["event"] == "caught_up")));
     peer.ask(&format!("set large {}", "x".repeat(300)));
-    let event = watch.next().unwrap();
-    assert!(event["event"] == "stale" && event["reason"].to_string().contains("limit"), "{event}");
+    for watch in &mut watches {
+        let event = watch.next().unwrap();
+        assert!(
+            event["event"] == "stale" && event["reason"].to_string().contains("limit"),
+            "{event}"
+        );
+    }
+    let event = open().find(|it| it["event"] == "stale" || it["event"] == "caught_up").unwrap();
+    assert!(event["incomplete"].is_string(), "{event}");
 }
 
 #[test]
