@@ -118,17 +118,17 @@ impl Host {
         if self.is_cut_off() {
             return Err(Error::new(ErrorKind::Incomplete, format!("{CUT_OFF}: use another node")));
         }
-        if self.grants.table().len() >= MAX_GRANTS {
-            let text =
-                format!("this node holds {MAX_GRANTS} locks: release some, or use another node");
-            return Err(Error::new(ErrorKind::Full, text));
-        }
-        let held = self.take_lock(&key, lease, Some(wait)).await?;
+        check_room(&self.grants.table())?;
+        let mut held = self.take_lock(&key, lease, Some(wait)).await?;
         let id = (key, held.guard.as_ref().map_or(0, LockGuard::token));
-        self.grants.table().insert(
+        let mut table = self.grants.table();
+        // Other requests may have taken the room meanwhile.
+        check_room(&table).inspect_err(|_| drop(held.guard.take()))?;
+        table.insert(
             id.clone(),
             Granted { held, lease, until: Instant::now() + lease, timer: JoinSet::new() },
         );
+        drop(table);
         Ok(self.grants.renew("lock_acquire", &id)?.line([(Style::Plain, id.1.to_string())]))
     }
 }
@@ -169,6 +169,14 @@ impl Grants {
     fn table(&self) -> MutexGuard<'_, BTreeMap<Id, Granted>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn check_room(table: &BTreeMap<Id, Granted>) -> Result<(), Error> {
+    if table.len() < MAX_GRANTS {
+        return Ok(());
+    }
+    let text = format!("this node holds {MAX_GRANTS} locks: release some, or use another node");
+    Err(Error::new(ErrorKind::Full, text))
 }
 
 fn not_held((key, token): &Id) -> Error {

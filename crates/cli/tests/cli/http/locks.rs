@@ -76,3 +76,23 @@ fn acquire(node: &mut Node) -> String {
     let granted = node.ask_until("lock_acquire a 1h 10s", |it| it["token"].is_string());
     granted["token"].as_str().unwrap().to_owned()
 }
+
+#[test]
+fn concurrent_requests_do_not_exceed_the_limit_of_locks() {
+    let (mut node, client) = start("chord", &["--memory"]);
+    acquire(&mut node);
+    for key in 1..1_020 {
+        assert_eq!(node.ask(&format!("lock_acquire {key} 1h"))["reply"], "lock_acquire");
+    }
+    let mut connections: Vec<_> = (0..20).map(|_| client.connect()).collect();
+    for (key, connection) in connections.iter_mut().enumerate() {
+        let request = client.request(&format!("POST /v1/locks/x{key}?lease=1h"), &[], b"");
+        connection.write_all(&request).unwrap();
+    }
+    let answers =
+        connections.into_iter().map(|it| Response::read(&mut BufReader::new(it)).unwrap());
+    assert_eq!(answers.filter(|it| it.status == 200).count(), 4);
+    until("the release of the refused locks", || {
+        (0..20).filter(|key| client.get(&format!("/v1/locks/x{key}")).status == 200).count() == 4
+    });
+}
