@@ -42,6 +42,8 @@ pub(crate) struct Lines<R> {
     is_after_return: bool,
     /// Whether the rest of a line that was too long has to be skipped.
     is_skipping: bool,
+    /// A terminal reports the end of its input only once.
+    has_ended: bool,
     /// Whether CR alone ends a line; `None` until the first bytes show it.
     ends_at_return: Option<bool>,
     limit: usize,
@@ -78,6 +80,7 @@ impl<R: Read> Lines<R> {
             encoding: None,
             is_after_return: false,
             is_skipping: false,
+            has_ended: false,
             ends_at_return: Some(true),
             limit,
             number: 0,
@@ -190,7 +193,7 @@ impl<R: Read> Lines<R> {
 
     /// Reads until so many bytes are unread; `false` if the file ends before.
     fn fill(&mut self, wanted: usize) -> io::Result<bool> {
-        while self.unread().len() < wanted {
+        while self.unread().len() < wanted && !self.has_ended {
             self.buffer.drain(..self.at);
             self.at = 0;
             let kept = self.buffer.len();
@@ -198,13 +201,13 @@ impl<R: Read> Lines<R> {
             let read = self.input.read(&mut self.buffer[kept..]);
             self.buffer.truncate(kept + read.as_ref().map_or(0, |count| *count));
             match read {
-                Ok(0) => return Ok(false),
+                Ok(0) => self.has_ended = true,
                 Ok(count) => self.bytes += count as u64,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(true)
+        Ok(self.unread().len() >= wanted)
     }
 }
 
@@ -283,6 +286,18 @@ mod tests {
         let mut lines = Lines::new(input, 100);
         let all: Result<_, _> = std::iter::from_fn(|| lines.next().transpose()).collect();
         all.map_err(|error| (lines.number(), error))
+    }
+
+    #[test]
+    fn the_first_end_of_input_counts() {
+        struct Terminal(bool);
+        impl Read for Terminal {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                assert!(!std::mem::replace(&mut self.0, true), "this read would wait");
+                Ok(0)
+            }
+        }
+        assert!(all(Terminal(false)).unwrap().is_empty());
     }
 
     #[test]
