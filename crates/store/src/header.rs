@@ -37,7 +37,7 @@ pub(crate) fn judge(first: &[u8], file_len: u64) -> Judgement {
     let Some(rest) = first.strip_prefix(MAGIC) else {
         return if file_len == 0 { Judgement::Empty } else { Judgement::Foreign };
     };
-    let format = first.get(FIRST_COPY).copied().unwrap_or(0);
+    let format = format(first);
     if format > FORMAT && first.get(SECOND_COPY) == Some(&format) {
         return Judgement::Newer { format };
     }
@@ -61,6 +61,11 @@ pub(crate) fn judge(first: &[u8], file_len: u64) -> Judgement {
         Ok(kind) => Judgement::Ready { kind, format },
         Err(_) => Judgement::Damaged { why: "its kind is no text" },
     }
+}
+
+/// The format that a first page states, or 0.
+pub(crate) fn format(first: &[u8]) -> u8 {
+    first.get(FIRST_COPY).copied().unwrap_or(0)
 }
 
 fn page(format: u8, state: u8, kind: &[u8]) -> [u8; HEADER_BYTES] {

@@ -20,10 +20,12 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
     let (length, first) =
         file.beginning(HEADER_BYTES).map_err(|source| StoreError::io(path, source))?;
     let database = match header::judge(&first, length) {
+        Judgement::Empty if length > HEADER_BYTES as u64 && has_data(&file, &first) => {
+            return Err(set_aside(path, "it has data, but is marked as unfinished".to_owned()));
+        }
         Judgement::Empty => create(path, &file, kind, None)?,
         Judgement::Ready { kind: found, format } if found == kind => {
-            let earlier = [Layout::Plain, Layout::Packed].get(usize::from(format) - 1).copied();
-            let database = check(path, &file, earlier)?;
+            let database = check(path, &file, earlier_layout(format))?;
             return update(path, kind, (file, database));
         }
         Judgement::Ready { kind: found, .. } => {
@@ -38,6 +40,22 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         Judgement::Damaged { why } => return Err(set_aside(path, why.to_owned())),
     };
     Ok((file, database))
+}
+
+fn earlier_layout(format: u8) -> Option<Layout> {
+    match format {
+        1 => Some(Layout::Plain),
+        2 => Some(Layout::Packed),
+        _ => None,
+    }
+}
+
+/// One zeroed byte makes a whole store look like a creation that never ended.
+fn has_data(file: &StoreFile, first_page: &[u8]) -> bool {
+    let Ok(database) = Database::open(file, earlier_layout(header::format(first_page))) else {
+        return false;
+    };
+    database.read(|it| Ok(it.len()? > 0 || !it.meta_names()?.is_empty())).unwrap_or(true)
 }
 
 /// Replaces an outdated file by a copy. The file keeps its name until the copy is on the disk, and

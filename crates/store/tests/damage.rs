@@ -109,6 +109,29 @@ fn a_file_that_was_cut_is_damaged_at_every_length() {
 }
 
 #[test]
+fn zeros_in_the_first_page_do_not_make_a_store_with_data_look_new() {
+    for end in [End::Clean, End::Killed] {
+        let sample = sample(&end);
+        for zeros in [15..16, 15..4096] {
+            let mut bytes = sample.bytes.clone();
+            bytes[zeros].fill(0);
+            assert!(sample.try_open("zeroed", &bytes));
+        }
+    }
+}
+
+#[test]
+fn a_creation_that_lacks_only_its_last_step_is_no_damage() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("a");
+    drop(Store::open(&path, "test 1").unwrap());
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[15] = 0;
+    fs::write(&path, bytes).unwrap();
+    assert!(Store::open(&path, "test 1").unwrap().is_empty().unwrap());
+}
+
+#[test]
 fn a_flipped_bit_of_the_database_header_is_harmless_or_found() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
