@@ -232,7 +232,7 @@ pub(crate) enum WordError {
 
 /// Whether a line of the prompt contains the link of a private share, which is a secret.
 pub(crate) fn has_link(line: &str) -> bool {
-    line.contains(SCHEME)
+    line.replace(['\\', '\'', '"'], "").to_ascii_lowercase().contains(SCHEME)
 }
 
 pub(crate) const SCHEME: &str = "rs2p:";
@@ -240,6 +240,12 @@ pub(crate) const SCHEME: &str = "rs2p:";
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_link_is_recognised_in_any_case_and_within_quotes() {
+        assert!(["rs2p:a", "RS2P:a", r"rs2p\:a", "'rs2p':a"].into_iter().all(has_link));
+        assert!(!has_link("get rs2p"));
+    }
 
     #[test]
     fn words_are_split_as_in_a_shell() {
