@@ -145,3 +145,11 @@ def test_a_mesh_sends_and_replies(start):
 def test_dropped_messages_are_an_error():
     with pytest.raises(rs2p.Incomplete):
         rs2p._values.message_of({"event": "missed", "count": 3})
+
+
+def test_a_watch_that_has_missed_changes_keeps_failing(start):
+    with start().watch() as changes:
+        changes._connection._buffer += b'{"event":"missed","count":0,"reason":"too slow"}\n'
+        for _ in range(2):
+            with pytest.raises(rs2p.Incomplete, match="too slow"):
+                changes.get(1)

@@ -12,7 +12,7 @@ from typing import Generic
 
 from . import _fork
 from ._connection import Connection, NotSent, Steps, T
-from ._errors import Error, LockLost, Unreachable, error_of
+from ._errors import Error, Incomplete, LockLost, Unreachable, error_of
 from ._process import Process, log
 from ._values import Key, Object, duration_word, key_word
 
@@ -108,6 +108,7 @@ class Subscription(Generic[T]):
         self._connection = connection
         self._parse = parse
         self._reading = threading.Lock()
+        self._end: Object | None = None
 
     def close(self) -> None:
         """Ends the iteration, also in another thread or task."""
@@ -119,9 +120,13 @@ class Subscription(Generic[T]):
             raise RuntimeError("another thread or task is reading this stream")
         with self._reading:
             while not self._connection.is_closed:
-                event = yield from self._connection.read(deadline)
+                event = self._end or (yield from self._connection.read(deadline))
                 if event is None:
                     return None
+                # The node ends such a subscription, but leaves its connection open.
+                if event["event"] == "missed" and event.get("reason"):
+                    self._end = event
+                    raise Incomplete(event["reason"], event)
                 if event["event"] != "heartbeat" and (item := self._parse(event)) is not None:
                     return item
         raise Unreachable("the stream is closed")

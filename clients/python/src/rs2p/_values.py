@@ -30,7 +30,8 @@ class Event:
     - `update`, `delete`: `key` has changed. A slow reader gets only the latest `value`.
     - `caught_up`: all current values have been delivered.
     - `stale`, `resumed`: changes do not reach the node, or reach it again.
-    - `missed`: changes were dropped, so read the keys again.
+
+    If changes were dropped, a watch raises `Incomplete` from then on, and `events` yields `missed`.
     """
 
     kind: str
@@ -87,9 +88,6 @@ def items_of(answer: Object) -> dict[Key, Any]:
 
 
 def event_of(event: Object) -> Event:
-    # The node ends such a subscription, but leaves its connection open.
-    if event["event"] == "missed" and event.get("reason"):
-        raise Incomplete(event["reason"], event)
     key = key_of(event["key"]) if "key" in event else None
     return Event(event["event"], key, value_of(event), event)
 
