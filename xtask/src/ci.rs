@@ -71,6 +71,19 @@ enum Check {
     Advisories,
 }
 
+/// Checks that run one after the other.
+#[derive(Clone, Copy, PartialEq)]
+enum Lane {
+    /// Runs nodes, and keeps two cores busy.
+    Release,
+    /// These run nodes, and so have deadlines and mostly wait.
+    Nodes,
+    /// These share the lock of the target directory, and often use one core.
+    Compiler,
+    /// Has another target directory, so it can use the core that the last two leave idle.
+    Packages,
+}
+
 /// How a check ended, unless it failed.
 enum Outcome {
     Passed,
@@ -85,19 +98,24 @@ type Ended = (Check, Result<Outcome, String>, String);
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let all = Check::value_variants().iter().filter(|check| **check != Check::Advisories);
-    let checks = if args.checks.is_empty() { all.copied().collect() } else { args.checks.clone() };
-    let (running, compiling): (Vec<Check>, _) = checks.into_iter().partition(|it| it.runs_nodes());
-    let run_all =
-        |checks: &[Check]| Vec::from_iter(checks.iter().map(|it| it.run_timed(workspace)));
+    let checks: Vec<_> =
+        if args.checks.is_empty() { all.copied().collect() } else { args.checks.clone() };
+    let run_all = |lane: Lane| {
+        let own = checks.iter().filter(|it| it.lane() == lane);
+        Vec::from_iter(own.map(|it| it.run_timed(workspace)))
+    };
+    let run_beside = |lane| {
+        if checks.iter().any(|it| matches!(it.lane(), Lane::Release | Lane::Nodes)) {
+            yield_processor();
+        }
+        run_all(lane)
+    };
     let ended = thread::scope(|scope| {
-        let compiled = scope.spawn(|| {
-            if !running.is_empty() {
-                yield_processor();
-            }
-            run_all(&compiling)
-        });
-        let ran = run_all(&running);
-        test::join(compiled).into_iter().chain(ran)
+        let compiled = scope.spawn(|| run_beside(Lane::Compiler));
+        let released = run_all(Lane::Release);
+        let packaged = scope.spawn(|| run_beside(Lane::Packages));
+        let ran = run_all(Lane::Nodes);
+        [test::join(compiled), test::join(packaged), released, ran].into_iter().flatten()
     });
     let (verdicts, lines): (Vec<_>, Vec<_>) =
         ended.map(|(check, verdict, line)| ((check, verdict), line)).unzip();
@@ -137,17 +155,15 @@ impl Check {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Whether it runs nodes, and so has deadlines and mostly waits.
-    fn runs_nodes(self) -> bool {
-        matches!(
-            self,
-            Self::Release
-                | Self::Long
-                | Self::Deploy
-                | Self::Dashboard
-                | Self::Clients
-                | Self::Homes
-        )
+    fn lane(self) -> Lane {
+        match self {
+            Self::Release => Lane::Release,
+            Self::Long | Self::Deploy | Self::Dashboard | Self::Clients | Self::Homes => {
+                Lane::Nodes
+            }
+            Self::Packages => Lane::Packages,
+            _ => Lane::Compiler,
+        }
     }
 
     fn run_timed(self, workspace: &Workspace) -> Ended {
