@@ -54,7 +54,8 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
     let ShareOptions { paths, hidden, temporary_node } = options;
     let is_temporary = temporary_node.is_asked_for() || paths.len() > 1 || is_dash(&paths[0]);
     if is_temporary && target.node.is_some() {
-        let text = "several paths, -, --temporary and the options of a temporary node cannot be used with --node";
+        let text = "several paths, -, --temporary and the options of a temporary node cannot be used with \
+                    --node: leave it out, and unset RS2P_NODE";
         return Err(Error::usage(text));
     }
     if is_temporary || has_no_node(target) {

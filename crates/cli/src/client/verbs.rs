@@ -257,7 +257,7 @@ Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
         #[command(flatten)]
         target: Target,
     },
-    /// List the peers that the node is connected to.
+    /// List the peers that the node is connected to (not on kad).
     #[command(after_help = "Example:\n  rs2p peers --json | jq '.peers | length'")]
     Peers {
         #[command(flatten)]

@@ -172,11 +172,12 @@ async fn check_protocol(
 fn report_silence(report: &mut Report, target: &Endpoint, has_key: bool) {
     if has_key {
         let text = format!("{target} does not answer to this network key");
-        let advice = "does the node have the same key, and is it a node at all?";
+        let advice = "does the node have the same key, and is it a node at all? Only the transport tcp is checked";
         return report.wrong("protocol", text, advice);
     }
     let text = format!("{target} does not answer as an rs2p node without a network key");
-    let advice = "if its network has a key, add --key FILE; else another program may listen there";
+    let advice = "if its network has a key, add --key FILE; else another program may listen there. \
+                  Only the transport tcp is checked";
     report.wrong("protocol", text, advice);
 }
 
