@@ -1,5 +1,20 @@
-//! Which crate may depend on which. Arrows go one way only; what is absent is absent on purpose
-//! (docs/architecture.md).
+//! Which crate may depend on which. Arrows go one way only (docs/architecture.md).
+//!
+//! These dependencies are absent on purpose:
+//!
+//! - **wire** depends on no other crate of the workspace and does no I/O, so it can be used, tested and fuzzed
+//!   alone.
+//! - **sync and chord** do not depend on each other. A program that needs both runs both.
+//! - **kad** depends only on `machine`, for the groups of addresses. XOR distances need neither a wire format nor connections.
+//! - **files** depends on mesh only with its feature `protocol`. Without it, it is the code about files and folders that bytestag uses.
+//! - **store** knows no protocol. It needs base only with the feature `writer`, and the driver with `follow`.
+//! - **mesh** depends on store only with its feature `store`. `MeshBuilder` opens the file for all protocols of a node.
+//! - **tokio** is optional in every protocol crate, behind the feature `plain` (in wire `codec`, in store
+//!   `writer`, in files `net`). `net` adds network keys and stores to `plain`.
+//! - **portmap** knows no node, and needs tokio. mesh depends on it only with the feature `port-mapping`, and bytestag with `upnp`.
+//! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
+//!   `cargo xtask ci` compiles it, and `cargo xtask nat` tests it.
+//! - **The drivers** are interchangeable: no crate depends on their internals.
 
 use super::{Finding, line_of};
 use crate::workspace::{Package, Workspace};
