@@ -17,12 +17,7 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         return Err(StoreError::BadKind { size: kind.len(), limit: MAX_KIND_BYTES });
     }
     let file = StoreFile::open(path)?;
-    let (length, first) =
-        file.beginning(HEADER_BYTES).map_err(|source| StoreError::io(path, source))?;
-    let database = match header::judge(&first, length) {
-        Judgement::Empty if length > HEADER_BYTES as u64 && has_data(&file, &first) => {
-            return Err(set_aside(path, "it has data, but is marked as unfinished".to_owned()));
-        }
+    let database = match judge(&file).map_err(|source| StoreError::io(path, source))? {
         Judgement::Empty => create(path, &file, kind, None)?,
         Judgement::Ready { kind: found, format } if found == kind => {
             let database = check(path, &file, earlier_layout(format))?;
@@ -50,7 +45,21 @@ fn earlier_layout(format: u8) -> Option<Layout> {
     }
 }
 
-/// One zeroed byte makes a whole store look like a creation that never ended.
+/// One zeroed byte makes a whole store look like a creation that never ended. A creation commits all of
+/// its data at once, so a file that has any is marked as complete.
+fn judge(file: &StoreFile) -> io::Result<Judgement> {
+    let (length, mut first) = file.beginning(HEADER_BYTES)?;
+    if header::judge(&first, length) == Judgement::Empty
+        && length > HEADER_BYTES as u64
+        && has_data(file, &first)
+    {
+        file.write(STATE_OFFSET, &[READY])?;
+        file.sync()?;
+        first[STATE_OFFSET as usize] = READY;
+    }
+    Ok(header::judge(&first, length))
+}
+
 fn has_data(file: &StoreFile, first_page: &[u8]) -> bool {
     let Ok(database) = Database::open(file, earlier_layout(header::format(first_page))) else {
         return false;

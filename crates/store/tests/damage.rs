@@ -112,10 +112,10 @@ fn a_file_that_was_cut_is_damaged_at_every_length() {
 fn zeros_in_the_first_page_do_not_make_a_store_with_data_look_new() {
     for end in [End::Clean, End::Killed] {
         let sample = sample(&end);
-        for zeros in [15..16, 15..4096] {
+        for (zeros, is_damaged) in [(15..16, false), (15..4096, true)] {
             let mut bytes = sample.bytes.clone();
             bytes[zeros].fill(0);
-            assert!(sample.try_open("zeroed", &bytes));
+            assert_eq!(sample.try_open("zeroed", &bytes), is_damaged);
         }
     }
 }
