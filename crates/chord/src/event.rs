@@ -13,7 +13,7 @@ use crate::space::{Position, Range, Table, Version};
 #[non_exhaustive]
 pub enum ChordEvent {
     /// A key has obtained a value, and had none before. A node emits this while it
-    /// [subscribes](crate::Chord::subscribe_keys), and while its network has legacy peers.
+    /// [subscribes](crate::Chord::subscribe_keys), and while its network has legacy peers, then also for old keys.
     Add {
         /// The key.
         key: Bytes,

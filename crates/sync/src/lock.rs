@@ -13,7 +13,8 @@ use crate::socket::{JOINING, Saved, SyncError, SyncSocket};
 
 impl SyncSocket {
     /// Waits until this node has the lock of a key, and holds it until the guard is dropped. The lock is granted when
-    /// the other nodes have agreed. Waiters are served in the order of their calls, on this node and across nodes.
+    /// the other nodes have agreed. Waiters are served in the order of their calls, on this node and across nodes,
+    /// but a node that has the lease of the key goes first.
     ///
     /// The holder has the lease of the key, and renews it in the background. If its node crashes or stops, the lock
     /// ends after `lease`, which counts in whole seconds from one second to one day. The holder can set and

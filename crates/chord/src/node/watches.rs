@@ -14,7 +14,7 @@ impl Chord {
     /// events. The watch lasts until [`unwatch`](Self::unwatch).
     ///
     /// It reports only completed writes, in their order for each key. It can skip values if its
-    /// reader is slow or an owner changes, but never the last one.
+    /// reader is slow or an owner changes, but never the last one. A write of a legacy peer can go unreported until its key is read.
     ///
     /// # Errors
     /// The prefix is longer than a key can be, or the node has too many watches.

@@ -9,7 +9,7 @@ use crate::replica::Replica;
 impl SyncSocket {
     /// Waits until the node holds everything that its peers held when they connected, so that a read
     /// finds every key that exists. Call it after [`connect`](Self::connect), or after the start
-    /// of a node with seeds.
+    /// of a node with seeds. It still lacks records that it rejects: see [`gap`](Self::gap).
     ///
     /// - A node without seeds and peers is ready at once: it is the first one.
     /// - A node with seeds waits until one of them has answered and sent all it holds. While a seed is
