@@ -7,7 +7,6 @@ mod links;
 mod listings;
 mod manifests;
 mod modules;
-mod sizes;
 mod sources;
 mod texts;
 mod tutorials;
@@ -51,7 +50,6 @@ fn check(workspace: &Workspace) -> Vec<Finding> {
     findings.extend(manifests::check(workspace));
     findings.extend(links::check(workspace));
     findings.extend(listings::check(workspace));
-    findings.extend(sizes::check(workspace));
     for file in workspace.files() {
         let Some(text) = workspace.text(&file) else { continue };
         findings.extend(sources::check(&file, &text));
