@@ -15,7 +15,7 @@ use crate::wait::{DEADLINE, until};
 pub fn rs2p(program: impl AsRef<OsStr>, home: impl AsRef<Path>, args: &[&str]) -> Command {
     let (mut command, home) = (Command::new(program), home.as_ref());
     command.args(args).current_dir(home);
-    for name in ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR", "XDG_STATE_HOME"] {
+    for name in DIRECTORIES {
         command.env(name, home);
     }
     for (name, _) in env::vars_os().filter(|it| it.0.to_string_lossy().starts_with("RS2P_")) {
@@ -23,6 +23,10 @@ pub fn rs2p(program: impl AsRef<OsStr>, home: impl AsRef<Path>, args: &[&str]) -
     }
     command
 }
+
+/// The variables by which the program finds the user's nodes and data, on any system.
+const DIRECTORIES: [&str; 6] =
+    ["APPDATA", "HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR", "XDG_STATE_HOME"];
 
 /// A node with `--json`. Dropping it kills it.
 pub struct Node {

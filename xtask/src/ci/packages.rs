@@ -124,7 +124,7 @@ impl User<'_> {
         location.iter().fold(install, |step, word| step.arg(*word)).run(&directory)?;
         let home = self.path(source);
         let node = Step::new(name, "installed/bin/rs2p sync --memory");
-        let node = ["HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"]
+        let node = ["APPDATA", "HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_RUNTIME_DIR"]
             .into_iter()
             .fold(node, |node, variable| node.env(variable, &home));
         // Within the workspace, other crates turn on features that the program may lack: these

@@ -123,11 +123,9 @@ pub(crate) struct Places {
 
 impl Places {
     pub(crate) fn of_this_machine() -> Self {
-        // The user of a container may have no home directory, and every strategy needs one.
-        let declared = || std::env::var_os("XDG_DATA_HOME").map(PathBuf::from);
-        let data = choose_native_strategy().ok().map(|strategy| strategy.data_dir());
-        let data = data.or_else(|| declared().filter(|it| it.is_absolute()));
-        let data = data.map(|directory| directory.join(PROGRAM));
+        let declared = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from);
+        let native = choose_native_strategy().ok().map(|strategy| strategy.data_dir());
+        let data = data_directory(declared, native);
         // Services and scheduled jobs may lack the variable that sessions of the same user have.
         let session = || {
             #[cfg(unix)]
@@ -136,8 +134,7 @@ impl Places {
             let directory = PathBuf::new();
             directory.is_dir().then_some(directory)
         };
-        let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty());
-        let runtime = runtime.map(PathBuf::from).or_else(session);
+        let runtime = declared_runtime().or_else(session);
         let runtime = runtime.map(|directory| directory.join(PROGRAM));
         let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join(RUN)));
         let runtime = runtime.unwrap_or_else(|| std::env::temp_dir().join(PROGRAM));
@@ -270,6 +267,21 @@ impl Places {
             _folder_lock: folder,
         }))
     }
+}
+
+/// The program's folder in `XDG_DATA_HOME`, or else in the directory of the platform.
+///
+/// On macOS and Windows, the two differ. If only the latter has nodes, it stays in use.
+fn data_directory(declared: Option<PathBuf>, native: Option<PathBuf>) -> Option<PathBuf> {
+    let declared = declared.filter(|it| it.is_absolute()).map(|it| it.join(PROGRAM));
+    match (declared, native.map(|it| it.join(PROGRAM))) {
+        (Some(declared), Some(native)) if native.exists() && !declared.exists() => Some(native),
+        (declared, native) => declared.or(native),
+    }
+}
+
+fn declared_runtime() -> Option<PathBuf> {
+    std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty()).map(PathBuf::from)
 }
 
 /// Makes a directory that no other user can read.

@@ -7,7 +7,9 @@
 mod page;
 mod section;
 
-use rs2p_testkit::Namespace;
+use std::process::Command;
+
+use rs2p_testkit::{Namespace, skip};
 
 use section::Section;
 
@@ -98,11 +100,14 @@ fn every_operations_page_has_a_test() {
 
 #[expect(clippy::print_stdout, reason = "a failure shows the command that caused it")]
 fn run(path: &str) {
+    let text = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
+    if text.contains("jq ") && Command::new("jq").arg("--version").output().is_err() {
+        return skip(&format!("the commands of {path}: needs jq"));
+    }
     let options = ["--map-root-user", "--pid", "--kill-child"];
     if !Namespace::is_inside_with(SETUP, |unshare| _ = unshare.args(options)) {
         return;
     }
-    let text = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
     let (mut all, mut run) = (0, 0);
     for steps in page::sections(&text) {
         let mut section = Section::new();

@@ -51,7 +51,8 @@ impl Launch {
             command.env_remove(name);
         }
         let home = self.home(node);
-        command.env("XDG_DATA_HOME", home.join("data")).env("XDG_RUNTIME_DIR", home);
+        command.env("XDG_DATA_HOME", home.join("data"));
+        command.envs(["APPDATA", "HOME", "XDG_RUNTIME_DIR"].map(|name| (name, &home)));
         let network = format!("simnet-{}", std::process::id());
         command.args([self.command, "--json", "--quiet", "--name", &network, "--listen", listen]);
         if !self.keeps {

@@ -159,3 +159,24 @@ fn any_network_has_a_name_that_a_file_can_have() {
     }
     assert_ne!(file_name("a/b"), file_name("a:b"));
 }
+
+#[test]
+fn a_declared_data_directory_wins_unless_only_the_native_one_has_nodes() {
+    let machine = Machine::new();
+    let [declared, native] = ["declared", "native"].map(|name| machine.0.path().join(name));
+    let chosen = || data_directory(Some(declared.clone()), Some(native.clone())).unwrap();
+    assert_eq!(chosen(), declared.join("rs2p"));
+    fs::create_dir_all(native.join("rs2p")).unwrap();
+    assert_eq!(chosen(), native.join("rs2p"));
+    fs::create_dir_all(declared.join("rs2p")).unwrap();
+    assert_eq!(chosen(), declared.join("rs2p"));
+    assert_eq!(data_directory(Some("relative".into()), None), None);
+}
+
+#[test]
+fn each_declared_runtime_directory_has_pipes_of_its_own() {
+    let [usual, one, two] =
+        [None, Some("one"), Some("two")].map(|it| presence::pipe(it.map(Path::new), "sync"));
+    assert_eq!(usual, r"\\.\pipe\rs2p-sync");
+    assert!(one != usual && one != two, "{one}");
+}
