@@ -73,10 +73,7 @@ fn a_burst_of_ours_reaches_py2p_whole() {
         for number in 0..BURST {
             ours.send(&json!(["burst", number])).await;
         }
-        // py2p needs more than half of the time limit of one wait for all of them.
-        for quarter in 1..=4 {
-            peer.hears_in_all(quarter * BURST / 4).await;
-        }
+        peer.hears_in_all(BURST).await;
         for (number, event) in peer.heard().enumerate() {
             assert_eq!(event["packets"], json!(["burst", number]));
         }

@@ -269,13 +269,18 @@ impl Peer {
         timeout(Duration::from_secs(1), self.hears(packets.clone())).await.is_ok()
     }
 
-    /// Waits until it has heard `count` messages in all.
+    /// Waits until it has heard `count` messages in all. The time limit is for each one, because a
+    /// legacy peer reads a burst slowly.
     pub(crate) async fn hears_in_all(&mut self, count: usize) {
-        self.until(&format!("message number {count}"), |log| {
-            let messages = log.iter().filter(|event| event["event"] == "message").count();
-            (messages >= count).then_some(())
-        })
-        .await;
+        let what = format!("message number {count}");
+        let mut heard = self.heard().count();
+        while heard < count {
+            let line = self.next_line(Instant::now() + PATIENCE, &what).await;
+            if line["event"] == "message" {
+                heard += 1;
+            }
+            self.log.push(line);
+        }
     }
 
     /// The messages heard so far, in order.

@@ -1,6 +1,5 @@
 //! `cargo xtask interop`: tests against running py2p, js2p and Bytestag nodes.
 
-use std::env;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
@@ -11,8 +10,7 @@ use crate::workspace::Workspace;
 
 /// Install py2p, js2p and Bytestag below target/interop, and run the tests that talk to them.
 ///
-/// Skipped where python3 or npm is missing; a failure there when CI=true is set. Every test has to
-/// pass, except for three in which py2p itself fails under load: the summary names those.
+/// Needs Python 3.11 and npm.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  \
     cargo xtask interop\n  \
@@ -24,47 +22,25 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    let mut report = Report::default();
-    if has_tools(&workspace.root, &mut report)? {
-        install_peers(&workspace.root)?;
-        run_tests(workspace, args.filter.as_deref(), &mut report);
+    match missing_tool(&workspace.root) {
+        Some(reason) => Err(reason.into()),
+        None => test(&workspace.root, args.filter.as_deref()),
     }
-    report.finish()
 }
 
 /// Runs all tests, or those with `filter` in their name.
-pub(crate) fn run_tests(workspace: &Workspace, filter: Option<&str>, report: &mut Report) {
+pub(crate) fn test(root: &Path, filter: Option<&str>) -> Result<(), Box<dyn Error>> {
+    install_peers(root)?;
     // A few at a time: a test starts up to five processes, and has deadlines to keep.
-    let line = "--test interop -- --ignored --test-threads=3";
-    let step = |name, more: &str| {
-        cargo_test(name, &format!("{line} {more}")).env("RS2P_INTEROP_PEERS", HOME)
-    };
-    let skips = UNSTEADY.map(|name| format!("--skip {name}")).join(" ");
-    report.run(&filter.into_iter().fold(step("interop", &skips), Step::arg), &workspace.root);
-
-    let unsteady = UNSTEADY.into_iter().filter(|name| filter.is_none_or(|it| name.contains(it)));
-    let unsteady = unsteady.collect::<Vec<_>>().join(" ");
-    if !unsteady.is_empty() && step("py2p under load", &unsteady).run(&workspace.root).is_err() {
-        report.note(format!("failed, but depends on py2p under load: one or more of {unsteady}"));
-    }
+    let step = cargo_test("interop", "--test interop -- --ignored --test-threads=3");
+    let step = filter.into_iter().fold(step.env("RS2P_INTEROP_PEERS", HOME), Step::arg);
+    Report::of(&[step], root).finish()
 }
 
-/// Whether the tools that install the legacy peers are present. If not, it adds a note.
-///
-/// # Errors
-/// A tool is missing in CI.
-pub(crate) fn has_tools(root: &Path, report: &mut Report) -> Result<bool, Box<dyn Error>> {
-    let missing: Vec<_> = NEEDED.iter().filter(|tool| !tool.is_here(root)).collect();
-    if let Some(tool) = missing.first() {
-        let names: Vec<_> = missing.iter().map(|tool| tool.name).collect();
-        let what = format!("{} missing ({})", names.join(", "), tool.hint);
-        if env::var_os("CI").is_some_and(|value| value == "true") {
-            return Err(format!("interop cannot be skipped in CI: {what}").into());
-        }
-        report.note(format!("skipped all tests with py2p, js2p and Bytestag: {what}"));
-        return Ok(false);
-    }
-    Ok(true)
+/// Names a missing tool that the legacy peers need, and how to install it.
+pub(crate) fn missing_tool(root: &Path) -> Option<String> {
+    let tool = NEEDED.iter().find(|tool| !tool.is_here(root))?;
+    Some(format!("{} is missing ({})", tool.name, tool.hint))
 }
 
 /// Installs the legacy peers.
@@ -134,16 +110,6 @@ impl Tool {
         Step::new("probe", self.probe).succeeds(root)
     }
 }
-
-/// Tests that py2p can fail by itself when it is busy. They run, but do not fail the run.
-const UNSTEADY: [&str; 3] = [
-    // It can end with an exception when it receives writes while it joins.
-    "py2p_joins_while_writes_go_on",
-    // It remembers one request per slot, so a forwarded read can displace that of its user.
-    "what_py2p_had_is_with_ours_when_it_leaves",
-    // It reads a burst so slowly that a busy machine exceeds the time limit.
-    "a_burst_of_ours_reaches_py2p_whole",
-];
 
 /// Where everything is installed, relative to the root.
 const HOME: &str = "target/interop";

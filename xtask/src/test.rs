@@ -1,20 +1,18 @@
-//! `cargo xtask test`: all tests.
+//! `cargo xtask test`: the tests that need only Rust and a C compiler.
 
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::Path;
 use std::thread::{self, ScopedJoinHandle, available_parallelism};
-use std::time::Duration;
 
-use crate::interop;
 use crate::step::{Step, StepError};
 use crate::workspace::Workspace;
 
-/// Run all tests.
+/// Test all crates and the program, and run each scenario once, at a small size.
 ///
-/// Includes the house rules, doc tests, examples, tests with real processes, and tests with running
-/// py2p, js2p and Bytestag nodes. No test is repeated: a failure fails the run. The summary lists
-/// what could not run on this machine. `cargo xtask ci` has format, lints and the other checks.
+/// Needs only Rust and a C compiler. Includes the house rules, doc tests, examples, golden vectors and
+/// tests with real processes. No test is repeated: a failure fails the run. The summary lists what
+/// could not run on this machine. `cargo xtask ci` has lints, legacy peers and the other checks.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  cargo xtask test\n\n\
     A single test: cargo test --test wire NAME")]
@@ -22,34 +20,24 @@ pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let root = &workspace.root;
-    let mut report = Report::default();
-    // Before the build, so that a missing tool shows at once.
-    let has_peers = interop::has_tools(root, &mut report)?;
-    let build = cargo_test("build", "--no-run");
-    if has_peers {
-        build_beside_interop(build, workspace, &mut report)?;
-    } else {
-        build.run(root)?;
-    }
+    cargo_test("build", "--no-run").run(root)?;
 
-    // Simulations have no deadlines, so they take the processor time that the other tests leave.
-    let scenarios = test_step("scenarios", "--test scenarios -- --skip program:: --skip real::");
-    let background = [scenarios.env("GLIBC_TUNABLES", HUGE_PAGES).in_background()];
     // Tests of the program mostly wait, and those of the libraries mostly compute.
     let waiting = [
         test_step("program", "--test cli"),
         test_step("real processes", "--test scenarios -- --include-ignored program:: real::"),
     ];
-    let computing =
-        [test_step("libraries", &other_targets(workspace)), test_step("doc tests", "--doc")];
+    let computing = [
+        test_step("libraries", &other_targets(workspace)),
+        test_step("scenarios", "--test scenarios -- --skip program:: --skip real::"),
+        test_step("doc tests", "--doc"),
+    ];
     thread::scope(|scope| {
-        let background = scope.spawn(|| Report::of(&background, root));
         let waiting = scope.spawn(|| Report::of(&waiting, root));
-        report.add(Report::of(&computing, root));
+        let mut report = Report::of(&computing, root);
         report.add(join(waiting));
-        report.add(join(background));
-    });
-    report.finish()
+        report.finish()
+    })
 }
 
 /// The ignored tests in modules named `long`. They run one at a time, because each keeps the machine busy.
@@ -62,33 +50,7 @@ pub(crate) fn cargo_test(name: &str, arguments: &str) -> Step {
     Step::new(name, &format!("cargo test {arguments}"))
 }
 
-/// Runs the tests with legacy peers during the build. They mostly wait, but fail under load, so the build
-/// has the lowest priority meanwhile.
-fn build_beside_interop(
-    build: Step,
-    workspace: &Workspace,
-    report: &mut Report,
-) -> Result<(), Box<dyn Error>> {
-    /// Time for the tests to pass Cargo's lock. If the build gets it first, they only start later.
-    const HEAD_START: Duration = Duration::from_secs(2);
-    let root = &workspace.root;
-    thread::scope(|scope| {
-        let first =
-            scope.spawn(|| cargo_test("build for interop", "--test interop --no-run").run(root));
-        interop::install_peers(root)?;
-        join(first)?;
-        let rest = scope.spawn(|| {
-            thread::sleep(HEAD_START);
-            build.in_background().run(root)
-        });
-        interop::run_tests(workspace, None, report);
-        Ok(join(rest)?)
-    })
-}
-
 const QUOTED_LINES: usize = 12;
-/// Makes the allocator of glibc use huge pages. Not for tests that measure their memory.
-const HUGE_PAGES: &str = "glibc.malloc.hugetlb=1";
 
 pub(crate) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -127,11 +89,6 @@ impl Report {
 
     pub(crate) fn fail(&mut self, error: StepError) {
         self.failures.push(error);
-    }
-
-    /// Adds a line to the summary, which does not fail the run.
-    pub(crate) fn note(&mut self, line: String) {
-        self.notes.insert(line);
     }
 
     pub(crate) fn add(&mut self, other: Self) {

@@ -23,9 +23,8 @@ fn what_py2p_had_is_with_ours_when_it_leaves() {
             ours.comes_to_read(key, value).await;
         }
         // py2p may now be forwarding earlier retrieves of ours, and each displaces its user's request
-        // for the same slot. Once a read has succeeded, it has handled them all.
-        peer.comes_to_read(&all[0].0, &all[0].1).await;
-        peer.has_all(&all).await;
+        // for the same slot.
+        peer.comes_to_have_all(&all).await;
         ours.finish(&[peer.node_id()]).await;
         peer.finish().await;
     });

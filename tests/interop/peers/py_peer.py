@@ -194,6 +194,17 @@ class MeshPeer:
 class DictionaryPeer(MeshPeer):
     """What the kinds with a dictionary share."""
 
+    def __init__(self, args, out):
+        self.turn = threading.RLock()
+        super().__init__(args, out)
+        process_data = self.node.daemon.process_data
+
+        def process_data_in_turn(connection):
+            with self.turn:
+                process_data(connection)
+
+        self.node.daemon.process_data = process_data_in_turn
+
     def cmd_set(self, command):
         self.node.set(from_json(command["key"]), from_json(command["value"]))
 
@@ -222,6 +233,11 @@ class SyncPeer(DictionaryPeer):
     @staticmethod
     def options(args):
         return {"leasing": not args.no_leasing}
+
+    def cmd_set(self, command):
+        # py2p's thread iterates over the dictionary without a lock when a peer joins.
+        with self.turn:
+            super().cmd_set(command)
 
     def listen_to_keys(self):
         self.node.on("update", self.on_update)
@@ -254,14 +270,6 @@ class ChordPeer(DictionaryPeer):
         # what the other thread decodes in that moment fails its checksum. And the set of messages
         # seen, which grows with all that is sent, must not while the other thread clears it out.
         # Each costs a link. Hence the two threads take turns.
-        self.turn = threading.RLock()
-        process_data = self.node.daemon.process_data
-
-        def process_data_in_turn(connection):
-            with self.turn:
-                process_data(connection)
-
-        self.node.daemon.process_data = process_data_in_turn
         send = ChordConnection.send
 
         self.stored_by = []
