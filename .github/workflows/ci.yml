@@ -3,6 +3,10 @@ name: ci
 on:
   push:
   pull_request:
+  # These two run the full checks.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -10,6 +14,8 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
+    env:
+      FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -22,6 +28,7 @@ jobs:
         run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
       # With the compiler of the image: the tool can need a later one than the workspace.
       - run: cargo install --locked --debug cargo-deny
+        if: env.FULL == 'true'
       - run: .github/toolchain
       # For the tests with real peers: py2p's pins are for this version.
       - uses: actions/setup-python@v5
@@ -31,7 +38,11 @@ jobs:
         with:
           node-version: 20
       - run: .ci/run
+        if: env.FULL != 'true'
+      - run: .ci/run --full
+        if: env.FULL == 'true'
       - run: cargo xtask ci advisories
+        if: env.FULL == 'true' && !cancelled()
 
   fuzz:
     runs-on: ubuntu-latest

@@ -1,9 +1,10 @@
-//! `cargo xtask ci`: what a release needs beyond `cargo xtask test`.
+//! `cargo xtask ci`: what a change, and what a release, needs beyond `cargo xtask test`.
 
 mod features;
 mod outside;
 mod packages;
 mod platforms;
+mod simulations;
 
 use std::env;
 use std::error::Error;
@@ -13,9 +14,9 @@ use clap::ValueEnum;
 
 use crate::step::{Step, now, yield_processor};
 use crate::workspace::Workspace;
-use crate::{clients, release, test, tools};
+use crate::{clients, interop, release, test, tools};
 
-/// Run the checks that `cargo xtask test` leaves out: lints, features, platforms, packages, long tests.
+/// Run the checks that `cargo xtask test` leaves out: lints, types, the API, legacy peers, clients.
 ///
 /// Runs all steps even if one fails, and ends with a summary. The steps that only compile run beside those
 /// that run nodes, with the lowest priority. Any warning is a failure. A step
@@ -24,11 +25,15 @@ use crate::{clients, release, test, tools};
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  \
     cargo xtask ci\n  \
+    cargo xtask ci --full\n  \
     cargo xtask ci format lints    # only these steps")]
 pub(crate) struct Args {
-    /// The steps to run [default: all but `advisories`].
+    /// The steps to run [default: format, lints, types, api, interop, clients].
     #[arg(value_name = "STEP")]
     checks: Vec<Check>,
+    /// Run all steps but `advisories`.
+    #[arg(long, conflicts_with = "checks")]
+    full: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -37,6 +42,8 @@ enum Check {
     Format,
     /// Clippy on all targets and features, including benchmarks and rs2p-nat.
     Lints,
+    /// The lints and types of the dashboard's JavaScript.
+    Types,
     /// The API documentation.
     Docs,
     /// The public API of the last release still exists.
@@ -53,17 +60,27 @@ enum Check {
     Macos,
     /// The README's program and `rs2p` build and run from packages and from a git URL.
     Packages,
+    /// The Python examples run from an installed wheel.
+    Wheel,
+    /// Running py2p, js2p and Bytestag nodes.
+    Interop,
     /// The tests and examples of the newest release pass, and its running networks upgrade.
     Release,
-    /// The tests that take minutes each: those in modules named `long`.
+    /// The slow tests: those in modules named `long`.
     Long,
+    /// Each scenario with many nodes.
+    Scenarios,
+    /// Each scenario with a new seed, and the swarms with many. Prints the seeds.
+    Seeds,
     /// The files of `deploy/`: their validators, their command lines, and a real Prometheus.
     Deploy,
-    /// The dashboard: its lints and types, and the page in Chromium.
+    /// The dashboard in Chromium.
     Dashboard,
-    /// The clients for Python and Node.js: lints, types, tests, and their installed packages.
+    /// rs2p-web in Node.js and Chromium.
+    Web,
+    /// The clients for Python and Node.js: lints, types and tests.
     Clients,
-    /// A folder and a dictionary pass two routers, through a local relay.
+    /// The tests of rs2p-nat: nodes behind routers, with a local relay.
     Homes,
     /// Licences and sources of dependencies.
     Deny,
@@ -80,7 +97,7 @@ enum Lane {
     Nodes,
     /// These share the lock of the target directory, and often use one core.
     Compiler,
-    /// Has another target directory, so it can use the core that the last two leave idle.
+    /// These have other target directories, so they can use the core that the last two leave idle.
     Packages,
 }
 
@@ -97,9 +114,7 @@ type Verdict = Result<Outcome, Box<dyn Error>>;
 type Ended = (Check, Result<Outcome, String>, String);
 
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    let all = Check::value_variants().iter().filter(|check| **check != Check::Advisories);
-    let checks: Vec<_> =
-        if args.checks.is_empty() { all.copied().collect() } else { args.checks.clone() };
+    let checks = args.selected();
     let run_all = |lane: Lane| {
         let own = checks.iter().filter(|it| it.lane() == lane);
         Vec::from_iter(own.map(|it| it.run_timed(workspace)))
@@ -120,8 +135,10 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     let (verdicts, lines): (Vec<_>, Vec<_>) =
         ended.map(|(check, verdict, line)| ((check, verdict), line)).unzip();
     println!("\nSummary:\n{}", lines.join("\n"));
-    if args.checks.is_empty() {
+    if args.full {
         println!("  advisories  not run: `cargo xtask ci advisories` downloads their database");
+    } else if args.checks.is_empty() {
+        println!("  `cargo xtask ci --full` also runs the other steps.");
     }
     let in_ci = env::var_os("CI").is_some_and(|value| value == "true");
     println!("\n{}", conclusion(&verdicts, in_ci)?);
@@ -150,7 +167,22 @@ fn conclusion(
     }
 }
 
+impl Args {
+    fn selected(&self) -> Vec<Check> {
+        if self.full {
+            Check::value_variants().iter().copied().filter(|it| *it != Check::Advisories).collect()
+        } else if self.checks.is_empty() {
+            Check::FOR_EACH_CHANGE.to_vec()
+        } else {
+            self.checks.clone()
+        }
+    }
+}
+
 impl Check {
+    const FOR_EACH_CHANGE: [Self; 6] =
+        [Self::Format, Self::Lints, Self::Types, Self::Api, Self::Interop, Self::Clients];
+
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
@@ -158,10 +190,15 @@ impl Check {
     fn lane(self) -> Lane {
         match self {
             Self::Release => Lane::Release,
-            Self::Long | Self::Deploy | Self::Dashboard | Self::Clients | Self::Homes => {
-                Lane::Nodes
-            }
-            Self::Packages => Lane::Packages,
+            Self::Types
+            | Self::Interop
+            | Self::Long
+            | Self::Deploy
+            | Self::Dashboard
+            | Self::Web
+            | Self::Clients
+            | Self::Homes => Lane::Nodes,
+            Self::Packages | Self::Wheel | Self::Scenarios | Self::Seeds => Lane::Packages,
             _ => Lane::Compiler,
         }
     }
@@ -213,7 +250,15 @@ impl Check {
             Self::Packages => return packages::check(workspace),
             Self::Deploy => return outside::deploy(workspace),
             Self::Dashboard => return outside::dashboard(workspace),
-            Self::Clients => return clients::check(&workspace.root).map(|()| Outcome::Passed),
+            Self::Types => return outside::dashboard_types(workspace),
+            Self::Web => return outside::web(workspace),
+            Self::Interop => {
+                return outside::with_interpreters(workspace, |it| interop::test(it, None));
+            }
+            Self::Clients => return outside::with_interpreters(workspace, clients::check),
+            Self::Wheel => return outside::with_interpreters(workspace, clients::check_wheel),
+            Self::Scenarios => vec![step("cargo xtask simnet --full")],
+            Self::Seeds => return simulations::new_seeds(workspace),
             Self::Homes => return outside::homes(workspace),
             Self::Deny => return deny(workspace, "licenses bans sources"),
             Self::Advisories => return deny(workspace, "advisories"),
@@ -225,7 +270,9 @@ impl Check {
 
 fn deny(workspace: &Workspace, checks: &str) -> Verdict {
     let Some(deny) = tools::find(&workspace.root, "cargo-deny") else {
-        return Ok(Outcome::Skipped("cargo-deny is missing; `.ci/tools` installs it".to_owned()));
+        return Ok(Outcome::Skipped(
+            "cargo-deny is missing; `.ci/tools --full` installs it".to_owned(),
+        ));
     };
     let line = format!("{deny} --workspace --all-features check {checks}");
     Step::new("deny", &line).run(&workspace.root)?;

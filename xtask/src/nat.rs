@@ -1,7 +1,7 @@
 //! `cargo xtask nat`: nodes behind routers.
 
 use std::error::Error;
-use std::fs;
+use std::{env, fs};
 
 use crate::tools::cargo_outside;
 use crate::workspace::Workspace;
@@ -15,11 +15,11 @@ use crate::workspace::Workspace;
 pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
-    test(workspace, "--test nat --test isolated --example relay -- --include-ignored")
+    test(workspace)
 }
 
-/// Builds the program as the README installs it, and runs these tests of `rs2p-nat`.
-pub(crate) fn test(workspace: &Workspace, tests: &str) -> Result<(), Box<dyn Error>> {
+/// Builds the program as the README installs it, and runs the tests of `rs2p-nat`.
+pub(crate) fn test(workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let root = &workspace.root;
     // With the same packages, both commands share their dependencies.
     let cargo = |verb: &str, targets: &str| {
@@ -40,5 +40,8 @@ pub(crate) fn test(workspace: &Workspace, tests: &str) -> Result<(), Box<dyn Err
             root.join("target/nat").join(program),
         )?;
     }
-    Ok(cargo("test", tests).env("RS2P_NAT_PROGRAMS", "target/nat").run(root)?)
+    let tests = cargo("test", "--test nat --test isolated --example relay -- --include-ignored");
+    // `.ci/tools` unpacks miniupnpd there.
+    let path = format!("{}:{}", env::var("PATH")?, root.join("target/tools/bin").display());
+    Ok(tests.env("RS2P_NAT_PROGRAMS", "target/nat").env("PATH", path).run(root)?)
 }

@@ -26,14 +26,10 @@ pub(crate) struct Args {
 
 /// The program's exit status is this one's.
 pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dyn Error>> {
-    let built = workspace.root.join("target/release/simnet");
-    if !built.exists() {
-        eprintln!("Building the simulator; the first time takes a minute or two.");
-    }
     // Where the caller is, so that paths mean what they say, and without the lines around a step:
-    // with --json, standard output is for outcomes only.
+    // with --json, standard output is for outcomes only. Cargo shows its progress on standard error.
     let status = Command::new("cargo")
-        .args(["run", "--quiet", "--release", "-p", "rs2p-scenarios", "--bin", "simnet"])
+        .args(["run", "--release", "-p", "rs2p-scenarios", "--bin", "simnet"])
         .arg("--manifest-path")
         .arg(workspace.root.join("Cargo.toml"))
         .arg("--")

@@ -35,7 +35,9 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
         "rustc".to_owned()
     });
     if !is_installed() {
-        let line = format!("cargo install wasm-bindgen-cli --version {version} --root {TOOLS}");
+        let line = format!(
+            "cargo install wasm-bindgen-cli --debug --bin wasm-bindgen --version {version} --root {TOOLS}"
+        );
         steps.push(Step::new("web: wasm-bindgen", &line));
     }
     let build = format!("cargo build --release --target {BROWSER} -p rs2p-web --target-dir target");
@@ -45,7 +47,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     steps.push(Step::new("web: module", &line));
     if args.test {
         steps.push(Step::new("web: values", "node crates/web/tests/values.mjs"));
-        let line = "cargo test -p rs2p-web --test browser -- --ignored";
+        let line = "cargo test --test browser -- --ignored";
         steps.push(Step::new("web: test", line));
     }
     run_all(&steps, root)?;

@@ -1,8 +1,10 @@
-//! The tests that need other programs: those of `deploy/`, and the dashboard in a browser.
+//! The tests that need other programs: those of `deploy/`, browsers, routers and interpreters.
 //!
 //! They use the program that `cargo xtask test` has built.
 
 use std::env;
+use std::error::Error;
+use std::path::Path;
 
 use super::{Outcome, Verdict};
 use crate::step::Step;
@@ -11,6 +13,7 @@ use crate::tools;
 use crate::workspace::Workspace;
 
 const DASHBOARD: &str = "crates/cli/tests/dashboard";
+const NPM_INSTALL: &str = "ci --ignore-scripts --no-audit --no-fund";
 
 pub(super) fn deploy(workspace: &Workspace) -> Verdict {
     let root = &workspace.root;
@@ -32,30 +35,66 @@ pub(super) fn deploy(workspace: &Workspace) -> Verdict {
 pub(super) fn dashboard(workspace: &Workspace) -> Verdict {
     let root = &workspace.root;
     let chromium = env::var("CHROMIUM").unwrap_or_else(|_| "chromium".to_owned());
-    let runs =
-        |program: &&str| Step::new("probe", "").arg(*program).arg("--version").succeeds(root);
-    if let Some(missing) = [&chromium, "npm"].into_iter().find(|it| !runs(it)) {
+    if let Some(missing) = first_missing(root, &[&chromium, "npm"]) {
         return Ok(missing_tool(missing));
     }
     // Cargo builds the program for any integration test of its package, and puts it beside this one.
     cargo_test("build", "--test deploy --no-run").run(root)?;
     let program = env::current_exe()?.with_file_name(format!("rs2p{}", env::consts::EXE_SUFFIX));
-    let npm = |name, arguments| Step::new(name, &format!("npm --prefix {DASHBOARD} {arguments}"));
-    npm("install", "ci --ignore-scripts --no-audit --no-fund").run(root)?;
-    npm("lints and types", "run check").run(root)?;
+    npm("install", NPM_INSTALL).run(root)?;
     npm("browser", "test").env("RS2P_BIN", program.to_string_lossy()).run(root)?;
+    Ok(Outcome::Passed)
+}
+
+pub(super) fn dashboard_types(workspace: &Workspace) -> Verdict {
+    if let Some(missing) = first_missing(&workspace.root, &["npm"]) {
+        return Ok(missing_tool(missing));
+    }
+    npm("install", NPM_INSTALL).run(&workspace.root)?;
+    npm("lints and types", "run check").run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}
+
+pub(super) fn web(workspace: &Workspace) -> Verdict {
+    if let Some(missing) = first_missing(&workspace.root, &["chromium", "node"]) {
+        return Ok(missing_tool(missing));
+    }
+    Step::new("web", "cargo xtask web --test").run(&workspace.root)?;
     Ok(Outcome::Passed)
 }
 
 /// It builds a program of its own, with the feature `nat`.
 pub(super) fn homes(workspace: &Workspace) -> Verdict {
-    if tools::find(&workspace.root, "nft").is_none() {
-        return Ok(missing_tool("nft"));
+    let is_missing = |it: &&str| tools::find(&workspace.root, it).is_none();
+    if let Some(missing) = ["nft", "miniupnpd"].into_iter().find(is_missing) {
+        return Ok(missing_tool(missing));
     }
-    crate::nat::test(workspace, "--test nat -- --ignored through_a_relay")?;
+    crate::nat::test(workspace)?;
     Ok(Outcome::Passed)
 }
 
+/// Runs a check that needs Python and Node.js.
+pub(super) fn with_interpreters(
+    workspace: &Workspace,
+    check: fn(&Path) -> Result<(), Box<dyn Error>>,
+) -> Verdict {
+    match crate::interop::missing_tool(&workspace.root) {
+        Some(reason) => Ok(Outcome::Skipped(reason)),
+        None => check(&workspace.root).map(|()| Outcome::Passed),
+    }
+}
+
+fn npm(name: &str, arguments: &str) -> Step {
+    Step::new(name, &format!("npm --prefix {DASHBOARD} {arguments}"))
+}
+
+fn first_missing<'a>(root: &Path, programs: &[&'a str]) -> Option<&'a str> {
+    programs
+        .iter()
+        .copied()
+        .find(|it| !Step::new("probe", "").arg(*it).arg("--version").succeeds(root))
+}
+
 fn missing_tool(name: &str) -> Outcome {
-    Outcome::Skipped(format!("{name} is missing; `.ci/tools` installs it on Debian"))
+    Outcome::Skipped(format!("{name} is missing; `.ci/tools --full` installs it on Debian"))
 }

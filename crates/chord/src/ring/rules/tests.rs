@@ -285,10 +285,12 @@ fn no_order_of_events_breaks_a_ring_of_five() {
     assert!(explore(12) > 10_000);
 }
 
-#[test]
-#[ignore = "takes minutes: cargo test --release -p rs2p-chord -- --ignored"]
-fn no_long_order_of_events_breaks_a_ring_of_five() {
-    let depth = std::env::var("RS2P_DEPTH").ok().and_then(|depth| depth.parse().ok());
-    let states = explore(depth.unwrap_or(22));
-    assert!(states > 500_000, "{states}");
+mod long {
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn no_long_order_of_events_breaks_a_ring_of_five() {
+        let depth = std::env::var("RS2P_DEPTH").ok().and_then(|depth| depth.parse().ok());
+        let states = super::explore(depth.unwrap_or(22));
+        assert!(states > 500_000, "{states}");
+    }
 }

@@ -1,0 +1,141 @@
+//! Each scenario holds in small networks, with fixed seeds.
+
+use super::{CATALOG, outcome};
+
+/// Each row is `TEST: SCENARIO, NODES => SEEDS, ..;`. Its first run is an ordinary test, and the others are a
+/// long one.
+macro_rules! scenarios {
+    ($($test:ident: $name:literal, $($nodes:literal => $seeds:expr),+;)+) => {
+        fn runs(name: &str) -> Vec<(u32, u64)> {
+            let mut runs = Vec::new();
+            $(if name == $name {
+                $(for seed in $seeds {
+                    runs.push(($nodes, seed));
+                })+
+            })+
+            runs
+        }
+
+        $(#[test]
+        fn $test() {
+            assert_holds($name, &runs($name)[..1]);
+        })+
+    };
+}
+
+scenarios! {
+    mesh_flood: "mesh/flood", 200 => 1..3;
+    mesh_churn: "mesh/churn", 120 => 1..2;
+    mesh_crash: "mesh/crash", 150 => 1..4;
+    mesh_partition: "mesh/partition", 100 => 1..3;
+    mesh_loss: "mesh/loss", 60 => 1..2;
+    mesh_clock: "mesh/clock", 40 => 1..3;
+    mesh_byzantine: "mesh/byzantine", 40 => 1..4, 4 => 1..6, 12 => 1..6;
+    mesh_forgery: "mesh/forgery", 4 => 1..3;
+    mesh_memory: "mesh/memory", 30 => 1..3;
+    mesh_chaos: "mesh/chaos", 3 => 1..4, 12 => 1..2;
+    mesh_core: "mesh/core", 40 => 1..3;
+    mesh_clones: "mesh/clones", 40 => 1..6;
+    mesh_eclipse: "mesh/eclipse", 10 => 1..5, 4 => 126..127;
+    sync_converge: "sync/converge", 6 => 1..11;
+    sync_loss: "sync/loss", 6 => 1..11;
+    sync_churn: "sync/churn", 16 => 1..4;
+    sync_partition: "sync/partition", 4 => 1..11;
+    // Two of five clocks are far ahead, by different amounts.
+    sync_clock: "sync/clock", 10 => 1..11, 5 => [37, 69, 191];
+    sync_crash: "sync/crash", 6 => 1..11;
+    sync_leases: "sync/leases", 6 => 1..11;
+    sync_tombstones: "sync/tombstones", 4 => 1..11;
+    sync_chaos: "sync/chaos", 3 => 1..6, 8 => 1..4;
+    sync_byzantine: "sync/byzantine", 4 => 1..11, 8 => 1..6;
+    sync_filled: "sync/filled", 4 => 1..4;
+    sync_full: "sync/full", 4 => 2..3;
+    sync_forgery: "sync/forgery", 4 => 1..11, 8 => 1..6;
+    sync_no_leases: "sync/no-leases", 6 => 1..11;
+    sync_old_disks: "sync/old-disks", 4 => 1..11;
+    sync_locks: "sync/locks", 4 => 1..6;
+    sync_pauses: "sync/pauses", 4 => 1..11;
+    sync_three: "sync/three", 3 => 1..31;
+    chord_path: "chord/path", 60 => 1..2;
+    chord_paper: "chord/paper", 20 => 1..2;
+    chord_scale: "chord/scale", 60 => 1..2;
+    chord_flood: "chord/flood", 30 => 1..3;
+    chord_growth: "chord/growth", 4 => 1..3;
+    chord_join: "chord/join", 40 => 1..3, 20 => 1..6;
+    chord_churn: "chord/churn", 12 => 1..2;
+    chord_crash: "chord/crash", 12 => 1..3;
+    chord_partition: "chord/partition", 8 => 1..2;
+    chord_loss: "chord/loss", 8 => 1..2;
+    chord_mixed: "chord/mixed", 15 => 1..2;
+    chord_pauses: "chord/pauses", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_old_disks: "chord/old-disks", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_power: "chord/power", 3 => 1..3, 5 => 1..3, 8 => 1..3, 16 => 1..3;
+    chord_cuts: "chord/cuts", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_clock: "chord/clock", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_replicas: "chord/replicas", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_consistency: "chord/consistency", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    chord_misroute: "chord/misroute", 8 => 1..5;
+    chord_signed: "chord/signed", 8 => 1..4;
+    chord_denial: "chord/denial", 4 => 1..2;
+    chord_forgery: "chord/forgery", 8 => 1..2;
+    chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
+    // Several sick members at once, and writes that arrive after a long cut.
+    chord_swarm: "chord/swarm", 3 => 1..13, 3 => [500, 647, 709, 861, 1_124, 1_250, 1_373];
+    // A wrong clock drops values that have replaced others.
+    sync_swarm: "sync/swarm", 3 => 1..13, 3 => [272, 305];
+    // About one seed in ten misses its 99 %: see docs/scenarios.md.
+    chord_byzantine: "chord/byzantine", 4 => 1..9, 16 => 4..6;
+    kad_lookup: "kad/lookup", 40 => 1..2;
+    kad_values: "kad/values", 40 => 1..2;
+    kad_loss: "kad/loss", 24 => 1..2;
+    kad_churn: "kad/churn", 24 => 1..2;
+    kad_crash: "kad/crash", 44 => 1..2;
+    kad_liars: "kad/liars", 24 => 1..2;
+    kad_misdirection: "kad/misdirection", 60 => 1..3;
+    kad_sybils: "kad/sybils", 24 => 1..3;
+    kad_drip: "kad/drip", 24 => 1..3;
+    kad_hoarding: "kad/hoarding", 16 => 1..2;
+    kad_expansion: "kad/expansion", 16 => 1..2;
+    kad_days: "kad/days", 8 => 1..2;
+    kad_chaos: "kad/chaos", 3 => 1..3, 8 => 1..2;
+    kad_byzantine: "kad/byzantine", 12 => 1..3;
+    kad_forgery: "kad/forgery", 12 => 1..3;
+    // Not all nodes are peers, so the mesh replaces links while files are on their way.
+    files_crash: "files/crash", 8 => 1..3, 20 => 2..3;
+    files_uneven: "files/uneven", 3 => 1..3;
+    files_far: "files/far", 3 => 1..3;
+    files_resume: "files/resume", 4 => 1..3;
+    files_partition: "files/partition", 6 => 1..3;
+    files_byzantine: "files/byzantine", 6 => 1..4;
+    files_chaos: "files/chaos", 5 => 1..3;
+}
+
+#[test]
+fn every_scenario_has_its_test_here() {
+    for scenario in CATALOG.scenarios() {
+        assert!(!runs(&scenario.name).is_empty(), "{}", scenario.name);
+        assert_eq!(CATALOG.check(scenario.source).unwrap().known_failure, None);
+    }
+}
+
+fn assert_holds(name: &str, runs: &[(u32, u64)]) {
+    for (nodes, seed) in runs {
+        let outcome = outcome(name, *nodes, *seed, None);
+        let failures: Vec<String> = outcome.failures.iter().map(ToString::to_string).collect();
+        assert!(outcome.passed(), "{name}, {nodes} nodes, seed {seed}: {failures:#?}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn each_scenario_holds_with_its_other_sizes_and_seeds() {
+        let scenarios = CATALOG.scenarios();
+        rs2p_simnet::explore(0..=scenarios.len() as u64 - 1, |index| {
+            let name = &scenarios[index as usize].name;
+            assert_holds(name, &runs(name)[1..]);
+        });
+    }
+}
