@@ -25,7 +25,11 @@ struct Sample {
 
 impl Sample {
     fn unpack(name: &str) -> Self {
-        let expected = serde_json::from_slice(&unzip(name, "json.gz")).unwrap();
+        let mut expected: Value = serde_json::from_slice(&unzip(name, "json.gz")).unwrap();
+        for (key, value) in expected["repeated"].as_object().cloned().unwrap_or_default() {
+            let (text, count): (String, usize) = serde_json::from_value(value).unwrap();
+            expected["copy"][key] = text.repeat(count).into();
+        }
         let sample = Self { directory: TempDir::new().unwrap(), expected };
         fs::write(sample.path("store"), unzip(name, "store.gz")).unwrap();
         // The first release had no keys.
@@ -139,7 +143,7 @@ fn every_store_opens_twice(release: &str, count: usize) {
         files.filter_map(|it| Some(it.strip_suffix(".store.gz")?.to_owned())).collect();
     assert_eq!(names.len(), count);
     // A member of a ring needs the others.
-    for name in names.iter().filter(|name| !name.ends_with("-ring")) {
+    for name in names.iter().filter(|name| !name.contains("-ring")) {
         let sample = Sample::unpack(&format!("{release}/{name}"));
         for _ in 0..2 {
             let mut node = sample.open(&[]);
@@ -175,16 +179,34 @@ fn every_store_of_0f8103c7_opens_with_its_id_and_all_data() {
 }
 
 #[test]
+fn every_store_of_2763b6d5_opens_with_its_id_and_all_data() {
+    every_store_opens_twice("2763b6d5", 15);
+}
+
+#[test]
 fn a_ring_of_0f8103c7_starts_from_its_three_stores_and_takes_writes() {
+    ring_starts_twice("0f8103c7/chord-ring");
+}
+
+#[test]
+fn a_ring_of_2763b6d5_starts_with_a_member_that_has_missed_purged_deletions() {
+    ring_starts_twice("2763b6d5/chord-ring");
+}
+
+#[test]
+fn a_killed_ring_of_2763b6d5_starts_with_the_writes_in_its_logs() {
+    ring_starts_twice("2763b6d5/chord-ring-killed");
+}
+
+fn ring_starts_twice(name: &str) {
     // The stores and the options name fixed ports.
     if !Namespace::is_inside("") {
         return;
     }
-    const NAME: &str = "0f8103c7/chord-ring";
-    let mut sample = Sample::unpack(NAME);
+    let mut sample = Sample::unpack(name);
     let others = ["member1", "member2"];
     for other in others {
-        fs::write(sample.path(other), unzip(NAME, &format!("{other}.gz"))).unwrap();
+        fs::write(sample.path(other), unzip(name, &format!("{other}.gz"))).unwrap();
     }
     for start in ["first", "second"] {
         let open = |name| {
