@@ -134,7 +134,8 @@ impl Places {
             let directory = PathBuf::new();
             directory.is_dir().then_some(directory)
         };
-        let runtime = declared_runtime().or_else(session);
+        let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty());
+        let runtime = runtime.map(PathBuf::from).or_else(session);
         let runtime = runtime.map(|directory| directory.join(PROGRAM));
         let runtime = runtime.or_else(|| data.as_ref().map(|data| data.join(RUN)));
         let runtime = runtime.unwrap_or_else(|| std::env::temp_dir().join(PROGRAM));
@@ -143,6 +144,10 @@ impl Places {
 
     /// Where nodes are found: the runtime directory, and one that all logins of the user share.
     pub(crate) fn socket_directories(&self) -> Vec<PathBuf> {
+        // No link can lead to a named pipe.
+        if cfg!(windows) {
+            return vec![self.runtime.clone()];
+        }
         let shared = self.data.as_ref().map(|data| data.join(RUN));
         let resolved = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let shared = shared.filter(|shared| resolved(shared) != resolved(&self.runtime));
@@ -278,10 +283,6 @@ fn data_directory(declared: Option<PathBuf>, native: Option<PathBuf>) -> Option<
         (Some(declared), Some(native)) if native.exists() && !declared.exists() => Some(native),
         (declared, native) => declared.or(native),
     }
-}
-
-fn declared_runtime() -> Option<PathBuf> {
-    std::env::var_os("XDG_RUNTIME_DIR").filter(|it| !it.is_empty()).map(PathBuf::from)
 }
 
 /// Makes a directory that no other user can read.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
-use super::{PROGRAM, declared_runtime, make_private};
+use super::{PROGRAM, RUN, make_private};
 
 /// The locks on the name of a running node.
 #[derive(Debug)]
@@ -88,15 +88,17 @@ pub(super) fn runs_in(directory: &Path, name: &str) -> bool {
 /// Where a node takes commands.
 pub(crate) fn socket_in(directory: &Path, name: &str) -> PathBuf {
     if cfg!(windows) {
-        return pipe(declared_runtime().as_deref(), name).into();
+        return pipe(directory, name).into();
     }
     directory.join(format!("{name}.sock"))
 }
 
-/// The named pipes of Windows are in no directory, so a declared one becomes a part of the name.
-pub(super) fn pipe(runtime: Option<&Path>, name: &str) -> String {
-    let Some(runtime) = runtime else { return format!(r"\\.\pipe\{PROGRAM}-{name}") };
-    let hash = Sha256::digest(runtime.as_os_str().as_encoded_bytes());
+/// The named pipes of Windows are in no directory, so any but the usual one becomes a part of the name.
+pub(super) fn pipe(directory: &Path, name: &str) -> String {
+    if directory.ends_with(RUN) {
+        return format!(r"\\.\pipe\{PROGRAM}-{name}");
+    }
+    let hash = Sha256::digest(directory.as_os_str().as_encoded_bytes());
     format!(r"\\.\pipe\{PROGRAM}-{name}-{}", hex::encode(&hash[..8]))
 }
 

@@ -176,7 +176,7 @@ fn a_declared_data_directory_wins_unless_only_the_native_one_has_nodes() {
 #[test]
 fn each_declared_runtime_directory_has_pipes_of_its_own() {
     let [usual, one, two] =
-        [None, Some("one"), Some("two")].map(|it| presence::pipe(it.map(Path::new), "sync"));
+        ["data/rs2p/run", "one/rs2p", "two/rs2p"].map(|it| presence::pipe(Path::new(it), "sync"));
     assert_eq!(usual, r"\\.\pipe\rs2p-sync");
     assert!(one != usual && one != two, "{one}");
 }

@@ -29,9 +29,7 @@ pub(super) struct Process {
 impl Process {
     /// `arguments` begin with the kind of the node.
     pub(super) fn start(directory: &Path, name: &str, arguments: &[OsString]) -> io::Result<Self> {
-        // The named pipes of Windows are in no directory, so two demos need different names.
-        let name =
-            if cfg!(windows) { format!("{name}-{}", std::process::id()) } else { name.to_owned() };
+        let name = name.to_owned();
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("--of-demo").arg(directory).args(arguments).args(["--name", &name]);
         // The user's settings would connect the demo to a real network.
