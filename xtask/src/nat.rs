@@ -9,9 +9,9 @@ use crate::workspace::Workspace;
 /// Run the tests of the transport through routers and relays.
 ///
 /// Apart from `cargo xtask test`, as its dependencies take longer to build than everything else. Linux with
-/// iproute2, nftables and miniupnpd, as root: machines and routers are network namespaces.
+/// iproute2, nftables and miniupnpd: machines and routers are network namespaces.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  sudo -E cargo xtask nat")]
+#[command(after_help = "Example:\n  cargo xtask nat")]
 pub(crate) struct Args {}
 
 pub(crate) fn run(Args {}: &Args, workspace: &Workspace) -> Result<(), Box<dyn Error>> {
@@ -43,5 +43,6 @@ pub(crate) fn test(workspace: &Workspace) -> Result<(), Box<dyn Error>> {
     let tests = cargo("test", "--test nat --test isolated --example relay -- --include-ignored");
     // `.ci/tools` unpacks miniupnpd there.
     let path = format!("{}:{}", env::var("PATH")?, root.join("target/tools/bin").display());
-    Ok(tests.env("RS2P_NAT_PROGRAMS", "target/nat").env("PATH", path).run(root)?)
+    tests.env("RS2P_NAT_PROGRAMS", "target/nat").env("PATH", path).run(root)?;
+    Ok(cargo("test", "--doc").run(root)?)
 }
