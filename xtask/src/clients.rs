@@ -23,7 +23,6 @@ pub(crate) fn wheel(root: &Path, options: &str, target: &str) -> Result<PathBuf>
     );
     Step::new("wheel", &line)
         .arg(root.join(target).to_string_lossy())
-        .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .run(&root.join("clients/python"))?;
     Ok(fs::read_dir(out)?.next().ok_or("maturin has written no wheel")??.path())
 }
