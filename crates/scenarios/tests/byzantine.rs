@@ -23,22 +23,6 @@ fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, see
     CATALOG.run(&source, &settings, &mut |_| {}).unwrap()
 }
 
-#[test]
-fn each_behaviour_has_an_effect_among_few_nodes() {
-    let runs = CATALOG.layers().iter().flat_map(|layer| {
-        layer.vocabulary.behaviours.iter().map(move |(behaviour, _)| (layer.name, *behaviour))
-    });
-    let runs: Vec<_> = runs.collect();
-    explore(0..=runs.len() as u64 - 1, |run| {
-        let (layer, behaviour) = runs[run as usize];
-        // A value has six copies: a smaller network has no node that must request it.
-        let nodes = if layer == "kad" { 12 } else { 4 };
-        let outcome = play(layer, Some(behaviour), None, nodes, 1);
-        let idle = outcome.failures.iter().find(|it| it.rule == "fault without effect");
-        assert!(idle.is_none(), "{layer}: {behaviour}");
-    });
-}
-
 /// A layer, a behaviour, and the planted bug that it finds, with so many nodes, within so many seeds. Other
 /// behaviours show the limits in `docs/scenarios.md`.
 const FOUND: &[(&str, &str, &str, u32, u64)] = &[
@@ -50,19 +34,44 @@ const FOUND: &[(&str, &str, &str, u32, u64)] = &[
     ("chord", "reorder", "long-step", 8, 1),
 ];
 
-#[test]
-fn behaviours_find_planted_bugs_that_honest_nodes_do_not() {
-    for (layer, behaviour, bug, nodes, seeds) in FOUND {
-        let passes = |behaviour, bug, seed| {
-            let failures = play(layer, behaviour, bug, *nodes, seed).failures;
-            assert!(failures.iter().all(|it| it.rule != "fault without effect"), "{failures:?}");
-            failures.is_empty()
-        };
-        let is_found = |seed| {
-            !passes(Some(behaviour), Some(bug), seed)
-                && passes(Some(behaviour), None, seed)
-                && passes(None, Some(bug), seed)
-        };
-        assert!((1..=*seeds).any(is_found), "{layer}: {behaviour} does not find {bug}");
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn each_behaviour_has_an_effect_among_few_nodes() {
+        let runs = CATALOG.layers().iter().flat_map(|layer| {
+            layer.vocabulary.behaviours.iter().map(move |(behaviour, _)| (layer.name, *behaviour))
+        });
+        let runs: Vec<_> = runs.collect();
+        explore(0..=runs.len() as u64 - 1, |run| {
+            let (layer, behaviour) = runs[run as usize];
+            // A value has six copies: a smaller network has no node that must request it.
+            let nodes = if layer == "kad" { 12 } else { 4 };
+            let outcome = play(layer, Some(behaviour), None, nodes, 1);
+            let idle = outcome.failures.iter().find(|it| it.rule == "fault without effect");
+            assert!(idle.is_none(), "{layer}: {behaviour}");
+        });
+    }
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn behaviours_find_planted_bugs_that_honest_nodes_do_not() {
+        for (layer, behaviour, bug, nodes, seeds) in FOUND {
+            let passes = |behaviour, bug, seed| {
+                let failures = play(layer, behaviour, bug, *nodes, seed).failures;
+                assert!(
+                    failures.iter().all(|it| it.rule != "fault without effect"),
+                    "{failures:?}"
+                );
+                failures.is_empty()
+            };
+            let is_found = |seed| {
+                !passes(Some(behaviour), Some(bug), seed)
+                    && passes(Some(behaviour), None, seed)
+                    && passes(None, Some(bug), seed)
+            };
+            assert!((1..=*seeds).any(is_found), "{layer}: {behaviour} does not find {bug}");
+        }
     }
 }

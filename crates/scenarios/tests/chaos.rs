@@ -50,23 +50,30 @@ fn chaos_draws_every_kind_of_fault_that_a_layer_can_have() {
     assert_eq!(drawn::<FilesLayer>(), possible("files"));
 }
 
-#[test]
-fn each_kind_of_fault_has_an_effect_among_few_nodes() {
-    for layer in CATALOG.layers() {
-        // The chaos lasts for three minutes, and the run ends with it.
-        let source = source(layer.name);
-        let (before, chaos) = source.split_once("name = \"chaos\"\nlasts = \"10 min\"").unwrap();
-        let chaos = chaos.split("\n[[phase]]").next().unwrap();
-        let chaos = chaos.lines().filter(|line| !line.starts_with("except")).collect::<Vec<_>>();
-        let chaos = chaos.join("\n").replace("faults = \"4 .. 12\"", "faults = 20");
-        for kind in possible(layer.name) {
-            let source = format!(
-                "{before}name = \"chaos\"\nlasts = \"3 min\"\n{chaos}\nkinds = [\"{kind}\"]\n"
-            );
-            let settings = Settings { seed: 1, nodes: Some(4), ..Settings::default() };
-            let outcome = CATALOG.run(&source, &settings, &mut |_| {}).unwrap();
-            let idle = outcome.failures.iter().find(|it| it.rule == "fault without effect");
-            assert!(idle.is_none(), "{}: {kind}: {idle:?}", layer.name);
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn each_kind_of_fault_has_an_effect_among_few_nodes() {
+        for layer in CATALOG.layers() {
+            // The chaos lasts for three minutes, and the run ends with it.
+            let source = source(layer.name);
+            let (before, chaos) =
+                source.split_once("name = \"chaos\"\nlasts = \"10 min\"").unwrap();
+            let chaos = chaos.split("\n[[phase]]").next().unwrap();
+            let chaos =
+                chaos.lines().filter(|line| !line.starts_with("except")).collect::<Vec<_>>();
+            let chaos = chaos.join("\n").replace("faults = \"4 .. 12\"", "faults = 20");
+            for kind in possible(layer.name) {
+                let source = format!(
+                    "{before}name = \"chaos\"\nlasts = \"3 min\"\n{chaos}\nkinds = [\"{kind}\"]\n"
+                );
+                let settings = Settings { seed: 1, nodes: Some(4), ..Settings::default() };
+                let outcome = CATALOG.run(&source, &settings, &mut |_| {}).unwrap();
+                let idle = outcome.failures.iter().find(|it| it.rule == "fault without effect");
+                assert!(idle.is_none(), "{}: {kind}: {idle:?}", layer.name);
+            }
         }
     }
 }

@@ -53,19 +53,6 @@ fn the_showcase_has_scenarios_of_every_layer_at_valid_sizes() {
     }
 }
 
-/// The attacks are real: what protects the data is the signature.
-#[test]
-fn chord_does_not_protect_unsigned_keys_from_members() {
-    for name in ["chord/denial", "chord/forgery"] {
-        let unsigned = source(name).replace("\nsigned = true", "");
-        let settings = Settings { seed: 1, nodes: Some(16), ..Settings::default() };
-        let outcome = CATALOG.run(&unsigned, &settings, &mut |_| {}).unwrap();
-        let rules = ["a read gives the latest that was acknowledged", "each key is linearizable"];
-        let is_wrong = outcome.failures.iter().any(|failure| rules.contains(&&*failure.rule));
-        assert!(is_wrong, "{name}: update the limits in docs/scenarios.md: {:?}", outcome.failures);
-    }
-}
-
 /// Which scenario shows a bug, with how many nodes, and within how many seeds.
 const FOUND: &[(&str, &str, u32, u64)] = &[
     ("forgetful-relay", "mesh/flood", 100, 1),
@@ -90,25 +77,6 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("pushed-parts", "files/crash", 8, 1),
     ("lost-parts", "files/resume", 3, 1),
 ];
-
-#[test]
-fn every_planted_bug_is_found() {
-    let bugs = CATALOG.layers().iter().flat_map(|layer| layer.bugs);
-    for (bug, _) in bugs {
-        let found = FOUND.iter().find(|(name, ..)| name == bug);
-        let (_, scenario, nodes, seeds) = found.unwrap_or_else(|| panic!("nothing finds {bug}"));
-        let mut runs = (1..=*seeds).map(|seed| outcome(scenario, *nodes, seed, Some(bug)));
-        let failed = runs.find(|run| !run.passed());
-        let failed = failed.unwrap_or_else(|| panic!("{scenario} does not find {bug}"));
-        // The failure names the nodes and the time of a trace that shows it.
-        let is_explained = failed.failures.iter().any(|failure| failure.trace.is_some());
-        assert!(is_explained, "{bug}: {:?}", failed.failures);
-        assert!(
-            outcome(scenario, *nodes, failed.seed, None).passed(),
-            "{scenario} fails without {bug}"
-        );
-    }
-}
 
 #[test]
 fn a_swap_that_does_not_compare_violates_linearizability() {
@@ -138,4 +106,48 @@ fn frames_and_bare_messages_make_the_same_run() {
         CATALOG.run(source, &settings, &mut |_| {}).unwrap().digest
     });
     assert_eq!(digests[0], digests[1]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn every_planted_bug_is_found() {
+        let bugs = CATALOG.layers().iter().flat_map(|layer| layer.bugs);
+        for (bug, _) in bugs {
+            let found = FOUND.iter().find(|(name, ..)| name == bug);
+            let (_, scenario, nodes, seeds) =
+                found.unwrap_or_else(|| panic!("nothing finds {bug}"));
+            let mut runs = (1..=*seeds).map(|seed| outcome(scenario, *nodes, seed, Some(bug)));
+            let failed = runs.find(|run| !run.passed());
+            let failed = failed.unwrap_or_else(|| panic!("{scenario} does not find {bug}"));
+            // The failure names the nodes and the time of a trace that shows it.
+            let is_explained = failed.failures.iter().any(|failure| failure.trace.is_some());
+            assert!(is_explained, "{bug}: {:?}", failed.failures);
+            assert!(
+                outcome(scenario, *nodes, failed.seed, None).passed(),
+                "{scenario} fails without {bug}"
+            );
+        }
+    }
+
+    /// The attacks are real: what protects the data is the signature.
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn chord_does_not_protect_unsigned_keys_from_members() {
+        for name in ["chord/denial", "chord/forgery"] {
+            let unsigned = source(name).replace("\nsigned = true", "");
+            let settings = Settings { seed: 1, nodes: Some(16), ..Settings::default() };
+            let outcome = CATALOG.run(&unsigned, &settings, &mut |_| {}).unwrap();
+            let rules =
+                ["a read gives the latest that was acknowledged", "each key is linearizable"];
+            let is_wrong = outcome.failures.iter().any(|failure| rules.contains(&&*failure.rule));
+            assert!(
+                is_wrong,
+                "{name}: update the limits in docs/scenarios.md: {:?}",
+                outcome.failures
+            );
+        }
+    }
 }
