@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::PATIENCE;
 use crate::values::alike;
 
-/// How long it may take to start: Python reads its modules first, which takes its time on a busy
-/// machine.
+/// How long it may take to start, or to answer its own user. On a busy machine, Python reads its modules slowly, and
+/// js2p first works through all messages that it has received.
 const START: Duration = Duration::from_secs(60);
 
 /// Which of the originals.
@@ -144,7 +144,7 @@ impl Peer {
 
     /// Gives a command and waits for its answer, which must not be an error.
     pub(crate) async fn command(&mut self, command: Json) -> Json {
-        self.command_within(PATIENCE, command).await
+        self.command_within(START, command).await
     }
 
     /// As [`command`](Self::command), for one that may take longer than others.
@@ -156,7 +156,7 @@ impl Peer {
 
     /// As [`command`](Self::command); the answer may be an error.
     pub(crate) async fn try_command(&mut self, command: Json) -> Json {
-        self.try_command_within(PATIENCE, command).await
+        self.try_command_within(START, command).await
     }
 
     async fn try_command_within(&mut self, limit: Duration, command: Json) -> Json {
