@@ -72,7 +72,8 @@ impl Current {
         database: &redb::Database,
         original: Option<&dyn Snapshot>,
     ) -> Result<Self, redb::Error> {
-        Log::reserve(file)?;
+        let salt = RandomState::new().hash_one(());
+        Log::reserve(file, salt)?;
         let transaction = database.begin_write()?;
         let mut editor = Editor::new(&transaction, None)?;
         let (mut batch, mut bytes) = (Batch::new(), 0);
@@ -92,7 +93,6 @@ impl Current {
             original.visit(&[], &mut |key, value| add(ENTRY, key, value))?;
         }
         checkpoint::settle_all(&mut editor, &Vec::from_iter(borrowed(&batch)))?;
-        let salt = RandomState::new().hash_one(());
         State { salt, checkpoint: 0, counts: editor.counts, first: 1, next: 1 }
             .save(&transaction)?;
         drop((editor, transaction.open_table(CHUNKS)?));

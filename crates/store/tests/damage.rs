@@ -193,6 +193,20 @@ fn damage_to_the_last_write_before_a_kill_is_found() {
     }
 }
 
+#[test]
+fn lost_pages_of_the_log_are_harmless_or_found_after_a_kill() {
+    let sample = sample(&End::Killed);
+    let without = |pages: std::ops::Range<usize>| {
+        let mut bytes = sample.bytes.clone();
+        bytes[pages.start * 4096..pages.end * 4096].fill(0);
+        sample.try_open(&format!("pages {pages:?}"), &bytes)
+    };
+    // The log has the 64 pages after the first one.
+    let used = (1..65).filter(|page| without(*page..page + 1)).count();
+    assert!((10..40).contains(&used), "{used}");
+    assert!(without(used - 3..used + 3) && without(1..65));
+}
+
 fn flip(sample: &Sample, bit: usize) -> bool {
     let mut bytes = sample.bytes.clone();
     bytes[bit / 8] ^= 1 << (bit % 8);

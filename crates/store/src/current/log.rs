@@ -4,14 +4,17 @@
 //! frame = tag (8 bytes), length (4), checksum (4), changes, padding to a multiple of 8
 //! ```
 //!
-//! A *tag* encodes its own offset and the number of the checkpoint, hidden by a secret so that no value can imitate it.
-//! It is written only when everything before it is on the disk, and so tells damage from a write that never ended.
+//! After a crash, a damaged frame would look like one that was never completed, and be undone silently. A *tag* tells
+//! them apart: it is written only when everything before its offset is on the disk. It encodes that offset and the
+//! number of the checkpoint, hidden by a secret so that no value can imitate it.
 //!
-//! After a crash, a damaged frame would look like one that was never completed, and be undone
-//! silently. So after each sync, the store writes a *tag* behind the frame, without a second sync.
-//! A tag depends on its place and on a secret of the file, so that no value can imitate one.
-//! Opening reports damage if a tag follows a frame that it cannot read. An intact frame needs no
-//! tag to survive.
+//! | tag | is written | opening reports damage if |
+//! | --- | --- | --- |
+//! | behind the last frame | after each sync | it follows a frame that cannot be read |
+//! | in the last bytes of the log | after the first frame in each page | the frames end before its offset: a page is lost with its tags |
+//! | at the beginning | with the file | it is zero: the whole log may be lost |
+//!
+//! No tag costs a sync of its own, and an intact frame needs none to survive.
 
 use std::io;
 
@@ -28,13 +31,22 @@ pub(super) struct Log {
     end: usize,
     /// Whether the next frame's tag is written.
     is_tagged: bool,
+    /// The used pages, according to the tag at [`EXTENT`].
+    pages: usize,
 }
 
 impl Log {
     /// Allocates its part of a new file, so that a sync has no metadata to write.
-    pub(super) fn reserve(file: &StoreFile) -> io::Result<()> {
+    pub(super) fn reserve(file: &StoreFile, salt: u64) -> io::Result<()> {
         // After one large write, Linux would cache it in large pages, and count a whole one as written for each frame.
-        (0..LOG_BYTES as u64).step_by(PAGE).try_for_each(|at| file.write(START + at, &[0; PAGE]))
+        (0..LOG_BYTES as u64)
+            .step_by(PAGE)
+            .try_for_each(|at| file.write(START + at, &[0; PAGE]))?;
+        file.write(START, &Self::new(file, salt, 0).tag(0, 0))
+    }
+
+    fn new(file: &StoreFile, salt: u64, checkpoint: u32) -> Self {
+        Self { file: file.clone(), salt, checkpoint, end: 0, is_tagged: false, pages: 0 }
     }
 
     /// Passes on the changes since a checkpoint.
@@ -44,15 +56,19 @@ impl Log {
         checkpoint: u32,
         mut apply: impl FnMut(Op<'_>),
     ) -> Result<Self, redb::Error> {
-        let mut log = Self { file: file.clone(), salt, checkpoint, end: 0, is_tagged: false };
+        let mut log = Self::new(file, salt, checkpoint);
         let mut bytes = vec![0; LOG_BYTES];
         file.read(START, &mut bytes)?;
+        if bytes[..TAG] == [0; TAG] {
+            return Err(redb::Error::Corrupted("its log has been erased".into()));
+        }
         while let Some(mut changes) = log.frame(&bytes[log.end..]) {
             log.end += framed(changes.len());
             std::iter::from_fn(|| Op::take(&mut changes)).for_each(&mut apply);
         }
         for (word, at) in bytes.as_chunks::<TAG>().0.iter().zip((0..).step_by(TAG)) {
-            if at > log.end && *word == log.tag(checkpoint, at)
+            let tag = log.tag(checkpoint, at);
+            if at > log.end && (*word == tag || bytes[EXTENT..] == tag)
                 || *word == log.tag(checkpoint.wrapping_add(1), at)
             {
                 return Err(redb::Error::Corrupted("a write that was complete has changed".into()));
@@ -63,7 +79,7 @@ impl Log {
     }
 
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.end + framed(bytes) + TAG <= LOG_BYTES
+        self.end + framed(bytes) + TAG <= LOG_BYTES - PAGE
     }
 
     /// Whether the file still has what was written last.
@@ -82,8 +98,11 @@ impl Log {
             let _ = self.file.write(self.offset() + TAG as u64, &[0; HEAD - TAG]);
             return Err(error);
         }
+        // A page in which this frame has only zeros could be lost without breaking the frame.
+        let last = self.end + frame.iter().rposition(|byte| *byte != 0).unwrap_or(0);
         self.end += framed(changes.len());
         self.write_tag();
+        self.write_extent(last / PAGE + 1);
         Ok(())
     }
 
@@ -94,7 +113,7 @@ impl Log {
 
     /// A checkpoint with all its changes is on the disk.
     pub(super) fn restart(&mut self, checkpoint: u32) {
-        (self.checkpoint, self.end) = (checkpoint, 0);
+        *self = Self::new(&self.file, self.salt, checkpoint);
         self.write_tag();
     }
 
@@ -102,6 +121,14 @@ impl Log {
     fn write_tag(&mut self) {
         let tag = self.tag(self.checkpoint, self.end);
         self.is_tagged = self.file.write(self.offset(), &tag).is_ok();
+    }
+
+    /// If it fails, the next frame repeats it.
+    fn write_extent(&mut self, pages: usize) {
+        let tag = self.tag(self.checkpoint, self.end);
+        if pages > self.pages && self.file.write(START + EXTENT as u64, &tag).is_ok() {
+            self.pages = pages;
+        }
     }
 
     /// The changes of the next frame, if it is whole.
@@ -136,3 +163,5 @@ pub(crate) const LOG_BYTES: usize = 256 << 10;
 const START: u64 = HEADER_BYTES as u64;
 const TAG: usize = 8;
 const HEAD: usize = 16;
+/// The place of the tag that tells how far the log is used. No frame enters its page.
+const EXTENT: usize = LOG_BYTES - TAG;

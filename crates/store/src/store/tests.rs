@@ -132,8 +132,9 @@ fn cut_power(length: usize) {
     let (before, old) = (state(&store), fs::read(&bench.path).unwrap());
     let images = bench.record(|| store.write(&values(5..8, length)).unwrap());
     let after = state(&store);
-    // What the sync has to write. Only the next tag of the log follows it.
-    let new = images[images.len() - 2].values().next().unwrap();
+    // What the sync has to write. Only tags of the log follow it: two after a frame, and one after a checkpoint.
+    let tags = if length == LENGTHS[0] { 2 } else { 1 };
+    let new = images[images.len() - 1 - tags].values().next().unwrap();
     let page = |number: usize| number * 4096..(number + 1) * 4096;
     let changed = (0..new.len() / 4096).filter(|it| old.get(page(*it)) != new.get(page(*it)));
     let changed: Vec<_> = changed.collect();
