@@ -211,6 +211,7 @@ impl Follower {
         // A node that has stopped has nothing new.
         let _ = self.shared.hand_over(Wanted::All);
         let _ = self.shared.hand_over_peers(true);
+        self.shared.writer.check_at_end();
         self.shared.writer.close().await?;
         let handed_over = self.shared.handed_over();
         let Some(why) = handed_over.lacks() else { return Ok(()) };

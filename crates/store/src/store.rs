@@ -248,6 +248,17 @@ impl Store {
         written
     }
 
+    /// Makes sure that the next opening finds all that was written. A deleted file is written again.
+    #[cfg(feature = "writer")]
+    pub(crate) fn secure(&self) -> Result<(), StoreError> {
+        let _writing = self.writing();
+        self.check_file()?;
+        if self.is_incomplete.load(Ordering::Acquire) {
+            return Err(StoreError::Overwritten { path: self.path.clone() });
+        }
+        Ok(())
+    }
+
     /// For a pause between writes: checks the file, and then [keeps up](Self::keep_up).
     #[cfg(feature = "writer")]
     pub(crate) fn maintain(&self, load: Load) -> Result<bool, StoreError> {

@@ -83,6 +83,8 @@ struct State {
     /// Somebody waits for the next attempt.
     is_awaited: bool,
     closing_since: Option<Instant>,
+    /// Whether the file is checked at the end. A program that only drops its node may delete the file at once.
+    is_checked: bool,
 }
 
 #[derive(Debug, Default)]
@@ -112,6 +114,7 @@ impl Writer {
             submitted: 0,
             is_awaited: false,
             closing_since: None,
+            is_checked: false,
         };
         let shared = Arc::new(Shared {
             path,
@@ -214,6 +217,12 @@ impl Writer {
             let read = shared.get(key);
             read.inspect_err(|error| tracing::debug!(%error, "a read has failed")).ok()?
         })
+    }
+
+    /// Lets [`close`](Self::close) end with [`Store::secure`].
+    #[cfg(feature = "follow")]
+    pub(crate) fn check_at_end(&self) {
+        self.shared.state().is_checked = true;
     }
 
     /// See [`Store::set_irreplaceable`].
@@ -403,6 +412,10 @@ impl Shared {
                 }
             }
         }
+        let is_checked = self.state().is_checked && failing.is_none();
+        if is_checked && let Err(error) = store.secure() {
+            self.progress.send_modify(|progress| progress.problem = Some(Arc::new(error)));
+        }
         let left = self.state().len();
         if let (true, Some(why)) = (left > 0, self.problem.borrow().clone()) {
             let error = Arc::new(self.unsaved(left, why));
@@ -578,7 +591,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(60);
 const QUIET_AFTER: Duration = Duration::from_millis(250);
 /// For an attempt that is under way when the time to close is over.
 const GRACE: Duration = Duration::from_secs(1);
-/// So many changes may wait before it is worth a look which of them are none.
+/// Above this length of the queue, removals of absent keys are dropped.
 const PRUNE_ABOVE: usize = 1024;
 
 #[cfg(test)]

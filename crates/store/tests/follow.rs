@@ -222,6 +222,27 @@ async fn known_peers_outlive_a_life_in_which_there_were_none() {
     }
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn a_file_that_is_deleted_after_the_last_write_is_written_again_at_the_end() {
+    let bench = Bench::new().await;
+    bench.call(|notes| notes.write("kept", "1"));
+    in_time(bench.follower.save()).await.unwrap();
+    std::fs::remove_file(path(bench.directory.path())).unwrap();
+    assert_eq!(bench.reopen().await.records.len(), 1);
+}
+
+#[tokio::test]
+async fn closing_succeeds_only_if_a_file_that_was_emptied_is_whole_again() {
+    let bench = Bench::new().await;
+    bench.call(|notes| notes.write("kept", "1"));
+    in_time(bench.follower.save()).await.unwrap();
+    let path = path(bench.directory.path());
+    std::fs::write(&path, []).unwrap();
+    let is_closed = in_time(bench.follower.close()).await.is_ok();
+    assert_eq!(open(&path).await.records.len(), usize::from(is_closed));
+}
+
 /// Waits for the file to be written anew.
 async fn written_anew(bench: &Bench) {
     let mut problems = bench.follower.problems();
