@@ -36,7 +36,8 @@ pub enum ChordEvent {
     Left {
         /// The id of the operation.
         request: Option<RequestId>,
-        /// Records that no other member has accepted in time.
+        /// Records that no other member has accepted in time. At least 1 if a consistent ring still needs this
+        /// node for a majority.
         lost: usize,
     },
     /// A read has ended.

@@ -530,9 +530,7 @@ impl Replica {
         self.acceptor.transfers.forget_finished();
         // A ring that this node has only just met does not know its lease, and will not claim it.
         // But a group that includes other nodes needs its vote, even if it is only proposed.
-        let is_shared = |group: &Group| group.contains(cx.id) && group.replicas.len() > 1;
-        let is_needed = self.acceptor.promises.at(cx.id).groups().any(is_shared);
-        if !is_needed && peers.has_strangers() && cx.config.replicas() > 1 {
+        if !self.shares_its_range(cx.id) && peers.has_strangers() && cx.config.replicas() > 1 {
             self.resign();
             self.acceptor.release(cx.id);
         }

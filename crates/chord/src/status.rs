@@ -122,6 +122,11 @@ pub enum NotServing {
         /// The replicas that other members can reach, but this node cannot.
         missing: Vec<NodeId>,
     },
+    /// Its store was damaged, and lies beside the new one as `FILE.damaged-N`. It joins a ring, but creates none.
+    #[error(
+        "this node waits for its ring, because its store was damaged, and a new ring would lack the data"
+    )]
+    LostData,
 }
 
 fn withdrawal(missing: &[NodeId]) -> String {

@@ -50,6 +50,9 @@ pub struct NodeFile {
     /// A random number that each backup gets anew; 0 in a file that never was one. A node that saves
     /// it among its records notices that it has been restored.
     pub backup: u64,
+    /// Whether an earlier file of this name was damaged, and still lies beside it.
+    #[doc(hidden)]
+    pub follows_damage: bool,
 }
 
 impl NodeFile {
@@ -207,6 +210,7 @@ impl NodeFile {
             known_peers: meta(PEERS)?,
             revocations: meta(REVOCATIONS)?.unwrap_or_default().into(),
             backup: meta(BACKUP)?.and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes),
+            follows_damage: crate::opening::has_damaged_sibling(store.path()),
             store: Arc::new(store),
         })
     }

@@ -173,6 +173,24 @@ pub(crate) fn is_new(path: &Path) -> bool {
     }
 }
 
+/// Whether a file that was [set aside](set_aside) lies beside this one.
+#[cfg(feature = "follow")]
+pub(crate) fn has_damaged_sibling(path: &Path) -> bool {
+    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let prefix = format!("{}{DAMAGED}", path.file_name().unwrap_or_default().display());
+    let is_set_aside = |entry: fs::DirEntry| {
+        let name = entry.file_name();
+        name.to_string_lossy().strip_prefix(&prefix).is_some_and(|it| it.parse::<u32>().is_ok())
+    };
+    match path.parent().map(fs::read_dir) {
+        Some(Ok(entries)) => entries.flatten().any(is_set_aside),
+        _ => path.with_file_name(format!("{prefix}1")).exists(),
+    }
+}
+
+/// Between the name of a damaged file and its number.
+const DAMAGED: &str = ".damaged-";
+
 /// Renames the file to a name that nothing has, while its lock is held, and says so.
 fn set_aside(path: &Path, why: String) -> StoreError {
     match rename_to_a_free_name(path) {
@@ -187,7 +205,7 @@ fn rename_to_a_free_name(path: &Path) -> io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default();
     for number in 1..=u32::MAX {
         let mut free = name.to_owned();
-        free.push(format!(".damaged-{number}"));
+        free.push(format!("{DAMAGED}{number}"));
         let free = path.with_file_name(free);
         // Renaming overwrites, so the name is taken first, by an empty file that may be.
         match OpenOptions::new().write(true).create_new(true).open(&free) {

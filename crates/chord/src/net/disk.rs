@@ -25,6 +25,9 @@ impl Durable for Chord {
         self.check_settings(&stored.records)?;
         self.restore(stored.records)?;
         self.set_backup(stored.backup);
+        if stored.follows_damage {
+            self.note_damaged_store();
+        }
         self.acknowledge_saved();
         Ok(())
     }

@@ -346,8 +346,8 @@ impl ChordSocket {
     }
 
     /// Leaves the ring, and hands over its records, until none has moved for 30 s. Returns the number
-    /// of records that no other member has accepted. The node continues as a client. Cancel safe:
-    /// if the future is dropped, the node still leaves.
+    /// of records that no other member has accepted, and at least 1 if a consistent ring still needs
+    /// the node's vote. The node continues as a client. Cancel safe: if the future is dropped, the node still leaves.
     ///
     /// # Errors
     /// The node has stopped.

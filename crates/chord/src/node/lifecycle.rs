@@ -31,6 +31,9 @@ pub(super) struct Lifecycle {
     pub(super) has_withdrawn: bool,
     /// Whether it may be sick, and should not take its range from another member yet.
     pub(super) awaits_disk: bool,
+    /// Whether its store replaces a damaged one, and has not been part of a ring since. A ring that the node created, or
+    /// voted for, would report the lost keys as absent.
+    pub(super) has_lost_data: bool,
     /// Whether the store is older than the settings of rings, and the node has not been a member since.
     is_migrating: bool,
     /// Whether something has happened on which redials depend.
@@ -111,6 +114,7 @@ impl Lifecycle {
         let settings = self.admission.settings();
         match self.admission.other_rings(peers).find(|it| it.theirs.id.is_some()) {
             Some(other) => NotServing::OtherRing(Box::new(other)),
+            None if self.wants_to_join && self.has_lost_data => NotServing::LostData,
             None if self.wants_to_join && self.is_consistent() && settings.id.is_none() => {
                 self.creation.obstacle(self.creates)
             }
@@ -201,11 +205,19 @@ impl Lifecycle {
     }
 
     /// Leaves the ring at once, but keeps serving and voting until other nodes have taken over.
-    pub(super) fn leave(&mut self, cx: &mut Cx<'_>, member: &mut Member) -> RequestId {
+    pub(super) fn leave(
+        &mut self,
+        cx: &mut Cx<'_>,
+        member: &mut Member,
+        replica: &Replica,
+    ) -> RequestId {
         let request = cx.mesh.request_id();
         self.wants_to_join = false;
         self.redials.set_neighbours([]);
-        if member.ring().is_some() || self.has_withdrawn && !self.is_leaving() {
+        // A node outside the ring can still have records and votes: after a restart, or an attempt that has failed.
+        let may_be_needed =
+            self.has_withdrawn || replica.has_history() || replica.store().len() > 0;
+        if member.ring().is_some() || may_be_needed && !self.is_leaving() {
             tracing::info!("leaving the ring: handing over all records");
             self.leaving = Some(Leaving {
                 requests: Vec::new(),
@@ -236,6 +248,9 @@ impl Lifecycle {
         };
         self.admission.set_role(cx, peers, role);
         self.is_migrating &= member.ring().is_none();
+        if self.has_lost_data && (replica.has_history() || replica.store().len() > 0) {
+            self.has_lost_data = false;
+        }
         if std::mem::take(&mut self.needs_redials) && self.wants_to_join && self.is_consistent() {
             self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
         }
@@ -257,7 +272,15 @@ impl Lifecycle {
         if let Some(left) = self.leaving.take_if(|it| {
             replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= it.deadline
         }) {
-            let lost = replica.store().len();
+            let is_voter = if is_alone() {
+                replica.shares_its_range(cx.id)
+            } else {
+                !replica.is_dispensable(cx.now)
+            };
+            let lost = match replica.store().len() {
+                0 if is_voter && self.is_consistent() => 1,
+                records => records,
+            };
             tracing::info!(not_handed_over = lost, "left the ring");
             replica.resign();
             cx.events.extend(
@@ -270,7 +293,8 @@ impl Lifecycle {
         if member.ring().is_some() || self.has_withdrawn {
             return;
         }
-        let is_elected = self.is_consistent() && self.admission.settings().id.is_none() && {
+        let needs_election = self.is_consistent() && self.admission.settings().id.is_none();
+        let is_elected = needs_election && !self.has_lost_data && {
             let Self { creation, admission, redials, .. } = self;
             creation.review(cx, peers, admission, redials, self.wants_to_join, self.creates)
         };
@@ -295,7 +319,7 @@ impl Lifecycle {
             let is_entitled = self.creates != Creates::Never
                 || replica.store().len() > 0 && has_no_ring
                 || self.seeds.is_some_and(|it| legacy.dialled_peers() >= it);
-            is_entitled && is_alone() && !is_misplaced()
+            is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
         if creates {
             self.admission.create(cx, peers);

@@ -294,7 +294,7 @@ impl Chord {
 
     /// Hands over all records, and is a client from then on. Ends with [`Left`](crate::ChordEvent::Left).
     pub fn unjoin(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
-        self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member))
+        self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member, &node.replica))
     }
 }
 

@@ -40,6 +40,12 @@ impl Chord {
         self.node.replica.recovered()
     }
 
+    /// The node's file replaces a damaged one.
+    #[cfg(feature = "net")]
+    pub(crate) fn note_damaged_store(&mut self) {
+        self.node.lifecycle.has_lost_data = true;
+    }
+
     /// The node's file has this mark. If it has changed, the file has been restored from a backup.
     #[cfg(feature = "net")]
     pub(crate) fn set_backup(&mut self, backup: u64) {

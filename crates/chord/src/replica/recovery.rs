@@ -3,6 +3,7 @@
 //! The decision travels once around the ring. Each member claims its range with reachable members
 //! only, without a quorum if there is none, and then passes the decision to its successor.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::Rng as _;
@@ -23,17 +24,24 @@ pub struct Recovered {
 
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
-    /// The last recovery that has reached this node.
-    number: Option<u64>,
-    /// While it is this node's turn: the result so far, and when the decision expires.
-    turn: Option<(Recovered, Time)>,
+    /// The latest recoveries that have reached this node. Operators can begin several at once.
+    seen: VecDeque<u64>,
+    /// Those that wait for this node's claim.
+    turns: Vec<Turn>,
     /// The last recovery that this node has begun, and its result.
     own: Option<(u64, Option<Recovered>)>,
 }
 
+#[derive(Debug)]
+struct Turn {
+    number: u64,
+    so_far: Recovered,
+    expires: Time,
+}
+
 impl Recovery {
     pub(super) fn is_active(&self) -> bool {
-        self.turn.is_some()
+        !self.turns.is_empty()
     }
 
     pub(super) fn result(&self) -> Option<Recovered> {
@@ -50,15 +58,18 @@ impl Recovery {
     pub(super) fn on_turn(&mut self, now: Time, number: u64, so_far: Recovered) {
         if let Some((_, result)) = self.own.as_mut().filter(|(own, _)| *own == number) {
             result.get_or_insert(so_far);
-        } else if self.number.replace(number) != Some(number) {
+        } else if !self.seen.contains(&number) {
             tracing::warn!("recovery: continuing without the members that are unreachable");
-            self.turn = Some((so_far, now + TIMEOUT));
+            self.seen.push_front(number);
+            self.seen.truncate(MAX_RECOVERIES);
+            self.turns.retain(|turn| self.seen.contains(&turn.number));
+            self.turns.push(Turn { number, so_far, expires: now + TIMEOUT });
         }
     }
 
     /// This node has its whole range, which ends at the next member.
     pub(super) fn on_obtained(&mut self, out: &mut Outbox, next: NodeId, is_forced: bool) {
-        if let Some((number, (so_far, _))) = self.number.zip(self.turn.take()) {
+        for Turn { number, so_far, .. } in self.turns.drain(..) {
             let members = so_far.members.saturating_add(1);
             let forced = so_far.forced.saturating_add(is_forced.into());
             out.push_back((next, ReplicaMessage::Recover { number, members, forced }));
@@ -67,8 +78,9 @@ impl Recovery {
 
     /// The decision must not apply to a later failure.
     pub(super) fn expire(&mut self, now: Time) {
-        self.turn.take_if(|(_, deadline)| now >= *deadline);
+        self.turns.retain(|turn| now < turn.expires);
     }
 }
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_RECOVERIES: usize = 16;

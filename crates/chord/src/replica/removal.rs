@@ -19,6 +19,11 @@ impl Replica {
         self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
     }
 
+    /// Whether the last groups at this node's own point have other replicas beside it.
+    pub(crate) fn shares_its_range(&self, me: NodeId) -> bool {
+        self.acceptor.promises.at(me).groups().any(|it| it.contains(me) && it.replicas.len() > 1)
+    }
+
     /// Whether a record has reached a new group with a claim, so that this node need not offer it.
     pub(crate) fn has_passed_on(&self, slot: Slot, held: Held<'_>) -> bool {
         let granted = (!self.acceptor.has_left).then(|| self.granted_epoch(slot.point()));

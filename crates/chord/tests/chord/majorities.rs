@@ -49,13 +49,23 @@ fn start(net: &mut Net, node: NodeIndex) {
 }
 
 fn start_from(net: &mut Net, node: NodeIndex, disk: MemoryStorage, restored: bool) {
+    start_with(net, node, &consistency(), disk, restored);
+}
+
+pub(crate) fn start_with(
+    net: &mut Net,
+    node: NodeIndex,
+    config: &ChordConfig,
+    disk: MemoryStorage,
+    restored: bool,
+) {
     let seeds = net.sim.nodes().filter(|it| *it != node).map(NodeIndex::address);
     assert!(net.sim.restart(node, |init| {
         let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
         mesh_init.id = init.former.unwrap().id();
         let mut options = ChordOptions::default();
         options.restored = restored;
-        let mut chord = Chord::with_options(consistency(), options);
+        let mut chord = Chord::with_options(config.clone(), options);
         chord.restore(disk.records().unwrap()).unwrap();
         chord.acknowledge_saved();
         ChordNode::new(mesh_init, chord)
@@ -249,12 +259,43 @@ fn a_member_cannot_leave_a_group_that_needs_it_for_a_majority() {
     net.sim.crash(dead, Crash::Process);
     net.run_for(5 * SECOND);
     assert!(net.unjoin(leaving) > 0);
+    assert!(net.unjoin(leaving) > 0, "a second attempt changes nothing");
     net.write_all(last, KEYS, 100);
     start(&mut net, dead);
     net.run_for(30 * SECOND);
     assert_eq!(net.chord(leaving).status().records, 0);
     net.sim.crash(leaving, Crash::Process);
     net.read_all(&[dead, last], KEYS, 100);
+}
+
+#[test]
+fn a_member_without_records_cannot_leave_a_ring_that_needs_its_vote() {
+    for dead in 1..=2 {
+        let (mut net, members) = crate::chord::disks::ring(3, 1, &consistency());
+        for node in &members[..dead] {
+            net.sim.crash(*node, Crash::Process);
+        }
+        for _ in 0..2 {
+            net.run_for(30 * SECOND);
+            assert_eq!(net.unjoin(members[2]), 1, "{dead} dead");
+        }
+    }
+}
+
+#[test]
+fn recoveries_that_begin_on_two_members_at_once_both_end() {
+    let (mut net, ring) = ring(5, 1, Network::default(), &consistency());
+    for node in &ring[2..] {
+        net.sim.crash(*node, Crash::Host);
+    }
+    net.run_for(20 * SECOND);
+    for node in &ring[..2] {
+        net.call(*node, Chord::recover).unwrap().unwrap();
+    }
+    net.run_for(30 * SECOND);
+    for node in &ring[..2] {
+        assert_eq!(net.chord(*node).recovered().map(|it| it.members), Some(2));
+    }
 }
 
 /// Returns the remaining members, and how many of them had no majority.

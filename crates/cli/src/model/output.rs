@@ -214,13 +214,14 @@ impl Output {
     }
 
     /// Whether its data alone would mislead: the command has failed, may have skipped or renamed files, has
-    /// published nothing, or leaves something public.
+    /// published nothing, may have lost writes, or leaves something public.
     pub(crate) fn needs_remarks(&self) -> bool {
         let is_zero = |name| self.get(name).is_some_and(|it| it == 0);
         self.kind.is_some()
             || match self.get("reply").and_then(Json::as_str) {
                 Some("share" | "fetch") => true,
                 Some("unshare") => self.lines.len() > 1,
+                Some("recover") => !is_zero("forced"),
                 Some("put") => is_zero("stored") && is_zero("had"),
                 _ => false,
             }

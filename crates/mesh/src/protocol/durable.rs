@@ -191,6 +191,9 @@ pub struct Stored {
     /// Differs between a file and each of its backups.
     #[doc(hidden)]
     pub backup: u64,
+    /// Whether an earlier file of this name was damaged, and still lies beside it.
+    #[doc(hidden)]
+    pub follows_damage: bool,
 }
 
 /// What the file reports to a protocol that leaves records in it.

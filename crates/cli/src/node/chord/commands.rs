@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_chord::{
-    ChordError, ChordStatus, LockError, Membership, NotServing, Partition, ReadError, Unavailable,
-    WriteError, WriteOptions,
+    ChordError, ChordStatus, LockError, NotServing, Partition, ReadError, Unavailable, WriteError,
+    WriteOptions,
 };
 use rs2p_wire::Value;
 use tokio::time::timeout;
@@ -101,14 +101,18 @@ impl ChordNode {
     }
 
     pub(super) async fn unjoin(&self) -> Answer {
-        let membership = self.socket.status()?.membership;
         let lost = self.socket.unjoin().await?;
         let output = Output::reply("unjoin").field("lost", lost);
-        Ok(match (membership, lost) {
-            (Membership::Leeching, _) => output.line([done("this node stores nothing anyway")]),
-            (_, 0) => output.line([done("all records are handed over")]),
-            (_, lost) => output.incomplete(&format!("{lost} records were not handed over in time")),
-        })
+        if lost == 0 {
+            return Ok(output.line([done("all records are handed over")]));
+        }
+        let cause = match self.socket.status()?.records {
+            0 => "the ring still needs this node for a majority".to_owned(),
+            _ => format!("{lost} records were not handed over in time"),
+        };
+        Ok(output.incomplete(&format!(
+            "{cause}: keep this node and its store, start the missing members or a new one, and repeat `unjoin`"
+        )))
     }
 }
 

@@ -239,6 +239,10 @@ pub(super) fn remedy(problem: &NotServing) -> &'static str {
         NotServing::AwaitsSeeds { .. } => {
             "start the other nodes of --connect; if there is no ring yet, one node can use --create"
         }
+        NotServing::LostData => {
+            "start another member, or restore a backup; to begin without the data, move the files \
+             *.damaged-N out of the folder of the store, and restart this node"
+        }
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => "start those members, or restore the connections to them",
         NotServing::Stalled => "check the disks of the replicas, and the connections to them",

@@ -71,6 +71,14 @@ impl Machine {
         assert!(node.wait().success(), "{}", self.log());
     }
 
+    pub(super) fn kill(&mut self) {
+        self.node.take().unwrap().kill();
+    }
+
+    pub(super) fn signal(&self, name: &str) {
+        self.node.as_ref().unwrap().signal(name);
+    }
+
     /// The error of a start with these further options, which has to fail.
     pub(super) fn refusal(&self, more: &[&str]) -> String {
         let mut command = rs2p(&self.home, &[]);

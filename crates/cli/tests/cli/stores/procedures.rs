@@ -177,6 +177,16 @@ fn a_consistent_ring_keeps_every_record_through_the_procedures_of_the_manual() {
 mod long {
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
+    fn replacing_every_machine_of_a_ring_in_turn_loses_nothing() {
+        std::thread::scope(|scope| {
+            for mode in ["availability", "consistency"] {
+                scope.spawn(|| super::replace_every_machine(mode));
+            }
+        });
+    }
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
     fn a_large_dictionary_keeps_every_record_through_the_procedures() {
         super::run_procedures("sync", &[], 10_000);
     }
@@ -226,6 +236,83 @@ fn an_operator_recovers_a_consistent_ring_from_the_loss_of_a_majority() {
         serde_json::from_str(&survivor.run(&["recover", "--accept-loss", "--json"])).unwrap();
     assert_eq!(reply, json!({ "reply": "recover", "members": 1, "forced": 1 }));
     survivor.await_records("the recovery", &records);
+}
+
+#[test]
+fn members_with_damaged_stores_wait_for_their_ring_instead_of_creating_one() {
+    let mut network = Network::start("chord", &["--partition", "consistency", "--timeout", "2s"]);
+    network.import(0, paragraphs(20));
+    network.assert_records("the import");
+    network.machines.iter_mut().for_each(Machine::stop);
+    let [whole, damaged @ ..] = &mut network.machines[..] else { unreachable!() };
+    damaged[0].add(&["--create"]);
+    damaged.iter_mut().for_each(start_after_damage);
+    assert_eq!(damaged[0].export(), None);
+
+    whole.start();
+    whole.until("the new members", |it| it.status()["chord"]["storing_peers"] == 2);
+    let recovery = whole.try_run(&["recover", "--accept-loss"]);
+    assert!(String::from_utf8_lossy(&recovery.stderr).contains("can lack writes"), "{recovery:?}");
+    network.assert_records("the recovery");
+}
+
+#[test]
+fn a_lone_member_begins_anew_only_when_its_damaged_store_is_moved_away() {
+    let mut machine = Machine::new(&["chord", "--name", "config", "--timeout", "2s"]);
+    machine.start();
+    machine.until("a write", |it| it.try_run(&["set", "colour", "green"]).status.success());
+    machine.stop();
+    start_after_damage(&mut machine);
+    assert_eq!(machine.export(), None);
+    machine.stop();
+    fs::rename(machine.path("rs2p/config/chord.damaged-1"), machine.path("kept")).unwrap();
+    machine.start();
+    machine.await_records("an empty ring", &Records::new());
+}
+
+/// Cuts the store of a stopped member, and starts it twice, as a supervisor does.
+fn start_after_damage(machine: &mut Machine) {
+    let store = machine.path("rs2p/config/chord");
+    fs::write(&store, &fs::read(&store).unwrap()[..100_000]).unwrap();
+    assert!(machine.refusal(&["--listen", &machine.address]).contains("is damaged"));
+    machine.start();
+    let problem = machine.status()["chord"]["problem"].to_string();
+    assert!(problem.contains("its store was damaged"), "{problem}");
+}
+
+/// With so low a limit, the ring purges the tombstones of each turn within seconds.
+fn replace_every_machine(mode: &'static str) {
+    let mut network =
+        Network::start("chord", &["--partition", mode, "--no-mirrors", "--max-records", "200"]);
+    let value = |number: usize| Value::from(format!("{number:40000}"));
+    network.import(0, (0..30).map(|it| (format!("large/{it}"), value(it))).collect());
+    for turn in 0..3 {
+        network.import(1, (0..60).map(|it| (format!("brief/{turn}/{it}"), it.into())).collect());
+        for (key, _) in network.records.extract_if(.., |key, _| key.starts_with("brief/")) {
+            network.machines[1].run(&["del", &key]);
+        }
+        let (old, writer) = (network.machines.remove(0), &network.machines[0]);
+        old.until("a purge", |it| it.status()["chord"]["tombstones"].as_u64() < Some(60));
+        let mut new = Machine::new(&network.options).with(&["--connect", &writer.address]);
+        new.fetch(&network.administrator, KEY);
+        new.start();
+        new.until("a first record", |it| it.status()["chord"]["records"] != 0);
+        new.signal("SIGSTOP");
+        for key in (0..4).map(|it| format!("large/{}", 4 * turn + it)) {
+            writer.until("a write", |it| it.try_run(&["set", &key, "new"]).status.success());
+            network.records.insert(key, "new".into());
+        }
+        if turn == 1 {
+            new.kill();
+            new.start();
+        } else {
+            new.signal("SIGCONT");
+        }
+        old.until("the handover", |it| it.try_run(&["unjoin"]).status.success());
+        drop(old);
+        network.machines.push(new);
+        network.assert_records("a replacement");
+    }
 }
 
 fn tar(machine: &Machine, args: &[&str]) {

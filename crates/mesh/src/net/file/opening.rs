@@ -78,9 +78,10 @@ impl Opened {
         let mut stored = if is_shared { self.read_sections()? } else { self.take_whole() };
         let mut protocols: Vec<_> = protocols.iter_mut().filter(|it| it.part().is_some()).collect();
         let Self { file, parts, dormant, .. } = self;
-        let backup = file.backup;
+        let (backup, follows_damage) = (file.backup, file.follows_damage);
         let mut load = |index: usize, stored| {
-            let loaded = protocols[index].load(Stored { has_lost_id, backup, ..stored });
+            let loaded =
+                protocols[index].load(Stored { has_lost_id, backup, follows_damage, ..stored });
             loaded.map_err(|source| StartError::Restore { protocol: parts[index].0.name(), source })
         };
         let alone = parts.iter().position(|(_, kinds)| kinds.iter().any(|it| it == file.kind()));
