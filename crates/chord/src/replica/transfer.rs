@@ -7,6 +7,12 @@
 //!
 //! If the sender has purged tombstones that the receiver may never have had, it lists the whole range. The receiver
 //! then retires the records that the sender's [`Horizons`] cover, and that were not listed.
+//!
+//! # Why this is safe
+//!
+//! Horizons say that a missing record was deleted, so they are only true beside all records that their sender had
+//! with them. A sender can also lose records by handing its range off, at any time. A transfer therefore ends only
+//! with a last page all of whose records have arrived, and uses the horizons of that page and no others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,9 +36,9 @@ struct Transfer {
     range: Range,
     /// The sender's changes are listed up to here.
     cursor: u64,
-    /// Whether the sender had no later ones then.
+    /// Whether the sender had no later ones then, and has lost no record of that page since.
     is_last: bool,
-    missing: Vec<Slot>,
+    missing: Vec<(Slot, Rank)>,
     checkpoints: Vec<Checkpoint>,
     /// The number of the unanswered request, and its age in ticks.
     request: Option<(u64, u32)>,
@@ -114,9 +120,8 @@ impl Transfers {
 
     /// Returns `false` if the page was not requested.
     pub(super) fn on_changes(&mut self, store: &Store, reply: (NodeId, u64), page: Page) -> bool {
-        let Some(transfer) = self.awaiting(reply).filter(|it| page.until > it.cursor) else {
-            return false;
-        };
+        let advances = |it: &&mut Transfer| (page.until, page.is_last) > (it.cursor, it.is_last);
+        let Some(transfer) = self.awaiting(reply).filter(advances) else { return false };
         (transfer.request, transfer.has_progressed) = (None, true);
         let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
         let is_news = |theirs: &Horizons| {
@@ -132,10 +137,10 @@ impl Transfers {
         transfer.missing.clear();
         let range = transfer.range;
         for (slot, rank) in page.changes.into_iter().filter(|it| range.contains(it.0.point())) {
-            if store.get(slot).is_some_and(|held| held.rank() >= rank) {
+            if has(store, slot, rank) {
                 transfer.note_listed(slot, rank);
             } else if !store.is_outdated(slot, rank) {
-                transfer.missing.push(slot);
+                transfer.missing.push((slot, rank));
             }
         }
         (transfer.cursor, transfer.is_last, transfer.horizons) =
@@ -156,32 +161,39 @@ impl Transfers {
         received: &[(Slot, Rank)],
         count: u64,
     ) {
-        if let Some(transfer) =
-            self.awaiting(reply).filter(|it| (1..=it.missing.len() as u64).contains(&count))
-        {
-            transfer.missing.drain(..count as usize);
-            (transfer.request, transfer.has_progressed) = (None, true);
-            for (slot, rank) in received.iter().filter(|(slot, _)| store.get(*slot).is_some()) {
-                transfer.note_listed(*slot, *rank);
+        let Some(transfer) = self.awaiting(reply) else { return };
+        if !(1..=transfer.missing.len() as u64).contains(&count) {
+            return;
+        }
+        transfer.request = None;
+        transfer.has_progressed = true;
+        for (slot, rank) in transfer.missing.drain(..count as usize) {
+            if !has(store, slot, rank) && !store.is_outdated(slot, rank) {
+                // Only another page shows whether the sender has purged it, or handed it off.
+                transfer.is_last = false;
             }
+        }
+        for (slot, rank) in received.iter().filter(|(slot, _)| store.get(*slot).is_some()) {
+            transfer.note_listed(*slot, *rank);
         }
     }
 
     /// Gives the store the horizons of a sender whose records it has. Returns the ranges that have lost records by that.
     pub(super) fn settle(&mut self, cx: &Cx<'_>, store: &mut Store) -> Vec<Range> {
-        let mut weeded = Vec::new();
+        let mut reduced = Vec::new();
         for transfer in self.transfers.values_mut().filter(|it| it.is_last && it.missing.is_empty())
         {
-            if let Some((horizons, listed)) = transfer.listing.take()
-                && store.weed(cx, transfer.range, &horizons, &listed) > 0
+            let listing = transfer.listing.take();
+            let Some(list) = transfer.horizons.take() else { continue };
+            let horizons = Horizons::of(transfer.range, &list);
+            if let Some((_, listed)) = listing
+                && store.remove_stale(cx, transfer.range, &horizons, &listed) > 0
             {
-                weeded.push(transfer.range);
+                reduced.push(transfer.range);
             }
-            if let Some(list) = transfer.horizons.take() {
-                store.change_horizons(|it| it.unite(&Horizons::of(transfer.range, &list)));
-            }
+            store.change_horizons(|it| it.unite(&horizons));
         }
-        weeded
+        reduced
     }
 
     /// The peer may return as another incarnation, which numbers its changes anew.
@@ -244,9 +256,15 @@ impl Transfer {
             let (range, checkpoints) = (self.range, self.checkpoints.clone());
             ReplicaMessage::ListChanges { number, range, since: self.cursor, checkpoints }
         } else {
-            ReplicaMessage::FetchRecords { number, slots: self.missing.clone() }
+            let slots = self.missing.iter().map(|(slot, _)| *slot).collect();
+            ReplicaMessage::FetchRecords { number, slots }
         }
     }
+}
+
+/// Whether the store has this record, or a later one.
+fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
+    store.get(slot).is_some_and(|held| held.rank() >= rank)
 }
 
 /// Answers `ListChanges`, with or without [spare](crate::space::Record::is_spare) records.

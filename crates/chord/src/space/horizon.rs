@@ -34,9 +34,8 @@ impl Horizon {
             touches
         });
         if self.closed.len() > MAX_SPANS {
-            // No partition lasts for so many others.
-            let (from, _) = self.closed.remove(0);
-            self.closed[0].0 = from;
+            // To join two spans would declare the epochs between them closed, and their records deleted.
+            self.closed.remove(0);
         }
     }
 
@@ -139,6 +138,16 @@ mod tests {
 
     fn point(number: u64) -> NodeId {
         NodeId::from_words([number, 0, 0, 0, 0, 0])
+    }
+
+    #[test]
+    fn too_many_spans_close_no_epoch_between_them() {
+        let mut horizons = Horizons::default();
+        for first in (10..200).step_by(10) {
+            horizons.close(Range::WHOLE, (first, first + 1));
+        }
+        let closed = Vec::from_iter((0..200).filter(|epoch| horizons.have_closed(ZERO, *epoch)));
+        assert_eq!(closed, [120, 130, 140, 150, 160, 170, 180, 190]);
     }
 
     proptest! {

@@ -57,7 +57,7 @@ impl Store {
     }
 
     /// Retires the records that another node would have listed, according to its horizons. Returns how many.
-    pub(crate) fn weed(
+    pub(crate) fn remove_stale(
         &mut self,
         cx: &Cx<'_>,
         range: Range,

@@ -25,6 +25,7 @@ mod paged;
 mod partitions;
 mod releases;
 mod repeats;
+mod replacements;
 mod rings;
 mod rounds;
 mod sequences;

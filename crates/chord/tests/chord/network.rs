@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rs2p_base::{NodeId, RequestId};
+use rs2p_base::{Endpoint, NodeId, RequestId};
 use rs2p_chord::{
     Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Membership,
     MemoryStorage, Partition, ReadError, Record, Storage as _, Table, WriteError,
@@ -82,9 +82,20 @@ impl Net {
     }
 
     pub(crate) fn join_as(&mut self, config: &ChordConfig, id: Option<NodeId>) -> NodeIndex {
+        self.join_through(None, config, id)
+    }
+
+    /// The default seed is the first node.
+    pub(crate) fn join_through(
+        &mut self,
+        seed: Option<Endpoint>,
+        config: &ChordConfig,
+        id: Option<NodeId>,
+    ) -> NodeIndex {
         let chord = self.new_chord(config, &MemoryStorage::default());
         self.sim.add(|init| {
-            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+            let mut mesh_init =
+                MeshInit::new("chord", init.address, init.seed).seeds(seed.or(init.first));
             mesh_init.id = id.unwrap_or(mesh_init.id);
             ChordNode::new(mesh_init, chord)
         })
