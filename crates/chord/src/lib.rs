@@ -79,8 +79,8 @@
 //! # Guarantees
 //!
 //! - **Each key is linearizable**: a read returns the last acknowledged write or a later one, and
-//!   each write takes effect at most once. This holds across pauses, restarts from old disks, and
-//!   cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
+//!   each write takes effect at most once. This holds across pauses, restarts, old disks that are
+//!   [declared](ChordOptions::restored), and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
 //! - **A write is acknowledged** when all replicas have it, or a majority if the others are late.
 //! - **One ring** remains, by the corrected rules of P. Zave, as long as fewer neighbours fail at
 //!   once than the successor list is long
@@ -127,6 +127,7 @@ mod server;
 mod space;
 mod status;
 mod storage;
+mod timeouts;
 mod tombstones;
 mod watch;
 mod withheld;

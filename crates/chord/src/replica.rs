@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `claim`, `quorum`, `doubts`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
@@ -27,21 +27,21 @@ mod owner;
 mod permit;
 mod planner;
 mod promises;
+mod proposer;
 mod quorum;
 mod recovery;
 mod removal;
+mod saving;
 mod transfer;
 
 use std::mem;
-use std::time::Duration;
 
-use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
 
-use self::acceptor::{Acceptor, Preparation};
+use self::acceptor::{AcceptRequest, Acceptor};
+use self::claim::Failure;
 use self::claimant::Claimant;
 use self::departure::Departure;
-pub(crate) use self::disk::{HUNG, SLOW};
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
 use self::message::{Ack, Outbox};
@@ -59,7 +59,8 @@ use crate::event::ChordEvent;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
 use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
-use crate::storage::{Held, RestoreError, StorageChanges, Store};
+use crate::storage::{Held, Store};
+use crate::timeouts::TICK;
 
 /// The records of this node, and its roles for them.
 #[derive(Debug, Default)]
@@ -178,7 +179,7 @@ impl Replica {
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
         let heir = self
             .inherits_from
-            .filter(|_| self.claimant.claim.as_ref().is_some_and(|it| it.is_probing()));
+            .filter(|_| self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes()));
         let owner = self.claimant.planner.owner_of(point).or(heir);
         self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
     }
@@ -214,21 +215,21 @@ impl Replica {
         let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
         match message {
             // The claimant would count on a vote that this node cannot save.
-            ReplicaMessage::Probe { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
-            ReplicaMessage::Probe { number, end } => {
+            ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
+            ReplicaMessage::PreVote { number, end } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 out.push_back((from, ReplicaMessage::Report { number, report }));
             }
-            ReplicaMessage::Claim { number, end, epoch } => {
+            ReplicaMessage::Prepare { number, end, epoch } => {
                 let report = acceptor.report(cx, peers, store, is_member, up_to(end));
                 if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
                     return out.push_back((from, ReplicaMessage::Report { number, report }));
                 }
                 store.touch();
                 if acceptor.has_left || cx.config.partition == Partition::Consistency {
-                    self.departure.on_handover(up_to(end), epoch, &acceptor.copies, report.head);
+                    self.departure.on_promise(up_to(end), epoch, &acceptor.copies, report.head);
                 }
-                let reply = ReplicaMessage::Handover { number, report };
+                let reply = ReplicaMessage::Promise { number, report };
                 acceptor.disk.reply_when_saved(cx, out, store, from, reply);
                 claimant.on_granted(cx.id, up_to(end));
                 self.hand_over(up_to(end));
@@ -236,15 +237,18 @@ impl Replica {
             ReplicaMessage::Report { number, report } => {
                 claimant.on_report(cx, from, number, report, false)
             }
-            ReplicaMessage::Handover { number, report } => {
+            ReplicaMessage::Promise { number, report } => {
                 claimant.on_report(cx, from, number, report, true)
             }
-            ReplicaMessage::Prepare { number, end, head, proposal } => {
-                acceptor.on_prepare(out, Preparation { number, range: up_to(end), head, proposal });
-                acceptor.prepare(cx, out, store, from);
+            ReplicaMessage::Accept { number, end, head, proposal } => {
+                acceptor
+                    .on_accept(out, AcceptRequest { number, range: up_to(end), head, proposal });
+                acceptor.accept(cx, out, store, from);
             }
-            ReplicaMessage::Prepared { number, is_done } => {
-                claimant.claim.iter_mut().for_each(|it| it.on_prepared(from, number, is_done));
+            ReplicaMessage::Accepted { number, is_done } => {
+                if let Some(claim) = &mut claimant.claim {
+                    claim.on_accepted(from, number, is_done);
+                }
                 claimant.is_due = true;
             }
             ReplicaMessage::Commit { end, epoch } => {
@@ -256,7 +260,9 @@ impl Replica {
             }
             ReplicaMessage::Replicate { number, end, epoch, batch } => {
                 let is_renewal = batch.records.is_empty();
-                batch.records.iter().for_each(|(_, record)| intake.results.note(record));
+                for (_, record) in &batch.records {
+                    intake.results.note(record);
+                }
                 // The store of the owner also has the rounds that it has not sent yet.
                 let own = owner.as_ref().filter(|_| from == cx.id).map_or(0, Owner::next_round);
                 let rounds = (number, own.max(number.saturating_add(1)));
@@ -287,7 +293,9 @@ impl Replica {
             ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
             ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
                 // Legacy peers turn single copies into records that the replicas lack.
-                checkpoints.retain(|_| !intake.has_legacy_peers);
+                if intake.has_legacy_peers {
+                    checkpoints.clear();
+                }
                 let since =
                     since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
                 // Single copies move to a new owner, but not to its replicas.
@@ -326,7 +334,9 @@ impl Replica {
                 }
             }
             ReplicaMessage::Records { number, mut records, count } => {
-                records.iter().for_each(|(slot, record)| store.repair(*slot, record));
+                for (slot, record) in &records {
+                    store.repair(*slot, record);
+                }
                 let Some(range) = acceptor.transfers.requested_range((from, number)) else {
                     return;
                 };
@@ -406,7 +416,8 @@ impl Replica {
         if mem::replace(&mut self.assigned, assigned) != assigned {
             self.claimant.is_due = true;
             if assigned.is_some() {
-                (self.acceptor.has_left, self.departure) = (false, Departure::default());
+                self.acceptor.has_left = false;
+                self.departure = Departure::default();
             }
         }
         self.claimant.is_due |=
@@ -447,37 +458,9 @@ impl Replica {
         }
     }
 
-    pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
-        self.acceptor.restore(&mut self.store, entries)
-    }
-
-    pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
-        self.store.keep_changes();
-        self.acceptor.save(&mut self.store, all);
-        self.store.take_changes(all)
-    }
-
-    /// The store has this mark of a backup.
-    #[cfg(feature = "net")]
-    pub(crate) fn set_backup(&mut self, backup: u64) {
-        self.acceptor.disk.backup = backup;
-    }
-
-    pub(crate) fn use_disk(&mut self) {
-        self.acceptor.disk.enable(self.store.head());
-    }
-
-    pub(crate) fn awaits_disk(&self) -> bool {
-        self.acceptor.disk.is_awaited()
-    }
-
-    pub(crate) fn on_saved(&mut self, cx: &mut Cx<'_>, count: Option<u64>) {
-        self.acceptor.disk.on_saved(cx, &mut self.outbox, count);
-    }
-
     /// The ranges whose records belong on this node.
     pub(crate) fn kept(&self) -> Vec<Range> {
-        let claimed = self.claimant.claim.as_ref().map(|it| it.range);
+        let claimed = self.claimant.claim.as_ref().map(|it| it.range());
         let own = [self.assigned, self.lease().map(|it| it.range), claimed].into_iter().flatten();
         own.chain(self.acceptor.copies.ranges()).chain(self.acceptor.transfers.ranges()).collect()
     }
@@ -505,8 +488,8 @@ impl Replica {
         let Some(claim) = claimant.advance(cx, out, peers, store, acceptor, owner.as_ref()) else {
             return;
         };
-        let reports = claim.reports();
-        let parts = reports.parts(claim.range);
+        let reports = claim.proposer.reports();
+        let parts = reports.parts(claim.range());
         let inherited = parts.iter().filter(|part| !reports.has_owners(part));
         let lost = parts.iter().filter(|part| !reports.has_survivors(part));
         let is_replica = parts.iter().all(|part| part.groups.iter().any(|it| it.contains(cx.id)));
@@ -518,12 +501,18 @@ impl Replica {
             inherited: inherited.map(|part| part.range).collect(),
             lost: lost.map(|part| part.range).collect(),
         });
-        self.begin_lease(cx, claim.range, claim.group.clone(), claim.behind(), claim.head);
+        self.begin_lease(
+            cx,
+            claim.range(),
+            claim.proposer.group().clone(),
+            claim.proposer.behind(),
+            claim.proposer.head(),
+        );
     }
 
     /// A node that is no member claims nothing.
     fn withdraw(&mut self, cx: &Cx<'_>, peers: &Peers) {
-        self.claimant.claim = None;
+        self.claimant.abandon(&Failure::Outdated);
         self.claimant.planner.on_withdrawn();
         // The transfers of abandoned claims would delay the handover.
         self.acceptor.transfers.on_commit(cx.id);
@@ -545,6 +534,7 @@ impl Replica {
         behind: impl IntoIterator<Item = NodeId>,
         head: u64,
     ) {
+        debug_assert_eq!((range.from, group.ids().next()), (cx.id, Some(cx.id)));
         let lease = Lease { range, epoch: group.epoch, until: Time::default() };
         tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
         let Self { store, intake, .. } = &*self;
@@ -552,7 +542,8 @@ impl Replica {
             store.changes_after(head).filter(|it| intake.has_legacy_peers || !it.is_spare());
         let owed = later.map(Held::slot).filter(|slot| range.contains(slot.point())).collect();
         self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
-        (self.claimant.is_due, self.inherits_from) = (true, None);
+        self.claimant.is_due = true;
+        self.inherits_from = None;
         cx.counts.leases += 1;
         cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
     }
@@ -591,6 +582,3 @@ impl Replica {
         }
     }
 }
-
-/// Timeouts count ticks, so a clock that jumps or a pause of this node does not end them early.
-const TICK: Duration = Duration::from_millis(250);

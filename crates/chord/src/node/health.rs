@@ -1,7 +1,5 @@
 //! Whether a node can serve now, and if not, why.
 
-use std::time::Duration;
-
 use rs2p_base::{NodeId, Time};
 use rs2p_mesh::Context;
 
@@ -11,6 +9,7 @@ use super::standing::Groups;
 use crate::ring::Reach;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
+use crate::timeouts::RENEWAL_OVERDUE;
 
 /// Notices that no round completes, although the replicas may answer pings.
 #[derive(Debug, Default)]
@@ -25,7 +24,7 @@ impl Renewals {
     pub(super) fn on_heartbeat(&mut self, now: Time, lease: Option<Lease>) {
         let since = self.last.filter(|(last, _)| Some(*last) == lease).map_or(now, |(_, at)| at);
         self.last = lease.map(|lease| (lease, since));
-        self.is_overdue = now.since(since) >= OVERDUE_AFTER;
+        self.is_overdue = now.since(since) >= RENEWAL_OVERDUE;
     }
 
     fn is_stalled(&self, lease: Lease) -> bool {
@@ -96,10 +95,10 @@ impl Node {
 
     /// The groups that a node which wants to be a member depends on.
     pub(super) fn groups(&self) -> Option<Groups> {
-        let forsaken = self.replica.forsaken(&self.peers);
-        if forsaken.iter().any(|id| !self.answers(*id)) {
+        let skipped = self.replica.skipped(&self.peers);
+        if skipped.iter().any(|id| !self.answers(*id)) {
             // If they still run, they have the latest records of this node's range.
-            let groups = Groups { reached: Vec::new(), blocked: vec![forsaken] };
+            let groups = Groups { reached: Vec::new(), blocked: vec![skipped] };
             return self.lifecycle.wants_to_join().then_some(groups);
         }
         let (own, mut blocked) = (self.replica.group(), self.blocking_groups());
@@ -168,5 +167,3 @@ impl Node {
         2 * group.iter().filter(|id| self.peers.reach(**id) == Reach::Dead).count() >= group.len()
     }
 }
-
-const OVERDUE_AFTER: Duration = Duration::from_secs(3);

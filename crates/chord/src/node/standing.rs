@@ -4,16 +4,19 @@
 //! time, if the other replicas can do without it. It keeps its records and its promises.
 
 use std::mem;
-use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::replica::{HUNG, Replica, SLOW};
+use crate::replica::Replica;
 use crate::ring::{Peers, RING, Reach, RingMessage};
 use crate::space::Contact;
 use crate::status::NotServing;
+use crate::timeouts::{
+    FIRST_HOLD, HEALED, HUNG_DISK, INDIRECT_PROBE_EVERY, INDIRECT_PROBE_LIFETIME, LATE_TIMER,
+    LONGEST_HOLD, NOTICE, PROBE_DISK_EVERY, RELAPSE, SLOW_DISK, STUCK, TICK,
+};
 
 /// Numbers are in ticks.
 #[derive(Debug, Default)]
@@ -65,7 +68,7 @@ impl Standing {
     /// Why the node cannot do its job, whether or not it has withdrawn.
     pub(super) fn problem(&self, replica: &Replica) -> Option<NotServing> {
         match self.withdrawn {
-            _ if replica.disk_lag() >= HUNG => Some(NotServing::Unsaved),
+            _ if replica.disk_lag() >= HUNG_DISK => Some(NotServing::Unsaved),
             Some((Cause::Failing, _)) if self.is_overfull => Some(NotServing::Overfull),
             Some((Cause::Failing, _)) if self.failing > 0 => Some(NotServing::Unsaved),
             Some((cause, _)) => {
@@ -77,7 +80,7 @@ impl Standing {
     }
 
     pub(super) fn is_slow(&self, replica: &Replica) -> bool {
-        self.failing > 0 && replica.disk_lag() >= SLOW
+        self.failing > 0 && replica.disk_lag() >= SLOW_DISK
     }
 
     /// Whether a failure of the node's storage is so new that it may still withdraw for that.
@@ -127,7 +130,7 @@ impl Standing {
         replica: &mut Replica,
         groups: Option<Groups>,
     ) -> bool {
-        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= LATE);
+        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= LATE_TIMER);
         self.late = if is_late { self.late.saturating_add(1) } else { 0 };
         self.ticks += 1;
         self.check_storage(cx, peers, replica);
@@ -195,21 +198,21 @@ impl Standing {
         // The peers hear of a failure first, so that not all members withdraw at once.
         let is_bad = self.is_overfull
             || self.is_untested
-            || replica.disk_lag() >= HUNG
-            || self.stuck.max(self.blocked) > SOON;
-        if self.failing > SOON && self.healing == 0 && is_bad {
+            || replica.disk_lag() >= HUNG_DISK
+            || self.stuck.max(self.blocked) > NOTICE;
+        if self.failing > NOTICE && self.healing == 0 && is_bad {
             Some(Cause::Failing)
-        } else if self.blocked > SOON && !self.present.is_empty() {
+        } else if self.blocked > NOTICE && !self.present.is_empty() {
             Some(Cause::CutOff)
         } else {
             // If others fail as well, the cause is probably not in this node.
             let is_alone = peers.failing().next().is_none();
-            (is_alone && (self.stuck >= STUCK || self.late > SOON)).then_some(Cause::Stuck)
+            (is_alone && (self.stuck >= STUCK || self.late > NOTICE)).then_some(Cause::Stuck)
         }
     }
 
     fn check_storage(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
-        let is_due = self.ticks.is_multiple_of(PROBE_EVERY);
+        let is_due = self.ticks.is_multiple_of(PROBE_DISK_EVERY);
         replica.tick_disk(
             cx,
             is_due && (self.failing > 0 || self.has_withdrawn() || has_unsaved(replica)),
@@ -217,12 +220,14 @@ impl Standing {
         self.is_overfull = replica.store().is_overfull(cx);
         // No claim should wait for a node that was too slow for its own range.
         let is_bad = self.is_overfull
-            || replica.disk_lag() >= SLOW
+            || replica.disk_lag() >= SLOW_DISK
             || matches!(self.withdrawn, Some((Cause::Stuck, well)) if well + HEALED < self.hold);
         self.healing = if is_bad { 0 } else { self.healing.saturating_add(1) };
         let is_failing = is_bad || self.failing > 0 && self.healing < HEALED;
         // A message can be lost with its link.
-        if is_failing != (self.failing > 0) || is_failing && self.ticks.is_multiple_of(TESTIMONY) {
+        if is_failing != (self.failing > 0)
+            || is_failing && self.ticks.is_multiple_of(INDIRECT_PROBE_LIFETIME)
+        {
             peers.ids().for_each(|id| peers.announce_failing(cx, id, is_failing));
         }
         self.failing = if is_failing { self.failing.saturating_add(1) } else { 0 };
@@ -232,7 +237,9 @@ impl Standing {
     fn ask_witnesses(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, groups: &Groups) {
         let (ticks, is_unwell) = (self.ticks, self.is_unwell());
         self.present.retain(|_, (contact, since)| {
-            is_unwell && ticks - *since < TESTIMONY && peers.want(cx, contact) != Reach::Live
+            is_unwell
+                && ticks - *since < INDIRECT_PROBE_LIFETIME
+                && peers.want(cx, contact) != Reach::Live
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
         for id in groups.reached.iter().chain(&groups.blocked).flatten().filter(|_| is_unwell) {
@@ -240,7 +247,8 @@ impl Standing {
                 ids.push(*id);
             }
         }
-        let is_due = (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(ASK_EVERY);
+        let is_due =
+            (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(INDIRECT_PROBE_EVERY);
         if is_due && !ids.is_empty() {
             let message = RingMessage::Missing { ids };
             peers.witnesses(cx.id).for_each(|id| cx.send(id, RING, &message));
@@ -253,17 +261,4 @@ fn has_unsaved(replica: &Replica) -> bool {
     replica.store().unsaved_bytes() > 0
 }
 
-const TICK: Duration = Duration::from_millis(250);
-const LATE: Duration = Duration::from_millis(750);
-const PROBE_EVERY: u64 = 4;
-const HEALED: u32 = 8;
-const SOON: u32 = 1;
-const STUCK: u32 = 10;
-const ASK_EVERY: u64 = 3;
-/// For how long the word of a witness holds.
-const TESTIMONY: u64 = 12;
-const FIRST_HOLD: u32 = 20;
-const LONGEST_HOLD: u32 = 80;
-/// A node that withdraws again within this time stays away for longer.
-const RELAPSE: Duration = Duration::from_secs(60);
 const MAX_PRESENT: usize = 16;

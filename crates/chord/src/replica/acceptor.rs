@@ -1,7 +1,6 @@
 //! This node as a replica: it grants claims, and stores what the owners of ranges send.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, Time, VecMap};
@@ -19,6 +18,7 @@ use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::{Range, Slot, ceiling};
 use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
+use crate::timeouts::PROPOSAL_TIMEOUT;
 
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
@@ -31,12 +31,12 @@ pub(super) struct Acceptor {
     pub(super) has_left: bool,
     /// When this node has granted claims that are not yet committed, by claimant.
     granted: VecMap<NodeId, Time>,
-    /// `Prepare` messages that wait for records, by claimant.
-    preparing: VecMap<NodeId, Preparation>,
+    /// `Accept` messages that wait for records, by claimant.
+    accepting: VecMap<NodeId, AcceptRequest>,
 }
 
 #[derive(Debug)]
-pub(super) struct Preparation {
+pub(super) struct AcceptRequest {
     pub(super) number: u64,
     pub(super) range: Range,
     pub(super) head: Option<u64>,
@@ -70,7 +70,9 @@ impl Acceptor {
         let free = peer.and_then(|id| range.before(id)).unwrap_or(range);
         let is_within = is_member && cx.id != range.from && free.contains(cx.id);
         // The claimant considers it dead, and may be right.
-        peer.into_iter().for_each(|id| peers.expect_reply(cx, id));
+        for id in peer {
+            peers.expect_reply(cx, id);
+        }
         let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };
         Report {
             incarnation: self.disk.incarnation(cx),
@@ -144,31 +146,33 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn on_prepare(&mut self, out: &mut Outbox, preparation: Preparation) {
-        let (claimant, number) = (preparation.range.from, preparation.number);
-        if self.preparing.insert(claimant, preparation).is_some()
+    pub(super) fn on_accept(&mut self, out: &mut Outbox, request: AcceptRequest) {
+        let (claimant, number) = (request.range.from, request.number);
+        if self.accepting.insert(claimant, request).is_some()
             && self.transfers.take_progress(claimant)
         {
-            out.push_back((claimant, ReplicaMessage::Prepared { number, is_done: false }));
+            out.push_back((claimant, ReplicaMessage::Accepted { number, is_done: false }));
         }
     }
 
-    /// Fetches records from a claimant, and answers its `Prepare` once they are here.
-    pub(super) fn prepare(
+    /// Fetches records from a claimant, and answers its `Accept` once they are here.
+    pub(super) fn accept(
         &mut self,
         cx: &mut Cx<'_>,
         out: &mut Outbox,
         store: &mut Store,
         claimant: NodeId,
     ) {
-        let Some(&Preparation { range, head, .. }) = self.preparing.get(&claimant) else { return };
+        let Some(&AcceptRequest { range, head, .. }) = self.accepting.get(&claimant) else {
+            return;
+        };
         if !self.pull(cx, out, claimant, range, head.unwrap_or(0)) {
             return;
         }
-        let Some(Preparation { number, proposal, .. }) = self.preparing.remove(&claimant) else {
+        let Some(AcceptRequest { number, proposal, .. }) = self.accepting.remove(&claimant) else {
             return;
         };
-        let reply = ReplicaMessage::Prepared { number, is_done: true };
+        let reply = ReplicaMessage::Accepted { number, is_done: true };
         let Some(group) = proposal else {
             // A disk that fails must stall the claim while the range is still in service.
             return self.disk.reply_when_saved(cx, out, store, claimant, reply);
@@ -243,7 +247,9 @@ impl Acceptor {
         if purged.iter().any(|(slot, _)| slot.is_home()) {
             store.change_horizons(|it| it.on_purged(range, epoch));
         }
-        purged.into_iter().for_each(|(slot, version)| store.purge(slot, version));
+        for (slot, version) in purged {
+            store.purge(slot, version);
+        }
         self.copies.on_rounds(range, epoch, batch.after..=round, (end, store.head()));
         Some(Ack::Stored { end: range.to, is_saved: true, is_full: store.is_full(cx) })
     }
@@ -254,7 +260,7 @@ impl Acceptor {
     }
 
     pub(super) fn on_disconnected(&mut self, peer: NodeId) {
-        self.preparing.remove(&peer);
+        self.accepting.remove(&peer);
         self.granted.remove(&peer);
         self.transfers.on_disconnected(peer);
     }
@@ -288,5 +294,3 @@ impl Acceptor {
         }
     }
 }
-
-const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);

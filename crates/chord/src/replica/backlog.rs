@@ -11,7 +11,6 @@
 //!   more still stores new rounds, and the next claim brings it the rest.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use rs2p_base::{LinkId, NodeId, Time};
 
@@ -19,6 +18,7 @@ use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
 use crate::context::{Cx, Timer};
 use crate::ring::{Peers, Reach};
 use crate::space::Lease;
+use crate::timeouts::{COLLECT_FOR_OTHERS, LATE, LONGEST_PAUSE, STALLED, SUSPECT};
 
 /// Sets of replicas have one bit for each, in the order of the group.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub(super) struct Backlog {
     checkpoint: u64,
     /// See [`Batch::after`].
     after: u64,
-    feeds: Vec<Feed>,
+    replicas: Vec<Progress>,
     /// The replicas that receive a round at once. The others receive several rounds together.
     preferred: u8,
     polls: u64,
@@ -48,7 +48,7 @@ struct Entry {
 
 /// What the owner knows about one replica.
 #[derive(Debug)]
-struct Feed {
+struct Progress {
     id: NodeId,
     link: Option<LinkId>,
     /// The first round that has not been sent on this link.
@@ -74,7 +74,11 @@ struct Feed {
 
 impl Backlog {
     pub(super) fn new(replicas: impl Iterator<Item = NodeId>) -> Self {
-        Self { feeds: replicas.map(Feed::new).collect(), preferred: u8::MAX, ..Self::default() }
+        Self {
+            replicas: replicas.map(Progress::new).collect(),
+            preferred: u8::MAX,
+            ..Self::default()
+        }
     }
 
     /// The number of the first incomplete round.
@@ -97,27 +101,30 @@ impl Backlog {
 
     /// The replicas that lack records which are in no entry.
     pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
-        self.feeds.iter().filter(|feed| feed.is_behind).map(|feed| feed.id)
+        self.replicas.iter().filter(|progress| progress.is_behind).map(|progress| progress.id)
     }
 
     /// The replicas that have not acknowledged a round for so long that they are suspect.
     pub(super) fn silent(&self) -> u8 {
-        let feeds = self.feeds.iter().enumerate();
-        feeds.fold(0, |all, (index, feed)| all | u8::from(feed.silent >= SILENT) << index)
+        let replicas = self.replicas.iter().enumerate();
+        replicas
+            .fold(0, |all, (index, progress)| all | u8::from(progress.silent >= SUSPECT) << index)
     }
 
     pub(super) fn leave_behind(&mut self, replica: NodeId) {
-        self.feeds.iter_mut().for_each(|feed| feed.is_behind |= feed.id == replica);
+        for progress in &mut self.replicas {
+            progress.is_behind |= progress.id == replica;
+        }
     }
 
     /// Whether another round may be added. A replica that keeps answering slows the owner down before
     /// it would lose rounds; a silent one does not.
     pub(super) fn has_room(&self) -> bool {
         let lacking = self.entries.front().map_or(0, |entry| entry.lacking);
-        let is_catching_up = |(index, feed): (usize, &Feed)| {
-            lacking & 1 << index != 0 && feed.silent < LATE && !feed.is_behind
+        let is_catching_up = |(index, progress): (usize, &Progress)| {
+            lacking & 1 << index != 0 && progress.silent < LATE && !progress.is_behind
         };
-        self.bytes < MAX_BYTES / 2 || !self.feeds.iter().enumerate().any(is_catching_up)
+        self.bytes < MAX_BYTES / 2 || !self.replicas.iter().enumerate().any(is_catching_up)
     }
 
     /// Adds the next round, which has so many bytes of keys and values.
@@ -127,7 +134,7 @@ impl Backlog {
             self.after = self.end() + 1;
         }
         let bytes = bytes + ITEM_BYTES * (1 + batch.records.len() + batch.purged.len());
-        let lacking = (0..self.feeds.len()).fold(0, |all, index| all | 1 << index);
+        let lacking = (0..self.replicas.len()).fold(0, |all, index| all | 1 << index);
         self.bytes += bytes;
         self.entries.push_back(Entry { batch, bytes, added: now, lacking });
     }
@@ -137,34 +144,35 @@ impl Backlog {
         if self.entries.is_empty() {
             return;
         }
-        for (index, feed) in self.feeds.iter_mut().enumerate() {
-            let is_local = feed.id == cx.id;
-            if !is_local && !feed.follow_link(cx) {
+        for (index, progress) in self.replicas.iter_mut().enumerate() {
+            let is_local = progress.id == cx.id;
+            if !is_local && !progress.follow_link(cx) {
                 continue;
             }
-            feed.next = feed.next.max(self.first);
-            let mut is_due = is_local || self.preferred & 1 << index != 0 || !feed.is_renewed;
-            while let Some(entry) = self.entries.get((feed.next - self.first) as usize) {
+            progress.next = progress.next.max(self.first);
+            let mut is_due = is_local || self.preferred & 1 << index != 0 || !progress.is_renewed;
+            while let Some(entry) = self.entries.get((progress.next - self.first) as usize) {
                 if entry.lacking & 1 << index != 0 {
                     let age = cx.now.since(entry.added);
-                    if !is_due && age < DELAY {
-                        cx.wake(Timer::Rounds, DELAY.saturating_sub(age));
+                    if !is_due && age < COLLECT_FOR_OTHERS {
+                        cx.wake(Timer::Rounds, COLLECT_FOR_OTHERS.saturating_sub(age));
                         break;
                     }
-                    if cx.queued(feed.id) >= MAX_QUEUED {
+                    if cx.queued(progress.id) >= MAX_QUEUED {
                         break;
                     }
-                    let (number, end, epoch) = (feed.next, lease.range.to, lease.epoch);
+                    let (number, end, epoch) = (progress.next, lease.range.to, lease.epoch);
                     let batch = entry.batch.clone();
                     let message = ReplicaMessage::Replicate { number, end, epoch, batch };
                     if is_local {
-                        out.push_back((feed.id, message));
+                        out.push_back((progress.id, message));
                     } else {
-                        cx.send(feed.id, REPLICA, &message);
+                        cx.send(progress.id, REPLICA, &message);
                     }
-                    (is_due, feed.is_renewed) = (true, true);
+                    is_due = true;
+                    progress.is_renewed = true;
                 }
-                feed.next += 1;
+                progress.next += 1;
             }
         }
     }
@@ -175,15 +183,19 @@ impl Backlog {
             entry.lacking &= !(1 << index);
         }
         self.trim();
-        let feed = &mut self.feeds[index];
-        (feed.has_answered, feed.is_rejecting, feed.silent) = (true, !has_stored, 0);
+        let progress = &mut self.replicas[index];
+        progress.has_answered = true;
+        progress.is_rejecting = !has_stored;
+        progress.silent = 0;
     }
 
     /// The next round is complete, and these replicas have received it.
     pub(super) fn on_complete(&mut self, received: u8) {
         let number = self.incomplete;
-        let feeds = self.feeds.iter().enumerate();
-        let sent = feeds.fold(0, |all, (index, feed)| all | u8::from(feed.next > number) << index);
+        debug_assert!(self.contains(number), "a round completes only after it was sent");
+        let replicas = self.replicas.iter().enumerate();
+        let sent = replicas
+            .fold(0, |all, (index, progress)| all | u8::from(progress.next > number) << index);
         if let Some(entry) = self.entry(number) {
             // A renewal has served its purpose.
             entry.lacking &= !received & if entry.batch.is_empty() { sent } else { u8::MAX };
@@ -197,12 +209,14 @@ impl Backlog {
     }
 
     pub(super) fn on_polled(&mut self, from: NodeId, number: u64) {
-        let Some(index) = self.feeds.iter().position(|feed| feed.id == from) else { return };
-        let feed = &mut self.feeds[index];
-        if let Some((_, next)) = feed.poll.take_if(|(poll, _)| *poll == number)
+        let Some(index) = self.replicas.iter().position(|progress| progress.id == from) else {
+            return;
+        };
+        let progress = &mut self.replicas[index];
+        if let Some((_, next)) = progress.poll.take_if(|(poll, _)| *poll == number)
             && (self.first..next).zip(&self.entries).any(|(_, it)| it.lacking & 1 << index != 0)
         {
-            feed.next = self.first;
+            progress.next = self.first;
         }
     }
 
@@ -216,34 +230,37 @@ impl Backlog {
         epoch: u64,
     ) -> Vec<NodeId> {
         let mut stalled = Vec::new();
-        for (index, feed) in self.feeds.iter_mut().enumerate() {
+        for (index, progress) in self.replicas.iter_mut().enumerate() {
             let position = self.entries.iter().position(|it| it.lacking & 1 << index != 0);
             let oldest = position.map(|position| self.first + position as u64);
-            feed.silent = if oldest.is_some() { feed.silent.saturating_add(1) } else { 0 };
-            if oldest != feed.oldest {
-                (feed.oldest, feed.waited) = (oldest, 0);
+            progress.silent = if oldest.is_some() { progress.silent.saturating_add(1) } else { 0 };
+            if oldest != progress.oldest {
+                progress.oldest = oldest;
+                progress.waited = 0;
             }
-            let lagging = feed.lagging.take();
+            let lagging = progress.lagging.take();
             let Some(oldest) = oldest else { continue };
-            if feed.waited < LATE || !peers.is_transferring(cx.now, feed.id) {
-                feed.waited = feed.waited.saturating_add(1);
+            if progress.waited < LATE || !peers.is_transferring(cx.now, progress.id) {
+                progress.waited = progress.waited.saturating_add(1);
                 // A repetition takes three messages, of which each can be dropped. But a replica
                 // that rejects a round receives it again after each poll.
-                let is_due = !feed.is_rejecting && feed.waited <= LAGGING
-                    || feed.waited.is_power_of_two()
-                    || feed.waited.is_multiple_of(POLL_EVERY);
-                if feed.waited >= LATE && is_due {
+                let is_due = !progress.is_rejecting && progress.waited <= STALLED
+                    || progress.waited.is_power_of_two()
+                    || progress.waited.is_multiple_of(LONGEST_PAUSE);
+                if progress.waited >= LATE && is_due {
                     self.polls += 1;
-                    let (number, _) = *feed.poll.get_or_insert((self.polls, feed.next));
-                    out.push_back((feed.id, ReplicaMessage::Poll { number, epoch }));
+                    let (number, _) = *progress.poll.get_or_insert((self.polls, progress.next));
+                    out.push_back((progress.id, ReplicaMessage::Poll { number, epoch }));
                 }
             }
-            if feed.waited.max(feed.silent) >= LATE {
-                peers.expect_reply(cx, feed.id);
-                if peers.reach(feed.id) == Reach::Live && !feed.is_behind {
-                    let limit = if oldest < self.incomplete { feed.waited } else { 0 };
-                    feed.lagging = Some(lagging.map_or(0, |ticks| ticks + 1).min(limit));
-                    stalled.extend((feed.lagging >= Some(LAGGING)).then_some(feed.id));
+            if progress.waited.max(progress.silent) >= LATE {
+                peers.expect_reply(cx, progress.id);
+                if peers.reach(progress.id) == Reach::Live && !progress.is_behind {
+                    let limit = if oldest < self.incomplete { progress.waited } else { 0 };
+                    progress.lagging = Some(lagging.map_or(0, |ticks| ticks + 1).min(limit));
+                    if progress.lagging >= Some(STALLED) {
+                        stalled.push(progress.id);
+                    }
                 }
             }
         }
@@ -254,9 +271,11 @@ impl Backlog {
     /// from before the previous heartbeat.
     pub(super) fn on_heartbeat(&mut self) -> bool {
         let end = self.end();
-        self.feeds.iter_mut().for_each(|feed| feed.is_renewed = false);
+        for progress in &mut self.replicas {
+            progress.is_renewed = false;
+        }
         std::mem::replace(&mut self.checkpoint, end) <= self.first
-            && self.feeds.iter().all(|feed| feed.has_answered && !feed.is_behind)
+            && self.replicas.iter().all(|progress| progress.has_answered && !progress.is_behind)
     }
 
     fn end(&self) -> u64 {
@@ -275,14 +294,14 @@ impl Backlog {
         {
             self.first += 1;
             self.bytes -= entry.bytes;
-            for (index, feed) in self.feeds.iter_mut().enumerate() {
-                feed.is_behind |= entry.lacking & 1 << index != 0;
+            for (index, progress) in self.replicas.iter_mut().enumerate() {
+                progress.is_behind |= entry.lacking & 1 << index != 0;
             }
         }
     }
 }
 
-impl Feed {
+impl Progress {
     fn new(id: NodeId) -> Self {
         Self {
             id,
@@ -304,7 +323,9 @@ impl Feed {
     fn follow_link(&mut self, cx: &Cx<'_>) -> bool {
         let link = cx.mesh.link_to(self.id);
         if link != self.link {
-            (self.link, self.next, self.poll) = (link, 0, None);
+            self.link = link;
+            self.next = 0;
+            self.poll = None;
         }
         link.is_some()
     }
@@ -315,11 +336,3 @@ const MAX_BYTES: usize = 16 << 20;
 const ITEM_BYTES: usize = 256;
 /// Bytes in the send queue of a link from which rounds wait here. Requests stop far earlier.
 const MAX_QUEUED: usize = 2 << 20;
-/// For how long rounds are collected for a replica that the majority does not need.
-const DELAY: Duration = Duration::from_millis(25);
-/// In ticks.
-const LATE: u32 = 2;
-const SILENT: u32 = 6;
-const POLL_EVERY: u32 = 8;
-/// For how many ticks a replica is polled with each one, and after which it is replaced.
-const LAGGING: u32 = 24;

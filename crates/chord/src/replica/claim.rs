@@ -1,58 +1,47 @@
-//! One attempt to obtain a lease. Joins, takeovers and changes of replicas all take these steps:
+//! One attempt to obtain a lease: for a join, a takeover, or a change of replicas.
 //!
-//! ```text
-//! Probe ─► Fetch ─► Send ─► Claim ─► Fetch ─► Send ─► lease
-//! └ the range is in service ┘ └ it is not: only the last changes move ┘
-//! ```
-//!
-//! `Claim` and the second `Send`, which carries the proposal, are the two phases of Paxos. Each needs
-//! a quorum of the earlier groups, and a majority of the new one. Its other replicas are left *behind*,
-//! and a later claim fills them while the range is in service.
+//! The [`Proposer`] has the rules. This file has the timing: when to repeat a request, whom to wait for, and when to
+//! give up. With availability, it also waits until the lease of a silent owner has expired.
+
+use std::collections::BTreeSet;
+use std::mem;
 
 use rand::{Rng as _, RngExt as _};
-use rs2p_base::{NodeId, VecMap};
+use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
-use super::disk::SLOW;
 use super::leases::ticks_left;
-use super::message::{Outbox, ReplicaMessage, Report};
-use super::promises::{Group, Incarnation};
-use super::quorum::{Reports, Trust};
+use super::message::{Outbox, ReplicaMessage};
+use super::proposer::{Proposer, Quorum, Step};
+use super::quorum::Trust;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
+use crate::timeouts::{
+    GRACE, LATE, LONG_PASS, LONGEST_OUTAGE, LONGEST_STEP, REMIND_EVERY, SLOW_DISK, STALLED,
+    SUSPECT, UNREACHABLE, WARN,
+};
 
 #[derive(Debug)]
 pub(super) struct Claim {
-    pub(super) range: Range,
+    pub(super) proposer: Proposer,
     /// The range that the ring assigned to this node when the attempt began.
     pub(super) assigned: Range,
-    /// The future replicas. The epoch is 0 until it is claimed.
-    pub(super) group: Group,
     pub(super) terms: Terms,
-    step: Step,
-    /// Identifies the messages of this step.
-    number: u64,
-    /// Ticks since this step began or last made progress.
-    ticks: u32,
-    /// Ticks since this step began. A voter can feign progress.
-    age: u32,
+    wait: Wait,
     /// Ticks until the lease of an owner that has not answered has expired, or a postponement ends.
     expiry: u32,
-    /// The replicas fetch this node's records up to this change.
-    pub(super) head: u64,
-    voters: VecMap<NodeId, Voter>,
-    /// Completed passes of `Fetch` and `Send` before the claim, and the ticks of this one.
+    /// The voters that were failing at the pre-vote.
+    failing: BTreeSet<NodeId>,
+    /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
     pass_age: u32,
     /// Whether the replicas should follow this node's changes, while it waits for others.
     needs_reminder: bool,
     /// Whether records have moved in the last tick, and the voters do not know it yet.
     is_working: bool,
-    /// The age of this step when enough voters had completed it.
-    sufficed: Option<u32>,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
     /// Whether records have moved. The reader resets it.
@@ -60,53 +49,58 @@ pub(super) struct Claim {
     has_hesitated: bool,
 }
 
-/// What the planner has decided after the probe.
+/// What the planner has decided after the pre-vote.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
     /// The replicas that were chosen because they are members.
     pub(super) members: Vec<NodeId>,
-    /// Which replicas make a quorum; `None` if the claim is forced.
-    pub(super) trust: Option<Trust>,
     /// Whether a part of the range has no owner meanwhile.
     pub(super) is_urgent: bool,
     /// Whether it is this node's whole part of a [recovery](super::recovery).
     pub(super) ends_recovery: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// Collects reports.
-    Probe,
-    /// Collects handovers.
-    Claim,
-    /// Fetches the records of all voters.
-    Fetch,
-    /// The future replicas fetch the records of this node.
-    Send,
-}
-
-#[derive(Debug)]
-struct Voter {
-    contact: Contact,
-    report: Option<Report>,
-    /// In this step.
-    is_asked: bool,
-    is_done: bool,
-    /// The number of a `Prepare` for whose answer the claim has not waited.
-    behind: Option<u64>,
-    /// Whether it was failing when it was probed.
-    was_failing: bool,
+/// The wait for the current step.
+#[derive(Debug, Default)]
+struct Wait {
+    /// Ticks since it began or last made progress.
+    ticks: u32,
+    /// Ticks since it began. A voter can feign progress.
+    age: u32,
+    /// Its age when enough voters had completed it.
+    sufficed: Option<u32>,
+    /// The voters whose requests need no repetition yet.
+    asked: BTreeSet<NodeId>,
 }
 
 /// Where an attempt stands.
 #[derive(Debug)]
-pub(super) enum Progress {
+pub(super) enum Outcome {
     Waiting,
     /// The reports are in. It goes on after [`Claim::proceed`].
-    Probed,
+    Reported,
     Obtained,
-    /// It has failed, because of these nodes or because another claim came in between.
-    Failed(Vec<NodeId>),
+    Failed(Failure),
+}
+
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// These voters have not completed a step in time.
+    TimedOut(Vec<NodeId>),
+    /// A voter that it needs is unreachable, or cannot save.
+    VoterLost,
+    /// A future replica has left the ring.
+    ReplicaLeft,
+    /// The promises name a group of which the voters are no quorum.
+    NoQuorum,
+    /// A voter has promised a higher epoch, reaches a member within the range, or has restarted.
+    Rejected,
+    /// The reports permit no better lease than the present one.
+    NothingToGain,
+    /// This node has granted another node's claim.
+    Displaced,
+    /// The range, the reachable replicas or the decision of an operator have changed.
+    Outdated,
 }
 
 impl Claim {
@@ -115,103 +109,64 @@ impl Claim {
         range: Range,
         nodes: impl IntoIterator<Item = Contact>,
     ) -> Self {
+        let mut proposer = Proposer::new(range, cx.rng.next_u64() >> 16);
+        proposer.add_voters(nodes);
         let mut claim = Self {
-            range,
+            proposer,
             assigned: range,
-            group: Group { epoch: 0, replicas: Vec::new(), doubts: None },
             terms: Terms::default(),
-            step: Step::Probe,
-            number: cx.rng.next_u64() >> 16,
-            ticks: 0,
-            age: 0,
+            wait: Wait::default(),
             expiry: 0,
-            head: 0,
-            voters: VecMap::new(),
+            failing: BTreeSet::new(),
             passes: 0,
             pass_age: 0,
             needs_reminder: false,
             is_working: false,
-            sufficed: None,
             late: Vec::new(),
             has_progressed: false,
             has_hesitated: false,
         };
-        claim.add_voters(nodes);
+        claim.on_step();
         claim
     }
 
+    pub(super) fn range(&self) -> Range {
+        self.proposer.range()
+    }
+
     /// Whether a voter is late with its first report.
-    pub(super) fn is_probing(&self) -> bool {
-        self.step == Step::Probe && self.age > 0
+    pub(super) fn awaits_pre_votes(&self) -> bool {
+        self.step() == Step::PreVote && self.wait.age > 0
     }
 
     /// Whether the range is out of service.
     pub(super) fn has_claimed(&self) -> bool {
-        self.group.epoch > 0
-    }
-
-    pub(super) fn reports(&self) -> Reports<'_> {
-        Reports(
-            self.voters
-                .iter()
-                .filter_map(|(id, voter)| Some((*id, voter.report.as_ref()?)))
-                .collect(),
-        )
+        self.step() >= Step::Prepare
     }
 
     pub(super) fn is_forced(&self) -> bool {
-        self.terms.trust.is_none()
+        self.proposer.quorum() == Quorum::Forced
     }
 
-    /// The future replicas that do not receive the records.
-    pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
-        self.group.ids().filter(|id| self.voters.get(id).is_none_or(|it| it.behind.is_some()))
+    /// Goes on after [`Proposer::plan`].
+    pub(super) fn proceed(&mut self, terms: Terms) {
+        self.terms = terms;
+        self.on_step();
     }
 
-    /// A voter as it has reported.
-    pub(super) fn replica(&self, id: NodeId) -> Option<(Contact, Incarnation)> {
-        let voter = self.voters.get(&id)?;
-        Some((voter.contact.clone(), voter.report.as_ref()?.incarnation))
+    pub(super) fn log_failure(&self, cause: &Failure) {
+        tracing::debug!(
+            ?cause,
+            step = ?self.step(),
+            epoch = self.proposer.group().epoch,
+            awaited = short(self.proposer.awaited().map(|it| it.id)),
+            "a claim has failed"
+        );
     }
 
-    /// Goes on after the probe. The voters include a majority of the replicas.
-    pub(super) fn proceed(
-        &mut self,
-        range: Range,
-        replicas: Vec<(Contact, Incarnation)>,
-        voters: &[NodeId],
-        terms: Terms,
-    ) {
-        self.voters.retain(|id, _| voters.contains(id));
-        (self.range, self.group.replicas, self.terms) = (range, replicas, terms);
-        self.begin(Step::Fetch);
-    }
-
-    /// Returns `false` if the report rejects the claim.
-    pub(super) fn on_report(
-        &mut self,
-        from: NodeId,
-        number: u64,
-        report: Report,
-        is_handover: bool,
-    ) -> bool {
-        let Some(voter) =
-            self.voters.get_mut(&from).filter(|it| number == self.number && !it.is_done)
-        else {
-            return true;
-        };
-        let is_same = voter.report.as_ref().is_none_or(|it| it.incarnation == report.incarnation);
-        (voter.report, voter.is_done) = (Some(report), true);
-        is_same && self.step == if is_handover { Step::Claim } else { Step::Probe }
-    }
-
-    pub(super) fn on_prepared(&mut self, from: NodeId, number: u64, is_done: bool) {
-        let is_sending = self.step == Step::Send;
-        let Some(voter) = self.voters.get_mut(&from) else { return };
-        if !is_sending {
-            voter.behind.take_if(|it| is_done && *it == number);
-        } else if number == self.number && !voter.is_done {
-            (voter.is_done, self.ticks) = (is_done, 0);
+    pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) {
+        if self.proposer.on_accepted(from, number, is_done) {
+            self.wait.ticks = 0;
             self.has_progressed |= !is_done;
         }
     }
@@ -220,31 +175,36 @@ impl Claim {
     /// claim waits, or no node would serve this part.
     pub(super) fn postpone(&mut self, is_fetching: bool) {
         if !self.has_claimed() {
-            self.expiry = if is_fetching { POSTPONEMENT } else { 0 };
+            self.expiry = if is_fetching { SUSPECT } else { 0 };
         }
     }
 
     pub(super) fn on_tick(&mut self) {
+        let is_pre_vote = self.step() == Step::PreVote;
         self.is_working =
-            self.ticks == 0 && self.age > 0 && self.step != Step::Probe && self.expiry == 0;
-        self.ticks += 1;
-        self.age += 1;
-        self.pass_age += u32::from(self.step != Step::Probe);
-        self.needs_reminder |= self.age.is_multiple_of(REMIND_EVERY);
+            self.wait.ticks == 0 && self.wait.age > 0 && !is_pre_vote && self.expiry == 0;
+        self.wait.ticks += 1;
+        self.wait.age += 1;
+        self.needs_reminder |= self.wait.age.is_multiple_of(REMIND_EVERY);
         self.expiry = self.expiry.saturating_sub(1);
-        if self.ticks >= 2 {
-            self.voters.values_mut().for_each(|voter| voter.is_asked = false);
+        if self.wait.ticks >= LATE {
+            self.wait.asked.clear();
+        }
+        if !is_pre_vote {
+            self.pass_age += 1;
+            return;
         }
         // Otherwise the waits for late voters would add up.
-        if self.step == Step::Probe && self.add_replicas() {
-            self.ticks = 0;
-        }
-        if self.step == Step::Probe && self.age == 1 {
+        self.add_replicas();
+        if self.wait.age == 1 {
             // The occupant may have left meanwhile.
-            let names_occupant =
-                |it: &&mut Voter| it.report.as_ref().is_some_and(|it| it.occupant.is_some());
-            for voter in self.voters.values_mut().filter(|it| it.is_done).filter(names_occupant) {
-                (voter.is_asked, voter.is_done) = (false, false);
+            let reports = self.proposer.reports().0.into_iter();
+            for id in
+                Vec::from_iter(reports.filter(|(_, it)| it.occupant.is_some()).map(|(id, _)| id))
+            {
+                if self.proposer.ask_again(id) {
+                    self.wait.asked.remove(&id);
+                }
             }
         }
     }
@@ -257,297 +217,252 @@ impl Claim {
         peers: &mut Peers,
         store: &mut Store,
         acceptor: &mut Acceptor,
-    ) -> Progress {
-        if std::mem::take(&mut self.needs_reminder) && !self.has_claimed() {
+    ) -> Outcome {
+        if mem::take(&mut self.needs_reminder) && !self.has_claimed() {
             self.remind(out, store);
         }
-        if std::mem::take(&mut self.is_working) {
-            let told = self.voters.keys().filter(|id| peers.is_revised(**id));
-            out.extend(told.map(|id| (*id, ReplicaMessage::Working)));
+        if mem::take(&mut self.is_working) {
+            let told = self.proposer.voters().filter(|id| peers.is_revised(*id));
+            out.extend(told.map(|id| (id, ReplicaMessage::Working)));
         }
         loop {
-            let mut awaited = match self.step {
-                Step::Fetch => self.fetch(cx, out, acceptor),
+            let awaited = match self.step() {
+                Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
                 _ => self.ask(cx, out, peers),
             };
-            if self.step == Step::Probe {
-                // A node that has withdrawn may not hear this one, and one that cannot save does not report.
-                let is_late = self.ticks >= SICK_TIMEOUT;
-                let has_quorums =
-                    || self.reports().obtainable(self.range, Trust::Runs) == Some(self.range);
-                let is_missing = |id: &NodeId| {
-                    peers.reach(*id) == Reach::Dead
-                        || is_late && (peers.is_failing(*id) || peers.is_gone(*id) && has_quorums())
-                };
-                // Without its owner, a range waits for no other report than those of its quorums.
-                let is_overdue = self.ticks >= PROBE_TIMEOUT
-                    || self.ticks >= LATE_REPORT && self.lacks_owner() && has_quorums();
-                if !is_overdue && !awaited.iter().all(is_missing) {
-                    return Progress::Waiting;
+            if self.step() == Step::PreVote {
+                if self.waits_for_reports(peers, &awaited) {
+                    return Outcome::Waiting;
                 }
-            } else if self.ticks >= STEP_TIMEOUT || self.age >= self.max_age() {
-                return Progress::Failed(awaited);
-            } else if !awaited.is_empty() && !self.skip(cx, peers, &awaited) {
-                awaited.iter().for_each(|id| peers.expect_reply(cx, *id));
-                // The next probe shows whether a disk is only slow.
-                let has_failed = |id: &NodeId| {
-                    matches!(self.step, Step::Claim | Step::Fetch)
-                        && cx.config.partition == Partition::Consistency
-                        && peers.is_failing(*id)
-                        && self.voters.get(id).is_some_and(|it| !it.was_failing)
-                };
-                awaited.retain(|id| {
-                    *id != cx.id && (peers.reach(*id) != Reach::Live || has_failed(id))
-                });
-                return if awaited.is_empty() {
-                    Progress::Waiting
-                } else {
-                    Progress::Failed(Vec::new())
-                };
+            } else if self.wait.ticks >= STALLED || self.wait.age >= self.max_age() {
+                return Outcome::Failed(Failure::TimedOut(awaited));
+            } else if !awaited.is_empty() && !self.skip(peers, &awaited) {
+                for id in &awaited {
+                    peers.expect_reply(cx, *id);
+                }
+                if awaited.iter().any(|id| self.has_lost(cx, peers, *id)) {
+                    return Outcome::Failed(Failure::VoterLost);
+                }
+                return Outcome::Waiting;
             }
             // A node that is leaving can stop at any moment, and a proposed group would need its vote.
-            let is_proposed = self.step == Step::Send && self.has_claimed();
-            if !is_proposed
+            if self.step() != Step::Accept
                 && self.terms.members.iter().any(|id| *id != cx.id && peers.is_gone(*id))
             {
-                return Progress::Failed(Vec::new());
+                return Outcome::Failed(Failure::ReplicaLeft);
             }
             // If this node is about to withdraw, a new group would only delay its heir.
-            if self.step == Step::Send
+            if self.step() == Step::CatchUp
                 && cx.config.partition == Partition::Availability
-                && acceptor.disk.lag() >= SLOW
+                && acceptor.disk.lag() >= SLOW_DISK
                 && !self.terms.is_urgent
-                && !std::mem::replace(&mut self.has_hesitated, true)
+                && !mem::replace(&mut self.has_hesitated, true)
             {
                 self.postpone(true);
             }
-            if let Some(progress) = self.end_step(cx, store) {
-                return progress;
+            if let Some(outcome) = self.end_step(cx, store) {
+                return outcome;
             }
         }
     }
 
-    fn lacks_owner(&self) -> bool {
-        let reports = self.reports();
-        !reports.parts(self.range).iter().all(|part| reports.has_owners(part))
+    fn step(&self) -> Step {
+        self.proposer.step()
+    }
+
+    fn waits_for_reports(&self, peers: &Peers, awaited: &[NodeId]) -> bool {
+        let (reports, range, ticks) = (self.proposer.reports(), self.range(), self.wait.ticks);
+        let has_quorums = || reports.obtainable(range, Trust::Runs) == Some(range);
+        let lacks_owner = || !reports.parts(range).iter().all(|part| reports.has_owners(part));
+        // Without its owner, a range waits for no other report than those of its quorums.
+        if ticks >= UNREACHABLE || ticks >= WARN && lacks_owner() && has_quorums() {
+            return false;
+        }
+        // A node that has withdrawn may not hear this one, and one that cannot save does not report.
+        let is_sick = |id| peers.is_failing(id) || peers.is_gone(id) && has_quorums();
+        !awaited.iter().all(|id| peers.reach(*id) == Reach::Dead || ticks >= LATE && is_sick(*id))
+    }
+
+    fn has_lost(&self, cx: &Cx<'_>, peers: &Peers, voter: NodeId) -> bool {
+        // The next pre-vote shows whether a disk is only slow.
+        let has_failed = matches!(self.step(), Step::Prefetch | Step::Prepare | Step::Fetch)
+            && cx.config.partition == Partition::Consistency
+            && peers.is_failing(voter)
+            && !self.failing.contains(&voter);
+        voter != cx.id && (peers.reach(voter) != Reach::Live || has_failed)
     }
 
     /// Goes on without these voters, if the others suffice and the range waits. Returns whether it does.
-    fn skip(&mut self, cx: &Cx<'_>, peers: &Peers, awaited: &[NodeId]) -> bool {
-        let is_ready = |id: &NodeId| !awaited.contains(id) && !self.behind().any(|it| it == *id);
-        if !is_ready(&cx.id) || self.group.ids().filter(is_ready).count() < self.group.majority() {
-            return false;
-        }
-        let is_failing = |id: &NodeId| peers.is_failing(*id);
-        let are_failing = awaited.iter().all(is_failing);
+    fn skip(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
+        let are_failing = awaited.iter().all(|id| peers.is_failing(*id));
         if !self.has_claimed() {
-            let skips = self.step == Step::Send && (self.terms.is_urgent || are_failing);
-            for voter in
-                self.voters.values_mut().filter(|it| skips && awaited.contains(&it.contact.id))
-            {
-                voter.behind = Some(self.number);
-            }
-            return skips;
+            return (self.terms.is_urgent || are_failing) && self.proposer.leave_behind(awaited);
         }
-        let mut others = self.reports();
-        others.0.retain(|(id, _)| !awaited.contains(id));
-        let suffice = match self.terms.trust {
-            None => are_failing,
+        let needed = match self.proposer.quorum() {
             // A failing replica is as good as dead.
-            Some(trust) => {
-                let trust = if are_failing { trust } else { Trust::Runs };
-                others.obtainable(self.range, trust) == Some(self.range)
-            }
+            quorum if are_failing => quorum,
+            Quorum::Of(_) => Quorum::Of(Trust::Runs),
+            Quorum::Forced => return false,
         };
-        if !suffice {
+        if !self.proposer.is_quorum_without(awaited, needed) {
             return false;
         }
-        let waited = self.age - *self.sufficed.get_or_insert(self.age);
-        if waited < LATE
-            && awaited.iter().any(|id| peers.reach(*id) == Reach::Live && !is_failing(id))
-        {
+        let waited = self.wait.age - *self.wait.sufficed.get_or_insert(self.wait.age);
+        let may_answer = |id: &NodeId| peers.reach(*id) == Reach::Live && !peers.is_failing(*id);
+        if waited < GRACE && awaited.iter().any(may_answer) || !self.proposer.exclude(awaited) {
             return false;
         }
-        self.voters.retain(|id, _| !awaited.contains(id));
         self.terms.members.retain(|id| !awaited.contains(id));
         self.late.extend(awaited);
         true
     }
 
-    /// `None` if there is a next step.
-    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store) -> Option<Progress> {
-        let reports = self.reports();
-        match self.step {
-            Step::Probe => {
-                if !self.add_replicas() {
-                    return Some(Progress::Probed);
-                }
-                self.ticks = 0;
-            }
-            Step::Fetch => {
-                if self.has_claimed() {
-                    let closed = reports.closed(self.range, self.group.epoch, cx.config.partition);
-                    store.change_horizons(|it| {
-                        closed.into_iter().for_each(|(range, span)| it.close(range, span))
-                    });
-                    let unknown = self.is_forced().then(|| self.group.epoch - 1);
-                    self.group.doubts = (cx.config.partition == Partition::Consistency)
-                        .then(|| reports.doubts(self.range, unknown));
-                }
-                self.head = store.head_of(self.range);
-                self.begin(Step::Send);
-            }
-            Step::Send if self.has_claimed() => {
-                return Some(if self.expiry == 0 { Progress::Obtained } else { Progress::Waiting });
-            }
-            Step::Send if self.expiry > 0 => {
-                self.ticks = 0;
-                return Some(Progress::Waiting);
+    /// `None` if there is more to send.
+    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store) -> Option<Outcome> {
+        let (range, partition) = (self.range(), cx.config.partition);
+        match self.step() {
+            Step::PreVote if self.add_replicas() => return None,
+            Step::PreVote => return Some(Outcome::Reported),
+            Step::Prefetch => self.proposer.catch_up(store.head_of(range)),
+            Step::CatchUp if self.expiry > 0 => {
+                self.wait.ticks = 0;
+                return Some(Outcome::Waiting);
             }
             // What has changed during a long pass would move while the range is out of service.
-            Step::Send
+            Step::CatchUp
                 if self.pass_age >= LONG_PASS
                     && self.passes < MAX_PASSES
                     && !self.terms.is_urgent =>
             {
-                (self.passes, self.pass_age) = (self.passes + 1, 0);
-                self.begin(Step::Fetch);
+                self.passes += 1;
+                self.pass_age = 0;
+                self.proposer.prefetch_again();
             }
-            Step::Send => {
-                let mut last = reports.highest_epoch().max(store.highest_epoch());
-                if self.is_forced() {
-                    // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
-                    let above =
-                        last.saturating_add(cx.rng.random_range(1..FORCED_EPOCHS) + FORCED_EPOCHS);
-                    last = above.max(cx.mesh.network_time(cx.now).as_millis());
+            Step::CatchUp => self.proposer.prepare(self.next_epoch(cx, store)),
+            Step::Prepare => {
+                if !self.proposer.fetch() {
+                    return Some(Outcome::Failed(Failure::NoQuorum));
                 }
-                self.group.epoch = last.min(ceiling(cx.now)) + 1;
-                self.begin(Step::Claim);
-            }
-            Step::Claim => {
-                let lacks_quorum =
-                    |trust| reports.obtainable(self.range, trust) != Some(self.range);
-                if self.terms.trust.is_some_and(lacks_quorum) {
-                    return Some(Progress::Failed(Vec::new()));
-                }
-                self.expiry = match cx.config.partition {
+                self.expiry = match partition {
                     // An owner answers nothing without a round, whatever its lease says.
                     Partition::Consistency => 0,
                     Partition::Availability if self.is_forced() => ticks_left(0),
-                    Partition::Availability => reports.lease_ticks(self.range),
+                    Partition::Availability => self.proposer.reports().lease_ticks(range),
                 };
-                self.begin(Step::Fetch);
             }
+            Step::Fetch => {
+                let closed =
+                    self.proposer.reports().closed(range, self.proposer.group().epoch, partition);
+                store.change_horizons(|horizons| {
+                    for (range, span) in closed {
+                        horizons.close(range, span);
+                    }
+                });
+                self.proposer.propose(store.head_of(range), partition);
+            }
+            Step::Accept if self.proposer.is_chosen() && self.expiry == 0 => {
+                return Some(Outcome::Obtained);
+            }
+            Step::Accept => return Some(Outcome::Waiting),
         }
+        self.on_step();
         None
+    }
+
+    fn next_epoch(&self, cx: &mut Cx<'_>, store: &Store) -> u64 {
+        let mut last = self.proposer.reports().highest_epoch().max(store.highest_epoch());
+        if self.is_forced() {
+            // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
+            let above = last.saturating_add(cx.rng.random_range(1..FORCED_EPOCHS) + FORCED_EPOCHS);
+            last = above.max(cx.mesh.network_time(cx.now).as_millis());
+        }
+        last.min(ceiling(cx.now)) + 1
+    }
+
+    fn on_step(&mut self) {
+        self.wait = Wait::default();
+        tracing::debug!(
+            step = ?self.step(),
+            epoch = self.proposer.group().epoch,
+            up_to = short([self.range().to]),
+            quorum = ?self.proposer.quorum(),
+            voters = short(self.proposer.voters()),
+            replicas = short(self.proposer.group().ids()),
+            "a claim begins a step"
+        );
     }
 
     /// Sends the message of this step. Returns the voters that have not answered it.
     fn ask(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, peers: &mut Peers) -> Vec<NodeId> {
-        let (number, end, epoch) = (self.number, self.range.to, self.group.epoch);
         let mut awaited = Vec::new();
-        for voter in self.voters.values_mut().filter(|voter| !voter.is_done) {
-            let id = voter.contact.id;
-            let head = (self.group.contains(id) && voter.behind.is_none()).then_some(self.head);
-            if self.step == Step::Send && head.unwrap_or(0) == 0 && epoch == 0 {
-                continue;
-            }
+        for voter @ &Contact { id, .. } in self.proposer.awaited() {
             awaited.push(id);
-            if voter.is_asked || peers.want(cx, &voter.contact) != Reach::Live {
+            if self.wait.asked.contains(&id) || peers.want(cx, voter) != Reach::Live {
                 continue;
             }
-            voter.is_asked = true;
-            voter.was_failing |= self.step == Step::Probe && peers.is_failing(id);
+            self.wait.asked.insert(id);
+            if self.step() == Step::PreVote && peers.is_failing(id) {
+                self.failing.insert(id);
+            }
             peers.expect_reply(cx, id);
-            let message = match self.step {
-                Step::Probe => ReplicaMessage::Probe { number, end },
-                Step::Claim => ReplicaMessage::Claim { number, end, epoch },
-                _ => ReplicaMessage::Prepare {
-                    number,
-                    end,
-                    head,
-                    proposal: (epoch > 0).then(|| self.group.clone()),
-                },
-            };
-            out.push_back((id, message));
+            if let Some(request) = self.proposer.request(id) {
+                out.push_back((id, request));
+            }
         }
         awaited
     }
 
     /// A replica forgets an idle transfer, and would list the whole range again.
     fn remind(&self, out: &mut Outbox, store: &Store) {
-        let (end, head) = (self.range.to, Some(store.head_of(self.range)));
-        let is_prepared =
-            |it: &Voter| if self.step == Step::Send { it.is_done } else { self.passes > 0 };
-        for id in self.group.ids().filter(|id| self.voters.get(id).is_some_and(is_prepared)) {
-            out.push_back((id, ReplicaMessage::Prepare { number: 0, end, head, proposal: None }));
+        let (end, head) = (self.range().to, Some(store.head_of(self.range())));
+        let has_caught_up = |id: &NodeId| match self.step() {
+            Step::CatchUp => self.proposer.is_done(*id),
+            _ => self.passes > 0 && self.proposer.voters().any(|voter| voter == *id),
+        };
+        for id in self.proposer.group().ids().filter(has_caught_up) {
+            out.push_back((id, ReplicaMessage::Accept { number: 0, end, head, proposal: None }));
         }
     }
 
     /// Fetches records. Returns the voters from which they are on their way.
     fn fetch(&mut self, cx: &Cx<'_>, out: &mut Outbox, acceptor: &mut Acceptor) -> Vec<NodeId> {
         if acceptor.transfers.take_progress(cx.id) {
-            (self.ticks, self.has_progressed) = (0, true);
+            self.wait.ticks = 0;
+            self.has_progressed = true;
         }
-        // One at a time at first, because they have the same records.
-        let at_once = if self.has_claimed() { MAX_VOTERS } else { 1 };
-        let unfinished = self
-            .reports()
-            .0
-            .into_iter()
-            .filter(|(id, it)| !acceptor.pull(cx, out, *id, self.range, it.head));
-        unfinished.map(|(id, _)| id).take(at_once).collect()
+        let (reports, range) = (self.proposer.reports().0.into_iter(), self.range());
+        let unfinished = reports
+            .filter(|(id, it)| !acceptor.pull(cx, out, *id, range, it.head))
+            .map(|(id, _)| id);
+        if self.step() == Step::Prefetch {
+            // One at a time, because they have the same records.
+            return unfinished.take(1).collect();
+        }
+        let unfinished = Vec::from_iter(unfinished);
+        self.proposer.on_fetched(&unfinished);
+        unfinished
     }
 
     fn max_age(&self) -> u32 {
-        if self.has_claimed() { LONGEST_CLAIMED_STEP } else { LONGEST_STEP }
+        if self.has_claimed() { LONGEST_OUTAGE } else { LONGEST_STEP }
     }
 
-    fn begin(&mut self, step: Step) {
-        (self.step, self.ticks, self.age, self.sufficed) = (step, 0, 0, None);
-        self.number += 1;
-        self.voters.values_mut().for_each(|voter| (voter.is_asked, voter.is_done) = (false, false));
-    }
-
-    /// Adds those of the groups that the reports name. Returns whether any is new.
+    /// Also asks the groups that the reports name. Returns whether that adds a voter.
     fn add_replicas(&mut self) -> bool {
-        let groups = self.reports().parts(self.range).into_iter().flat_map(|part| part.groups);
-        self.add_voters(Vec::from_iter(
-            groups.flat_map(|it| &it.replicas).map(|(it, _)| it.clone()),
-        ))
-    }
-
-    fn add_voters(&mut self, nodes: impl IntoIterator<Item = Contact>) -> bool {
-        let before = self.voters.len();
-        for contact in nodes {
-            if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
-                self.voters.insert(
-                    contact.id,
-                    Voter {
-                        contact,
-                        report: None,
-                        is_asked: false,
-                        is_done: false,
-                        behind: None,
-                        was_failing: false,
-                    },
-                );
-            }
+        let parts = self.proposer.reports().parts(self.range());
+        let replicas = parts.into_iter().flat_map(|part| part.groups).flat_map(|it| &it.replicas);
+        let has_added =
+            self.proposer.add_voters(Vec::from_iter(replicas.map(|(it, _)| it.clone())));
+        if has_added {
+            self.wait.ticks = 0;
         }
-        self.voters.len() > before
+        has_added
     }
 }
 
-const MAX_VOTERS: usize = 64;
+/// The beginnings of ids, for the log.
+fn short(ids: impl IntoIterator<Item = NodeId>) -> String {
+    Vec::from_iter(ids.into_iter().map(|id| format!("{id:.8}"))).join(",")
+}
+
 const MAX_PASSES: u32 = 2;
-/// In ticks.
-const PROBE_TIMEOUT: u32 = 8;
-const SICK_TIMEOUT: u32 = 2;
-const LATE_REPORT: u32 = 3;
-const LATE: u32 = 4;
-const LONG_PASS: u32 = 8;
-const REMIND_EVERY: u32 = 16;
-const POSTPONEMENT: u32 = 6;
-const STEP_TIMEOUT: u32 = 24;
-const LONGEST_CLAIMED_STEP: u32 = 120;
-const LONGEST_STEP: u32 = 2_400;

@@ -3,21 +3,21 @@
 //! # Why this is safe
 //!
 //! - **A claimant finds every acknowledged write.** A majority of the group has stored it, in a
-//!   round or in step 5, and a quorum contains one of these replicas. That replica stored the write
-//!   before its handover, because it rejects the old epoch afterwards. The claimant fetches from
+//!   round or with `Accept`, and a quorum contains one of these replicas. That replica stored the write
+//!   before its promise, because it rejects the old epoch afterwards. The claimant fetches from
 //!   the whole quorum, so replicas that are behind do no harm.
 //! - **A previous owner completes no new round.** Every majority of its group contains a replica
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
 //!   and all that show a range: listings, counts and changes.
-//! - **A previous owner returns no outdated value.** It has sent a handover, or its lease has
+//! - **A previous owner returns no outdated value.** It has sent a promise, or its lease has
 //!   expired before the claimant serves: a replica of the quorum has stored the round that last
 //!   renewed the lease. Claimant and replicas count ticks of their timers, so this relies on the
 //!   rates of the clocks, not on their times. The clock of a suspended machine can stand still, so
 //!   `consistency` confirms each read instead.
 //! - **No group is overlooked.** A group serves only after quorums of the groups before it have
 //!   saved its proposal. A claimant that asks an outdated group therefore learns of the next one.
-//!   Steps 3 and 5 are the two phases of Paxos; the change of groups follows Gilbert, Lynch and
+//!   `Prepare` and `Accept` are the two phases of Paxos; the change of groups follows Gilbert, Lynch and
 //!   Shvartsman, "RAMBO", 2010.
 //! - **A reported write is final.** Successive owners can each leave an incomplete write on a
 //!   minority, and the later one can appear after the earlier one was reported (figure 8 of the
@@ -33,16 +33,19 @@
 //!   confirms them, and has no lease after a restart. A store that is declared old counts towards
 //!   no majority; if all replicas report, one that still has the write is enough. The same protects
 //!   against an old store that is not declared, as long as the other replicas are reachable.
+//!   With `availability`, a node whose disk fails or is slow votes without saving. If it then
+//!   restarts, it is like one with an old store.
+//! - **A record leaves a node only if a group has it, or has deleted it.** See
+//!   [`departure`](super::departure) and [`handoff`](crate::handoff) for the first, and
+//!   [`transfer`](super::transfer) for the second.
 //!
 //! Apart from that last case, the failure detector and the ring appear in none of these arguments.
 //! Their mistakes cost time, but no data.
 
-use std::time::Duration;
-
 use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
-use super::claim::{Claim, Progress};
+use super::claim::{Claim, Failure, Outcome};
 use super::message::{Outbox, ReplicaMessage, Report};
 use super::owner::Owner;
 use super::planner::Planner;
@@ -52,6 +55,7 @@ use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::{Contact, Range, ceiling};
 use crate::storage::Store;
+use crate::timeouts::{AVOID_LATE, AVOID_STALLED};
 
 #[derive(Debug, Default)]
 pub(super) struct Claimant {
@@ -73,17 +77,16 @@ impl Claimant {
         from: NodeId,
         number: u64,
         report: Report,
-        is_handover: bool,
+        is_promise: bool,
     ) {
         if report.promises.len() > Promises::MAX_SEGMENTS
             || !report.promises.iter().all(|(_, it)| it.is_valid() && it.epoch <= ceiling(cx.now))
         {
             cx.counts.malformed += 1;
-        } else if self
-            .claim
-            .take_if(|it| !it.on_report(from, number, report, is_handover))
-            .is_some()
+        } else if let Some(claim) = &mut self.claim
+            && !claim.proposer.on_report(from, number, report, is_promise)
         {
+            self.abandon(&Failure::Rejected);
             self.planner.on_failed();
         }
         self.is_due = true;
@@ -91,22 +94,30 @@ impl Claimant {
 
     /// This node has granted a claim.
     pub(super) fn on_granted(&mut self, me: NodeId, range: Range) {
-        self.claim.iter_mut().for_each(|claim| claim.postpone(false));
-        self.claim.take_if(|claim| range.from != me && claim.range.overlaps(range));
+        if let Some(claim) = &mut self.claim {
+            claim.postpone(false);
+            if range.from != me && claim.range().overlaps(range) {
+                self.abandon(&Failure::Displaced);
+            }
+        }
         self.is_due = true;
     }
 
     /// A claim that has not taken the range out of service begins again, on the new terms.
     pub(super) fn on_recovery(&mut self) {
-        self.claim.take_if(|claim| self.recovery.is_active() && !claim.has_claimed());
+        if self.recovery.is_active() && self.claim.as_ref().is_some_and(|it| !it.has_claimed()) {
+            self.abandon(&Failure::Outdated);
+        }
         self.is_due = true;
     }
 
     /// `stalled`: replicas that should be replaced.
     pub(super) fn on_tick(&mut self, cx: &Cx<'_>, stalled: &[NodeId]) {
-        self.planner.avoid(cx, stalled, STALLED_FOR);
+        self.planner.avoid(cx, stalled, AVOID_STALLED);
         self.is_due |= !stalled.is_empty() || self.needs_ticks();
-        self.claim.iter_mut().for_each(|claim| claim.on_tick());
+        if let Some(claim) = &mut self.claim {
+            claim.on_tick();
+        }
         self.planner.on_tick();
     }
 
@@ -120,15 +131,23 @@ impl Claimant {
         owner: Option<&Owner>,
     ) {
         // A range that has lost its owner must not wait for a copy of another one.
-        let is_current = |it: &Claim| !it.range.exceeds(range) && !range.exceeds(it.assigned);
-        let is_recovering = self.recovery.is_active();
-        self.claim.take_if(|_| self.planner.should_yield(peers));
-        self.claim =
-            self.claim.take().filter(|it| it.has_claimed() || is_current(it)).or_else(|| {
-                self.planner
-                    .start(cx, peers, range, predecessor, owner, is_recovering)
-                    .map(Box::new)
-            });
+        let is_current = |it: &Claim| !it.range().exceeds(range) && !range.exceeds(it.assigned);
+        if let Some(claim) = &self.claim
+            && (self.planner.should_yield(peers) || !claim.has_claimed() && !is_current(claim))
+        {
+            self.abandon(&Failure::Outdated);
+        }
+        if self.claim.is_none() {
+            let is_recovering = self.recovery.is_active();
+            let claim = self.planner.start(cx, peers, range, predecessor, owner, is_recovering);
+            self.claim = claim.map(Box::new);
+        }
+    }
+
+    pub(super) fn abandon(&mut self, cause: &Failure) {
+        if let Some(claim) = self.claim.take() {
+            claim.log_failure(cause);
+        }
     }
 
     /// Returns the claim once it has obtained its range.
@@ -143,30 +162,41 @@ impl Claimant {
     ) -> Option<Box<Claim>> {
         let mut claim = self.claim.take()?;
         match claim.advance(cx, out, peers, store, acceptor) {
-            Progress::Waiting => self.claim = Some(claim),
-            Progress::Probed => {
-                acceptor.learn(cx, &claim.reports());
+            Outcome::Waiting => self.claim = Some(claim),
+            Outcome::Reported => {
+                acceptor.learn(cx, &claim.proposer.reports());
                 if self.planner.decide(cx, peers, &mut claim, owner, self.recovery.is_active()) {
-                    (self.claim, self.is_due) = (Some(claim), true);
+                    self.claim = Some(claim);
+                    self.is_due = true;
                 } else {
+                    claim.log_failure(&Failure::NothingToGain);
                     self.end_merge(peers);
                     self.planner.on_failed();
                 }
             }
-            Progress::Failed(culprits) => {
-                self.planner.avoid(cx, &culprits, STALLED_FOR);
+            Outcome::Failed(cause) => {
+                claim.log_failure(&cause);
+                if let Failure::TimedOut(voters) = cause {
+                    self.planner.avoid(cx, &voters, AVOID_STALLED);
+                }
                 self.planner.on_failed();
             }
-            Progress::Obtained => {
-                let commit =
-                    ReplicaMessage::Commit { end: claim.range.to, epoch: claim.group.epoch };
-                out.extend(claim.reports().0.iter().map(|(id, _)| (*id, commit.clone())));
-                self.planner.on_obtained(cx, claim.group.replicas.len(), claim.is_forced());
+            Outcome::Obtained => {
+                let commit = ReplicaMessage::Commit {
+                    end: claim.range().to,
+                    epoch: claim.proposer.group().epoch,
+                };
+                out.extend(claim.proposer.voters().map(|id| (id, commit.clone())));
+                self.planner.on_obtained(
+                    cx,
+                    claim.proposer.group().replicas.len(),
+                    claim.is_forced(),
+                );
                 self.end_merge(peers);
                 // The next claim would wait for them as well.
-                self.planner.avoid(cx, &claim.late, LATE_FOR);
+                self.planner.avoid(cx, &claim.late, AVOID_LATE);
                 if claim.terms.ends_recovery {
-                    self.recovery.on_obtained(out, claim.range.to, claim.is_forced());
+                    self.recovery.on_obtained(out, claim.range().to, claim.is_forced());
                 }
                 return Some(claim);
             }
@@ -174,14 +204,10 @@ impl Claimant {
         None
     }
 
-    /// A node that is still alone has none of the other members' writes: their reports were too late for its probe.
+    /// A node that is still alone has none of the other members' writes: their reports were too late for its pre-vote.
     fn end_merge(&self, peers: &mut Peers) {
         if !self.planner.is_isolated() {
             peers.clear_strangers();
         }
     }
 }
-
-/// For how long a node is avoided that has stalled a claim or a write, and one that was only late.
-const STALLED_FOR: Duration = Duration::from_secs(30);
-const LATE_FOR: Duration = Duration::from_secs(5);

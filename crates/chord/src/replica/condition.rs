@@ -70,12 +70,12 @@ impl Replica {
     }
 
     /// The former replicas that this node needs, if it has served alone and has just met a ring.
-    pub(crate) fn forsaken(&self, peers: &Peers) -> Vec<NodeId> {
+    pub(crate) fn skipped(&self, peers: &Peers) -> Vec<NodeId> {
         let is_merging = self.is_merging(peers, None) && peers.members().next().is_some();
-        self.claimant.planner.forsaken().filter(|_| is_merging).collect()
+        self.claimant.planner.skipped().filter(|_| is_merging).collect()
     }
 
-    /// The groups whose majority the last probe has lacked.
+    /// The groups whose majority the last pre-vote has lacked.
     pub(crate) fn lacked_groups(&self) -> &[Vec<NodeId>] {
         self.claimant.planner.blocking()
     }
@@ -87,7 +87,9 @@ impl Replica {
         };
         if self.assigned.is_some_and(|range| range.to == peer) {
             let serves = !peers.has_strangers() && !owner.is_stalled();
-            self.claimant.claim.iter_mut().for_each(|it| it.postpone(serves));
+            if let Some(claim) = &mut self.claimant.claim {
+                claim.postpone(serves);
+            }
         }
     }
 

@@ -119,7 +119,9 @@ impl Copies {
     /// Records of a range have changed outside a round.
     pub(super) fn on_mixed(&mut self, range: Range) {
         let copies = self.0.iter_mut().filter(|copy| copy.range.overlaps(range));
-        copies.filter_map(|copy| copy.rounds.as_mut()).for_each(|rounds| rounds.is_mixed = true);
+        for rounds in copies.filter_map(|copy| copy.rounds.as_mut()) {
+            rounds.is_mixed = true;
+        }
     }
 
     pub(super) fn retain(&mut self, keeps: impl Fn(NodeId) -> bool) {

@@ -1,6 +1,6 @@
 //! Which records a node has passed on by voting, if it leaves the ring or a group.
 //!
-//! A claimant fetches what its voters had at their handovers, and a majority of its group saves that before it commits.
+//! A claimant fetches what its voters had at their promises, and a majority of its group saves that before it commits.
 //! Only the voters from which it has fetched receive the commit.
 
 use rs2p_base::NodeId;
@@ -30,13 +30,15 @@ struct Handover {
 }
 
 impl Departure {
-    pub(super) fn on_handover(&mut self, claimed: Range, epoch: u64, copies: &Copies, head: u64) {
+    pub(super) fn on_promise(&mut self, claimed: Range, epoch: u64, copies: &Copies, head: u64) {
         // The claimant uses the first reply.
         if self.find(claimed.from, epoch).is_none() {
             self.handovers.retain(|it| it.is_committed || it.claimed.from != claimed.from);
             let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
             if !copies.is_empty() {
-                self.handovers.drain(..usize::from(self.handovers.len() == MAX_HANDOVERS));
+                if self.handovers.len() == MAX_HANDOVERS {
+                    self.handovers.remove(0);
+                }
                 self.handovers.push(Handover { claimed, epoch, copies, head, is_committed: false });
             }
         }

@@ -13,6 +13,7 @@ use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::space::wire_struct;
 use crate::storage::Store;
+use crate::timeouts::{HUNG_DISK, SLOW_DISK};
 
 #[derive(Debug, Default)]
 pub(super) struct Disk {
@@ -45,7 +46,8 @@ pub(super) struct Label {
 impl Disk {
     /// Returns the highest epoch of which an earlier run has forgotten a promise.
     pub(super) fn restore(&mut self, label: Label) -> u64 {
-        (self.loaded, self.label) = (Some(label), Some(label));
+        self.loaded = Some(label);
+        self.label = Some(label);
         label.forgotten
     }
 
@@ -68,7 +70,8 @@ impl Disk {
         let disk = self.saved.map(|_| self.incarnation(cx).disk());
         let label = Label { disk, backup: self.backup, forgotten };
         if self.label.map_or(self.saved.is_some(), |it| it != label) {
-            (self.label, self.has_changed) = (Some(label), true);
+            self.label = Some(label);
+            self.has_changed = true;
             self.request_save(cx, store);
         }
     }
@@ -76,7 +79,9 @@ impl Disk {
     /// Something has changed that is saved with the records, and no reply waits for it.
     pub(super) fn request_save(&self, cx: &mut Cx<'_>, store: &mut Store) {
         store.touch();
-        cx.events.extend(self.saved.map(|_| ChordEvent::Unsaved));
+        if self.saved.is_some() {
+            cx.events.push(ChordEvent::Unsaved);
+        }
     }
 
     /// From now on, replies wait for the disk, which has the changes up to `saved`.
@@ -105,7 +110,7 @@ impl Disk {
     }
 
     pub(super) fn cannot_vote(&self, cx: &Cx<'_>) -> bool {
-        cx.config.partition == Partition::Consistency && self.lag() >= HUNG
+        cx.config.partition == Partition::Consistency && self.lag() >= HUNG_DISK
     }
 
     pub(super) fn has_saved(&self) -> bool {
@@ -123,11 +128,11 @@ impl Disk {
 
     /// With availability, a claim waits for a disk that is slow no more than for one that fails.
     pub(super) fn release_votes(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
-        if cx.config.partition == Partition::Consistency || self.lag() < SLOW {
+        if cx.config.partition == Partition::Consistency || self.lag() < SLOW_DISK {
             return;
         }
         for (_, to, reply, _) in &mut self.unsaved {
-            if matches!(reply, ReplicaMessage::Handover { .. } | ReplicaMessage::Prepared { .. }) {
+            if matches!(reply, ReplicaMessage::Promise { .. } | ReplicaMessage::Accepted { .. }) {
                 out.push_back((mem::replace(to, cx.id), mem::replace(reply, PROBE)));
             }
         }
@@ -144,7 +149,9 @@ impl Disk {
         if self.has(store.head()) {
             out.push_back((to, reply));
         } else if self.unsaved.len() < MAX_UNSAVED {
-            cx.events.extend(self.unsaved.is_empty().then_some(ChordEvent::Unsaved));
+            if self.unsaved.is_empty() {
+                cx.events.push(ChordEvent::Unsaved);
+            }
             self.unsaved.push_back((store.head(), to, reply, self.ticks));
         } else {
             cx.counts.dropped += 1;
@@ -154,7 +161,8 @@ impl Disk {
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        (self.has_failed, self.has_saved) = (count.is_none(), self.has_saved || count.is_some());
+        self.has_failed = count.is_none();
+        self.has_saved = self.has_saved || count.is_some();
         let mut waited = None;
         while let Some((_, to, mut reply, since)) =
             self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
@@ -169,7 +177,9 @@ impl Disk {
             }
             out.push_back((to, reply));
         }
-        cx.events.extend(self.is_awaited().then_some(ChordEvent::Unsaved));
+        if self.is_awaited() {
+            cx.events.push(ChordEvent::Unsaved);
+        }
     }
 }
 
@@ -177,8 +187,5 @@ wire_struct!(Label { disk, backup, forgotten });
 
 /// A reply that only measures the disk: no lease has this epoch.
 const PROBE: ReplicaMessage = ReplicaMessage::Polled { number: 0, epoch: 0 };
-/// The [lag](Disk::lag) from which a disk counts as slow, and as failed.
-pub(crate) const SLOW: u64 = 6;
-pub(crate) const HUNG: u64 = 20;
 const MAX_UNSAVED: usize = 16_384;
 const MAX_PAGES: usize = 8;

@@ -14,14 +14,14 @@ use crate::space::{Range, wire_struct};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Doubts {
-    hideouts: Vec<Hideout>,
+    replicas: Vec<Unheard>,
 }
 
 /// A node and its disk.
 pub(super) type Holder = (NodeId, u64);
 
 #[derive(Clone, Debug)]
-struct Hideout {
+struct Unheard {
     range: Range,
     /// `None` if it can be any node.
     holder: Option<Holder>,
@@ -33,7 +33,7 @@ struct Hideout {
 
 impl Doubts {
     pub(super) fn cover(&self, point: NodeId, epoch: u64) -> bool {
-        let mut here = self.hideouts.iter().filter(|it| it.range.contains(point));
+        let mut here = self.replicas.iter().filter(|it| it.range.contains(point));
         here.clone().any(|it| (it.first..=it.last).contains(&epoch))
             && here.any(|it| !it.is_heard && it.last > epoch)
     }
@@ -46,39 +46,40 @@ impl Doubts {
         replicas: impl Iterator<Item = Holder>,
         is_heard: impl Fn(Holder) -> bool,
     ) {
-        let new = |holder, first| Hideout { range, holder, first, last: epoch, is_heard: false };
+        let new = |holder, first| Unheard { range, holder, first, last: epoch, is_heard: false };
         let unknown = earlier.is_none().then(|| new(None, 1));
-        let earlier = earlier.into_iter().flat_map(|it| &it.hideouts);
+        let earlier = earlier.into_iter().flat_map(|it| &it.replicas);
         let missing = replicas.filter(|it| !is_heard(*it)).map(|it| new(Some(it), epoch));
         let all = earlier.filter(|it| it.range.overlaps(range)).cloned().chain(unknown);
         for mut next in all.chain(missing) {
             next.is_heard |= next.holder.is_some_and(&is_heard);
-            let is_same = |it: &&mut Hideout| {
+            let is_same = |it: &&mut Unheard| {
                 (it.range, it.holder, it.is_heard) == (next.range, next.holder, next.is_heard)
             };
-            match self.hideouts.iter_mut().find(is_same) {
+            match self.replicas.iter_mut().find(is_same) {
                 Some(it) => {
-                    (it.first, it.last) = (it.first.min(next.first), it.last.max(next.last))
+                    it.first = it.first.min(next.first);
+                    it.last = it.last.max(next.last);
                 }
-                None => self.hideouts.push(next),
+                None => self.replicas.push(next),
             }
         }
     }
 
     /// Follows the last [`inherit`](Self::inherit) of a claim.
     pub(super) fn settle(&mut self, claimed: Range) {
-        let all = self.hideouts.clone();
-        self.hideouts.retain(|it| {
+        let all = self.replicas.clone();
+        self.replicas.retain(|it| {
             let mut missing = all.iter().filter(|other| !other.is_heard);
             !it.is_heard
                 || missing.any(|other| other.last > it.first && other.range.overlaps(it.range))
         });
         if !self.is_valid() {
-            self.hideouts.sort_by_key(|it| std::cmp::Reverse(it.last));
-            let oldest = self.hideouts.split_off(MAX_HIDEOUTS / 2);
+            self.replicas.sort_by_key(|it| std::cmp::Reverse(it.last));
+            let oldest = self.replicas.split_off(MAX_UNHEARD / 2);
             let (first, last) =
                 (oldest.iter().map(|it| it.first).min().unwrap_or(1), oldest[0].last);
-            self.hideouts.push(Hideout {
+            self.replicas.push(Unheard {
                 range: claimed,
                 holder: None,
                 first,
@@ -89,14 +90,14 @@ impl Doubts {
     }
 
     pub(super) fn is_valid(&self) -> bool {
-        self.hideouts.len() <= MAX_HIDEOUTS
+        self.replicas.len() <= MAX_UNHEARD
     }
 }
 
-wire_struct!(Doubts { hideouts });
-wire_struct!(Hideout { range, holder, first, last, is_heard });
+wire_struct!(Doubts { replicas });
+wire_struct!(Unheard { range, holder, first, last, is_heard });
 
-const MAX_HIDEOUTS: usize = 8;
+const MAX_UNHEARD: usize = 8;
 
 #[cfg(test)]
 mod tests {
@@ -116,7 +117,7 @@ mod tests {
                 let (earlier, replicas) = (std::mem::take(&mut doubts), (0..3).map(|it| (ZERO, it)));
                 doubts.inherit(Range::WHOLE, (epoch - 1, Some(&earlier)), replicas, |it| it.1 != missing as u64);
                 doubts.settle(Range::WHOLE);
-                prop_assert!(missing < 3 || doubts.hideouts.is_empty());
+                prop_assert!(missing < 3 || doubts.replicas.is_empty());
 
                 let heard = || (0..3).filter(|it| *it != missing);
                 let shown = heard().map(|it| records[it].clone()).max_by_key(|it| it[it.len() - 1]).unwrap();

@@ -4,6 +4,7 @@
 use rs2p_base::{NodeId, VecMap};
 
 use crate::space::Range;
+use crate::timeouts::LEASE_EXPIRED;
 
 /// The ticks since the last round of each owner, until its lease has expired.
 #[derive(Debug, Default)]
@@ -19,14 +20,16 @@ impl Leases {
     }
 
     pub(super) fn on_tick(&mut self) {
-        self.0.values_mut().for_each(|ticks| *ticks += 1);
-        self.0.retain(|_, ticks| *ticks <= EXPIRED);
+        for ticks in self.0.values_mut() {
+            *ticks += 1;
+        }
+        self.0.retain(|_, ticks| *ticks <= LEASE_EXPIRED);
     }
 
     /// For how many whole ticks no owner that a claim would displace has sent a round.
     pub(super) fn quiet(&self, claimed: Range) -> u64 {
         let displaced = self.0.iter().filter(|(owner, _)| displaces(claimed, **owner));
-        displaced.map(|(_, ticks)| ticks.saturating_sub(1)).min().unwrap_or(EXPIRED).into()
+        displaced.map(|(_, ticks)| ticks.saturating_sub(1)).min().unwrap_or(LEASE_EXPIRED).into()
     }
 }
 
@@ -36,8 +39,8 @@ pub(super) fn displaces(claimed: Range, owner: NodeId) -> bool {
 
 /// The ticks until a lease has expired, whose owner has been quiet for so many. The first can come at once.
 pub(super) fn ticks_left(quiet: u64) -> u32 {
-    u32::try_from(quiet).ok().filter(|it| *it < EXPIRED).map_or(0, |quiet| EXPIRED - quiet + 1)
+    u32::try_from(quiet)
+        .ok()
+        .filter(|it| *it < LEASE_EXPIRED)
+        .map_or(0, |quiet| LEASE_EXPIRED - quiet + 1)
 }
-
-/// Whole ticks: a quarter longer than a lease, for clock drift.
-const EXPIRED: u32 = 5;

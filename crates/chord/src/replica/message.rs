@@ -19,36 +19,36 @@ pub(super) type Outbox = std::collections::VecDeque<(NodeId, ReplicaMessage)>;
 #[derive(Clone, Debug)]
 pub(crate) enum ReplicaMessage {
     /// Asks for a `Report`, and changes nothing.
-    Probe {
+    PreVote {
         number: u64,
         end: NodeId,
     },
-    /// Answers a `Probe`, or rejects a `Claim`.
+    /// Answers a `PreVote`, or rejects a `Prepare`.
     Report {
         number: u64,
         report: Report,
     },
-    /// Asks the receiver to reject all lower epochs in the range.
-    Claim {
+    /// Phase 1 of Paxos: asks the receiver to reject all lower epochs in the range.
+    Prepare {
         number: u64,
         end: NodeId,
         epoch: u64,
     },
     /// Grants a claim. If the sender had a lease for the range, that has ended.
-    Handover {
+    Promise {
         number: u64,
         report: Report,
     },
     /// Asks the receiver to fetch the sender's records up to change `head`, and to save a proposal.
-    /// Without a head, the receiver does not count as having the records.
-    Prepare {
+    /// With a proposal, it is phase 2 of Paxos. Without a head, the receiver does not count as having the records.
+    Accept {
         number: u64,
         end: NodeId,
         head: Option<u64>,
         proposal: Option<Group>,
     },
-    /// Answers a `Prepare`. Without `is_done`, records are still arriving.
-    Prepared {
+    /// Answers an `Accept`. Without `is_done`, records are still arriving.
+    Accepted {
         number: u64,
         is_done: bool,
     },
@@ -160,12 +160,12 @@ pub(crate) enum Ack {
 }
 
 wire_enum!(ReplicaMessage {
-    0 => Probe { number, end },
+    0 => PreVote { number, end },
     1 => Report { number, report },
-    2 => Claim { number, end, epoch },
-    3 => Handover { number, report },
-    4 => Prepare { number, end, head, proposal },
-    5 => Prepared { number, is_done },
+    2 => Prepare { number, end, epoch },
+    3 => Promise { number, report },
+    4 => Accept { number, end, head, proposal },
+    5 => Accepted { number, is_done },
     6 => Commit { end, epoch },
     7 => Replicate { number, end, epoch, batch },
     8 => Replicated { number, epoch, ack },

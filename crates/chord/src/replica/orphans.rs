@@ -5,8 +5,6 @@
 //! range without the records. Each of its replicas therefore asks the actual owner to
 //! [supersede](Op::Supersede) the group, and then forgets it. The request gives its sender no vote.
 
-use std::time::Duration;
-
 use rand::seq::SliceRandom as _;
 use rs2p_base::NodeId;
 
@@ -15,6 +13,7 @@ use crate::context::Cx;
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
 use crate::space::Range;
+use crate::timeouts::SUPERSEDE_TIMEOUT;
 
 /// Compares the groups that include this node with those that should.
 pub(super) struct Orphans<'a> {
@@ -36,14 +35,16 @@ impl Orphans<'_> {
         points.sort_unstable();
         points.dedup();
         points.shuffle(cx.rng);
-        points.into_iter().take(MAX_REQUESTS).for_each(|point| self.report_at(cx, calls, point));
+        for point in points.into_iter().take(MAX_REQUESTS) {
+            self.report_at(cx, calls, point);
+        }
     }
 
     /// Sends a request for a point, if its group is orphaned.
     pub(super) fn report_at(&self, cx: &Cx<'_>, calls: &mut Calls, point: NodeId) {
         if let Some(group) = self.group_at(cx, point) {
             let op = Op::Supersede { point, epoch: epoch_to_exceed(cx, group) };
-            calls.start(cx, Caller::Replica, op, TIMEOUT);
+            calls.start(cx, Caller::Replica, op, SUPERSEDE_TIMEOUT);
         }
     }
 
@@ -78,4 +79,3 @@ fn epoch_to_exceed(cx: &Cx<'_>, group: &Group) -> u64 {
 
 /// Per heartbeat.
 const MAX_REQUESTS: usize = 16;
-const TIMEOUT: Duration = Duration::from_secs(3);

@@ -8,7 +8,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
-use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
@@ -22,6 +21,7 @@ use crate::ring::Peers;
 use crate::route::{Answer, Route};
 use crate::space::{Lease, Permission, Record, Slot, Version};
 use crate::storage::Store;
+use crate::timeouts::{COLLECT, LATE, ROUND_TIMEOUT};
 
 /// Answers that may be sent.
 pub(super) type Answers = VecDeque<(Route, Answer)>;
@@ -89,7 +89,9 @@ impl Owner {
         owed: Vec<Slot>,
     ) -> Self {
         let mut backlog = Backlog::new(group.ids());
-        behind.into_iter().for_each(|id| backlog.leave_behind(id));
+        for id in behind {
+            backlog.leave_behind(id);
+        }
         Self {
             lease,
             group,
@@ -130,7 +132,7 @@ impl Owner {
 
     /// Whether rounds are in flight, and none has been completed for some ticks.
     pub(super) fn is_stalled(&self) -> bool {
-        self.stalled >= GRACE
+        self.stalled >= LATE
     }
 
     /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.
@@ -153,7 +155,9 @@ impl Owner {
         for slot in mem::take(&mut self.owed) {
             match store.load(slot) {
                 Ok(record) => {
-                    record.into_iter().for_each(|it| self.replicate(slot, it));
+                    if let Some(record) = record {
+                        self.replicate(slot, record);
+                    }
                     self.renew();
                 }
                 Err(_) => self.owed.push(slot),
@@ -285,7 +289,9 @@ impl Owner {
         answers: &mut Answers,
     ) -> Vec<NodeId> {
         let in_flight = self.backlog.in_flight();
-        self.rounds.iter_mut().take(in_flight).for_each(|round| round.ticks += 1);
+        for round in self.rounds.iter_mut().take(in_flight) {
+            round.ticks += 1;
+        }
         let is_moving = |id| peers.is_transferring(cx.now, id);
         self.is_moving = self.rounds.front().is_some_and(|round| {
             let stored = |index: usize| round.stored & 1 << index != 0;
@@ -297,7 +303,7 @@ impl Owner {
         self.stalled =
             if in_flight == 0 || self.is_moving { 0 } else { self.stalled.saturating_add(1) };
         self.complete_rounds(cx, answers);
-        if self.stalled >= STALLED {
+        if self.stalled >= ROUND_TIMEOUT {
             self.reject_waiting(answers);
         }
         self.backlog.on_tick(cx, peers, out, self.lease.epoch)
@@ -337,10 +343,13 @@ impl Owner {
             Partition::Consistency => round.saved.count_ones() >= majority,
             // A write survives the failure of all replicas but one, unless they were failing already.
             Partition::Availability => {
-                round.stored.count_ones() >= if round.ticks < GRACE { all } else { majority }
+                round.stored.count_ones() >= if round.ticks < LATE { all } else { majority }
             }
         };
         while let Some(round) = self.rounds.pop_front_if(is_complete) {
+            debug_assert!(
+                round.saved & !round.stored == 0 && round.stored.count_ones() >= majority
+            );
             self.stalled = 0;
             self.backlog.on_complete(round.stored);
             if cx.config.partition == Partition::Consistency {
@@ -411,12 +420,7 @@ fn request_of(route: &Route) -> (u64, Option<NodeId>) {
 
 /// Rounds in flight.
 const WINDOW: usize = 4;
-/// How long after the last round in flight one follows that is not full.
-const COLLECT: Duration = Duration::from_millis(10);
 const MAX_INCOMPLETE: usize = 64;
 const MAX_ITEMS: usize = 256;
 /// Bytes of keys and values in a round, unless a single record is larger.
 const MAX_BYTES: usize = 128 << 10;
-/// Ticks after which a majority is enough, and after which clients are asked to try again.
-const GRACE: u32 = 2;
-const STALLED: u32 = 16;

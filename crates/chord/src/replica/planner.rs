@@ -1,5 +1,6 @@
 //! Decides when this node claims a range, with which replicas, and whether it may do so without a
-//! quorum. Apart from that last decision, a wrong one costs time but no data.
+//! quorum. Apart from that last decision, a wrong one costs time but no data, as long as no
+//! member runs with an old store that is not declared. Against those, it prefers to hear all replicas.
 
 use std::mem;
 use std::time::Duration;
@@ -9,11 +10,16 @@ use rs2p_base::{NodeId, Time, VecMap};
 use super::claim::{Claim, Terms};
 use super::owner::Owner;
 use super::promises::Promises;
+use super::proposer::Quorum;
 use super::quorum::{Part, Reports, Trust};
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, distance};
+use crate::timeouts::{
+    AVOID_FAILING, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, MERGING,
+    UNREACHABLE,
+};
 
 #[derive(Debug, Default)]
 pub(super) struct Planner {
@@ -30,16 +36,16 @@ pub(super) struct Planner {
     forced: u32,
     missing: Vec<NodeId>,
     /// The replicas of its own range without which it has forced claims. They may have served that range since.
-    forsaken: Vec<Contact>,
-    /// Whether it is alone since a forced claim. It may not know whom it has forsaken.
+    skipped: Vec<Contact>,
+    /// Whether it is alone since a forced claim. The node may not know which replicas that claim has skipped.
     is_isolated: bool,
     /// The ticks for which it still waits for them, or for the word of a witness, once it has met a ring again.
     merging: Option<u32>,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
-    /// The owners that the last probe has found.
+    /// The owners that the last pre-vote has found.
     owners: Vec<(Range, NodeId)>,
-    /// The committed epochs that earlier probes have found. Old disks can make a quorum of a group before them.
+    /// The committed epochs that earlier pre-votes have found. Old disks can make a quorum of a group before them.
     committed: Vec<(NodeId, u64)>,
 }
 
@@ -63,8 +69,8 @@ impl Planner {
     }
 
     /// The replicas that have to be asked before a node that was cut off serves a part of a ring again.
-    pub(super) fn forsaken(&self) -> impl Iterator<Item = NodeId> {
-        self.forsaken.iter().map(|it| it.id)
+    pub(super) fn skipped(&self) -> impl Iterator<Item = NodeId> {
+        self.skipped.iter().map(|it| it.id)
     }
 
     pub(super) fn is_isolated(&self) -> bool {
@@ -72,7 +78,7 @@ impl Planner {
     }
 
     pub(super) fn was_cut_off(&self) -> bool {
-        self.is_isolated || !self.forsaken.is_empty()
+        self.is_isolated || !self.skipped.is_empty()
     }
 
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
@@ -101,7 +107,9 @@ impl Planner {
         self.is_isolated =
             replicas == 1 && cx.config.replicas() > 1 && (is_forced || self.is_isolated);
         self.committed.clear();
-        self.forsaken.retain(|_| replicas == 1 || is_forced);
+        if replicas > 1 && !is_forced {
+            self.skipped.clear();
+        }
     }
 
     /// A node that returns can still make a quorum of the group in which it was alone.
@@ -111,7 +119,7 @@ impl Planner {
 
     /// An attempt has ended without a lease.
     pub(super) fn on_failed(&mut self) {
-        self.pause = (1 + self.attempts / 16).min(MAX_PAUSE);
+        self.pause = (1 + self.attempts / 16).min(LONGEST_PAUSE);
     }
 
     /// Starts a claim, unless the lease already has the range and the replicas that it should have.
@@ -128,7 +136,7 @@ impl Planner {
         // If most disks are slow, there are no better ones.
         let sound = || peers.members().filter(|id| peers.is_sound(*id)).count();
         for id in peers.failing().filter(|_| peers.failing().count() <= sound()) {
-            self.avoided.insert(id, cx.now + FAILING_FOR);
+            self.avoided.insert(id, cx.now + AVOID_FAILING);
         }
         let current =
             || owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
@@ -146,12 +154,12 @@ impl Planner {
         if !is_recovering
             && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
         {
-            let (avoided, forsaken) = (mem::take(&mut self.avoided), mem::take(&mut self.forsaken));
-            *self = Self { avoided, forsaken, is_isolated: self.is_isolated, ..Self::default() };
+            let (avoided, skipped) = (mem::take(&mut self.avoided), mem::take(&mut self.skipped));
+            *self = Self { avoided, skipped, is_isolated: self.is_isolated, ..Self::default() };
             return None;
         }
         let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
-        let lacks = self.forsaken.iter().filter(|it| peers.want(cx, it) != Reach::Live).count() > 0;
+        let lacks = self.skipped.iter().filter(|it| peers.want(cx, it) != Reach::Live).count() > 0;
         let waits = was_alone && lacks && peers.members().next().is_some();
         self.merging = waits.then(|| self.merging.unwrap_or(MERGING));
         if self.is_pausing() {
@@ -174,12 +182,12 @@ impl Planner {
             .filter_map(|id| peers.contact(id));
         // The predecessor of a joining node has the records, whatever other nodes report.
         let known = current().chain(predecessor.filter(|_| owner.is_none()));
-        let known = known.chain(self.forsaken.iter().filter(|_| was_alone));
+        let known = known.chain(self.skipped.iter().filter(|_| was_alone));
         let nodes: Vec<_> = cx.contact().into_iter().chain(others).chain(known.cloned()).collect();
         Some(Claim::new(cx, range, nodes))
     }
 
-    /// Lets a claim proceed after its probe. Returns `false` if there is nothing to gain now.
+    /// Lets a claim proceed after its pre-vote. Returns `false` if there is nothing to gain now.
     pub(super) fn decide(
         &mut self,
         cx: &mut Cx<'_>,
@@ -188,7 +196,7 @@ impl Planner {
         owner: Option<&Owner>,
         is_recovering: bool,
     ) -> bool {
-        let (mut all, mut wanted) = (claim.reports(), claim.range);
+        let (mut all, mut wanted) = (claim.proposer.reports(), claim.range());
         // An occupant that only former members reach serves nobody.
         let mut others = Reports(all.0.clone());
         others.0.retain(|(id, it)| it.occupant.is_none() || !peers.is_gone(*id));
@@ -196,7 +204,8 @@ impl Planner {
             && let Some(range) = others.obtainable(wanted, Trust::Runs)
             && range.contains(occupant.id)
         {
-            (all, wanted) = (others, range);
+            all = others;
+            wanted = range;
         }
         self.detour = None;
         if let Some((occupant, peer)) = all.occupant(wanted) {
@@ -210,7 +219,7 @@ impl Planner {
         self.owners = owners.filter(|(_, id)| *id != cx.id && all.contains(*id)).collect();
 
         let may_force = is_recovering || cx.config.partition == Partition::Availability;
-        let Some((range, trust)) = self.reach(cx, peers, &all, wanted, owner.is_some(), may_force)
+        let Some((range, quorum)) = self.reach(cx, peers, &all, wanted, owner.is_some(), may_force)
         else {
             return false;
         };
@@ -239,14 +248,14 @@ impl Planner {
             && has_majority(&voters, &replicas);
         let voters = if suffice { &voters } else { &all };
         let voters: Vec<NodeId> = voters.0.iter().map(|(id, _)| *id).collect();
-        if trust.is_none() {
+        if quorum == Quorum::Forced {
             tracing::warn!("taking over a range without a majority of its replicas");
             cx.counts.forced += 1;
             let own = parts.first().into_iter().flat_map(|it| &it.groups);
             for (contact, _) in own.flat_map(|it| &it.replicas).filter(|it| !all.contains(it.0.id))
             {
-                if self.forsaken.len() < WIDE_PROBE && !self.forsaken.contains(contact) {
-                    self.forsaken.push(contact.clone());
+                if self.skipped.len() < WIDE_PROBE && !self.skipped.contains(contact) {
+                    self.skipped.push(contact.clone());
                 }
             }
             self.forced = self.forced.saturating_add(1);
@@ -266,9 +275,11 @@ impl Planner {
             let groups = parts.iter().flat_map(|part| &part.groups).filter(|it| it.contains(id));
             groups.max_by_key(|it| it.epoch)?.replicas.iter().find(|it| it.0.id == id).cloned()
         };
-        let replicas = replicas.iter().filter_map(|id| claim.replica(*id).or_else(|| absent(*id)));
+        let replicas =
+            replicas.iter().filter_map(|id| claim.proposer.replica(*id).or_else(|| absent(*id)));
         let replicas = replicas.collect();
-        claim.proceed(range, replicas, &voters, Terms { members, trust, is_urgent, ends_recovery });
+        claim.proposer.plan(range, replicas, &voters, quorum);
+        claim.proceed(Terms { members, is_urgent, ends_recovery });
         true
     }
 
@@ -281,7 +292,7 @@ impl Planner {
         wanted: Range,
         has_lease: bool,
         may_force: bool,
-    ) -> Option<(Range, Option<Trust>)> {
+    ) -> Option<(Range, Quorum)> {
         // An old disk can be from the time when this node was alone.
         let may_be_outdated = !has_lease && all.0.len() == 1 && cx.mesh.expects_peers();
         self.committed.retain(|(point, epoch)| {
@@ -293,8 +304,9 @@ impl Planner {
         self.committed.truncate(Promises::MAX_SEGMENTS);
         let is_current =
             |range: &Range| !may_be_outdated && !outdated.iter().any(|it| range.contains(*it));
-        let obtainable =
-            |trust| all.obtainable(wanted, trust).filter(is_current).map(|it| (it, Some(trust)));
+        let obtainable = |trust| {
+            all.obtainable(wanted, trust).filter(is_current).map(|it| (it, Quorum::Of(trust)))
+        };
         let is_whole = |it: &(Range, _)| it.0 == wanted;
         let certain = obtainable(Trust::Runs);
         self.blocked = certain.filter(is_whole).is_none().then_some(self.blocked.unwrap_or(0));
@@ -308,19 +320,19 @@ impl Planner {
         let is_slow = replicas
             .any(|id| !all.contains(id) && peers.reach(id) != Reach::Dead && !peers.is_failing(id));
         let force_after = if is_slow {
-            SLOW_REPLICA
+            LONGEST_OUTAGE
         } else if !has_lease && parts.iter().any(|part| part.groups.is_empty()) {
             // The predecessors may still be joining themselves.
-            40
+            FORCE_UNKNOWN
         } else if all.0.len() == 1 {
             // This node may be the one that is cut off.
-            16
+            FORCE_ALONE
         } else {
-            4
+            FORCE
         };
         if may_force && ticks >= force_after {
-            obtainable(Trust::Disks).filter(is_whole).or(Some((wanted, None)))
-        } else if ticks >= if is_slow { SLOW_REPLICA } else { DEAD_REPLICA } {
+            obtainable(Trust::Disks).filter(is_whole).or(Some((wanted, Quorum::Forced)))
+        } else if ticks >= if is_slow { LONGEST_OUTAGE } else { UNREACHABLE } {
             obtainable(Trust::Disks)
         } else {
             certain
@@ -383,15 +395,6 @@ fn has_majority(reports: &Reports<'_>, replicas: &[NodeId]) -> bool {
     replicas.iter().filter(|id| reports.contains(**id)).count() > replicas.len() / 2
 }
 
-/// Ticks without a quorum after which disks are trusted, if the missing replicas are unreachable.
-const DEAD_REPLICA: u32 = 8;
-/// The same if one is not known to be.
-const SLOW_REPLICA: u32 = 120;
-/// For how long a replica is avoided after it has last been unable to store.
-const FAILING_FOR: Duration = Duration::from_secs(2);
-/// In ticks.
-const MAX_PAUSE: u32 = 8;
-const MERGING: u32 = 5;
 /// Forced claims in a row that a returning replica can end.
 const YIELDING_CLAIMS: u32 = 3;
 /// Peers that are asked when the nearest ones yield no quorum.

@@ -43,7 +43,7 @@ pub(crate) struct Promise {
     pub(super) proposed: Vec<Group>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Promises {
     segments: Segments<Segment>,
     has_changed: bool,
@@ -147,7 +147,8 @@ impl Promises {
         }
         self.update(range, |Segment { promise, .. }| {
             if promise.epoch == 0 {
-                (promise.epoch, promise.committed) = (group.epoch, Some(group.clone()));
+                promise.epoch = group.epoch;
+                promise.committed = Some(group.clone());
             }
         });
     }
@@ -235,6 +236,7 @@ impl Promises {
     fn update(&mut self, range: Range, change: impl FnMut(&mut Segment)) {
         self.has_changed = true;
         self.segments.update(range, change);
+        debug_assert!(self.segments.overlapping(range).all(|(_, it)| it.promise.is_valid()));
     }
 }
 
@@ -253,7 +255,9 @@ impl Wire for Group {
         writer.array(2 + self.doubts.iter().len(), |writer| {
             self.epoch.write(writer);
             self.replicas.write(writer);
-            self.doubts.iter().for_each(|it| it.write(writer));
+            if let Some(doubts) = &self.doubts {
+                doubts.write(writer);
+            }
         });
     }
 

@@ -128,9 +128,9 @@ impl<'a> Reports<'a> {
     pub(super) fn doubts(&self, range: Range, unknown: Option<u64>) -> Doubts {
         let mut doubts = Doubts::default();
         let is_heard = |(id, disk)| self.get(id).is_some_and(|it| it.incarnation.disk() == disk);
-        unknown
-            .into_iter()
-            .for_each(|it| doubts.inherit(range, (it, None), [].into_iter(), is_heard));
+        if let Some(epoch) = unknown {
+            doubts.inherit(range, (epoch, None), [].into_iter(), is_heard);
+        }
         for part in self.parts(range) {
             for group in part.groups {
                 let replicas = group.replicas.iter().map(|(it, joined)| (it.id, joined.disk()));

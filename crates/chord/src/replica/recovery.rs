@@ -4,13 +4,13 @@
 //! only, without a quorum if there is none, and then passes the decision to its successor.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use rand::Rng as _;
 use rs2p_base::{NodeId, Time};
 
 use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
+use crate::timeouts::RECOVERY_TIMEOUT;
 
 /// The result of [`Chord::recover`](crate::Chord::recover).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Recovery {
             self.seen.push_front(number);
             self.seen.truncate(MAX_RECOVERIES);
             self.turns.retain(|turn| self.seen.contains(&turn.number));
-            self.turns.push(Turn { number, so_far, expires: now + TIMEOUT });
+            self.turns.push(Turn { number, so_far, expires: now + RECOVERY_TIMEOUT });
         }
     }
 
@@ -82,5 +82,4 @@ impl Recovery {
     }
 }
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_RECOVERIES: usize = 16;

@@ -38,7 +38,9 @@ impl Replica {
     /// Drops all records, because legacy peers have taken them over.
     pub(crate) fn clear(&mut self) {
         let slots: Vec<_> = self.store.iter(Range::WHOLE, None).map(|(slot, _)| slot).collect();
-        slots.into_iter().for_each(|slot| self.store.remove(slot));
+        for slot in slots {
+            self.store.remove(slot);
+        }
         self.store.change_horizons(|it| it.clear(Range::WHOLE));
     }
 
@@ -47,6 +49,7 @@ impl Replica {
         if slot.is_home() {
             // From the end of one range that this node keeps to the beginning of the next.
             let (kept, point) = (self.kept(), slot.point());
+            debug_assert!(!kept.iter().any(|it| it.contains(point)), "a replica drops a record");
             let from = kept.iter().map(|it| it.to).min_by_key(|end| distance(*end, point));
             let to = kept.iter().map(|it| it.from).min_by_key(|start| distance(point, *start));
             let gap = from.zip(to).map_or(Range::WHOLE, |(from, to)| Range { from, to });
@@ -60,9 +63,11 @@ impl Replica {
         for range in self.acceptor.transfers.settle(cx, &mut self.store) {
             self.acceptor.copies.on_mixed(range);
             // No round removes the records from its replicas, or tells its watchers.
-            self.owner.iter_mut().for_each(|it| it.is_outdated |= it.lease.range.overlaps(range));
+            if let Some(owner) = &mut self.owner {
+                owner.is_outdated |= owner.lease.range.overlaps(range);
+            }
         }
-        self.acceptor.prepare(cx, &mut self.outbox, &mut self.store, from);
+        self.acceptor.accept(cx, &mut self.outbox, &mut self.store, from);
         self.claimant.is_due = true;
     }
 

@@ -23,6 +23,7 @@ use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
 use crate::space::{HorizonList, Horizons, Range, Rank, Slot};
 use crate::storage::Store;
+use crate::timeouts::IDLE_TRANSFER;
 
 /// By the sender, and the node that claims the range: the sender or this one.
 #[derive(Debug, Default)]
@@ -98,15 +99,16 @@ impl Transfers {
         if range.exceeds(transfer.range) {
             *transfer = new();
         }
-        (transfer.range, transfer.idle) = (range, 0);
+        transfer.range = range;
+        transfer.idle = 0;
         // A record that changes again moves to the end of the list, so only the end proves anything.
         let is_done = transfer.is_last && transfer.cursor >= head && transfer.missing.is_empty();
         if !is_done && transfer.request.is_none() {
             self.count += 1;
             let number = (cx.incarnation >> 16) + self.count;
-            (transfer.request, transfer.checkpoints) =
-                (Some((number, 0)), copies.checkpoints(range));
-            transfer.checkpoints.retain(|_| transfer.listing.is_none());
+            transfer.request = Some((number, 0));
+            transfer.checkpoints =
+                if transfer.listing.is_some() { Vec::new() } else { copies.checkpoints(range) };
             out.push_back((from, transfer.request(number)));
         }
         is_done
@@ -122,14 +124,17 @@ impl Transfers {
     pub(super) fn on_changes(&mut self, store: &Store, reply: (NodeId, u64), page: Page) -> bool {
         let advances = |it: &&mut Transfer| (page.until, page.is_last) > (it.cursor, it.is_last);
         let Some(transfer) = self.awaiting(reply).filter(advances) else { return false };
-        (transfer.request, transfer.has_progressed) = (None, true);
+        transfer.request = None;
+        transfer.has_progressed = true;
         let theirs = page.horizons.as_ref().map(|list| Horizons::of(transfer.range, list));
         let is_news = |theirs: &Horizons| {
             store.horizons().lack(theirs)
                 && transfer.listing.as_ref().is_none_or(|it| it.0.lack(theirs))
         };
         if let Some(theirs) = theirs.filter(is_news) {
-            (transfer.cursor, transfer.is_last, transfer.horizons) = (0, false, None);
+            transfer.cursor = 0;
+            transfer.is_last = false;
+            transfer.horizons = None;
             transfer.listing = Some((theirs, BTreeSet::new()));
             transfer.missing.clear();
             return true;
@@ -143,8 +148,9 @@ impl Transfers {
                 transfer.missing.push((slot, rank));
             }
         }
-        (transfer.cursor, transfer.is_last, transfer.horizons) =
-            (page.until, page.is_last, page.horizons);
+        transfer.cursor = page.until;
+        transfer.is_last = page.is_last;
+        transfer.horizons = page.horizons;
         true
     }
 
@@ -225,14 +231,15 @@ impl Transfers {
                 transfer.request = Some((number, ticks + 1));
                 // A page can take long, and each repetition is answered in full.
                 // But the range may be out of service until the last few records arrive.
-                let is_urgent =
-                    transfer.is_last && transfer.missing.len() <= FEW && transfer.idle < MAX_IDLE;
+                let is_urgent = transfer.is_last
+                    && transfer.missing.len() <= FEW
+                    && transfer.idle < IDLE_TRANSFER;
                 if is_urgent && ticks >= 2 || ticks >= 4 && ticks.is_power_of_two() {
                     out.push_back((*from, transfer.request(number)));
                 }
             }
             transfer.idle += 1;
-            transfer.idle < MAX_IDLE || Some(transfer.range.from) == claimant
+            transfer.idle < IDLE_TRANSFER || Some(transfer.range.from) == claimant
         });
     }
 
@@ -247,7 +254,9 @@ impl Transfer {
     fn note_listed(&mut self, slot: Slot, rank: Rank) {
         // See `Store::is_outdated`.
         if let Some((_, listed)) = self.listing.as_mut().filter(|_| rank.version.epoch > 0) {
-            listed.extend(slot.is_home().then_some(slot));
+            if slot.is_home() {
+                listed.insert(slot);
+            }
         }
     }
 
@@ -279,7 +288,8 @@ pub(super) fn list_changes(
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
     for (scanned, held) in store.changes_after(since).enumerate() {
         if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
-            (until, is_last) = (held.change() - 1, false);
+            until = held.change() - 1;
+            is_last = false;
             break;
         }
         if range.contains(held.slot().point()) && (has_spares || !held.is_spare()) {
@@ -314,5 +324,3 @@ const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
 /// so it is nearly as large as the soft limit of a send queue.
 pub(crate) const MAX_BYTES: usize = 224 << 10;
-/// In ticks.
-const MAX_IDLE: u32 = 40;

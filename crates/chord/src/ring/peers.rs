@@ -7,7 +7,6 @@ mod rings;
 mod sickness;
 
 use std::mem;
-use std::time::Duration;
 
 use rand::seq::SliceRandom as _;
 use rs2p_base::{Capability, Endpoint, Handshake, NodeId, RequestId, Time, VecMap};
@@ -17,6 +16,9 @@ use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
 use crate::limits;
 use crate::space::Contact;
+use crate::timeouts::{
+    LATE, LONG_SILENCE, REDIAL_AFTER, SHORT_LINK, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER, WARN,
+};
 
 /// What nodes announce that know the revision of the protocol with horizons, witnesses and common times.
 pub(crate) const REVISED: Capability = Capability::new(5);
@@ -83,7 +85,7 @@ pub(crate) enum Reach {
 
 impl Peer {
     fn is_suspect(&self) -> bool {
-        self.owes.is_some_and(|ticks| ticks >= SUSPECT_AFTER)
+        self.owes.is_some_and(|ticks| ticks >= SUSPECT)
     }
 
     fn is_live_member(&self) -> bool {
@@ -385,13 +387,13 @@ impl Peers {
     /// Another node waits for a peer. A takeover needs the suspicion of all neighbours, so they count
     /// together, and not one after the other.
     pub(super) fn on_silent(&mut self, cx: &mut Cx<'_>, id: NodeId) {
-        let is_quiet = cx.now.since(last_heard(cx, id)) >= TICK * PING_AFTER;
+        let is_quiet = cx.now.since(last_heard(cx, id)) >= TICK * LATE;
         let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet) else { return };
-        if peer.owes < Some(WARN_AFTER) {
-            peer.owes = Some(WARN_AFTER);
+        if peer.owes < Some(WARN) {
+            peer.owes = Some(WARN);
             cx.send(id, RING, &RingMessage::Ping);
             cx.wake(Timer::Peers, TICK);
-        } else if peer.owes == Some(SUSPECT_AFTER - 1) {
+        } else if peer.owes == Some(SUSPECT - 1) {
             // The requests of the other node follow, and must not be forwarded to the silent one.
             let is_suspect = self.check(cx, id);
             self.has_changed |= is_suspect;
@@ -423,7 +425,7 @@ impl Peers {
             self.peers.values_mut().for_each(|peer| peer.owes = peer.owes.or(Some(0)));
         }
         self.dials.values_mut().for_each(|dial| dial.ticks += 1);
-        let slow = self.dials.iter().filter(|(_, dial)| dial.ticks == SLOW_DIAL);
+        let slow = self.dials.iter().filter(|(_, dial)| dial.ticks == UNREACHABLE);
         for id in slow.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.note_unreachable(cx.now, id);
         }
@@ -447,31 +449,28 @@ impl Peers {
     fn check(&mut self, cx: &mut Cx<'_>, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let ticks = peer.owes.unwrap_or(0).saturating_add(1);
-        if (PING_AFTER..SUSPECT_AFTER).contains(&ticks) || ticks.is_multiple_of(SUSPECT_AFTER) {
+        if (LATE..SUSPECT).contains(&ticks) || ticks.is_multiple_of(SUSPECT) {
             cx.send(id, RING, &RingMessage::Ping);
         }
         // On a slow link, the reply can be behind a large message that is still arriving.
-        if ticks == SUSPECT_AFTER && peer.flow.is_arriving(cx.now, last_heard(cx, id)) {
+        if ticks == SUSPECT && peer.flow.is_arriving(cx.now, last_heard(cx, id)) {
             return false;
         }
         peer.owes = Some(ticks);
-        if ticks == SUSPECT_AFTER {
+        if ticks == SUSPECT {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
         }
-        if peer.is_revised
-            && !peer.is_deaf
-            && (ticks == WARN_AFTER || ticks.is_multiple_of(SUSPECT_AFTER))
-        {
+        if peer.is_revised && !peer.is_deaf && (ticks == WARN || ticks.is_multiple_of(SUSPECT)) {
             cx.send(id, RING, &RingMessage::Silent { id });
         }
-        if [WARN_AFTER, SUSPECT_AFTER].contains(&ticks) && peer.is_member == Some(true) {
+        if [WARN, SUSPECT].contains(&ticks) && peer.is_member == Some(true) {
             let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());
             let mut neighbours: Vec<_> = before.collect();
             neighbours.extend(self.member_after(id).filter(|it| !neighbours.contains(it)));
             neighbours.into_iter().for_each(|to| cx.send(to, RING, &RingMessage::Silent { id }));
         }
-        ticks == SUSPECT_AFTER
+        ticks == SUSPECT
     }
 
     fn note_unreachable(&mut self, now: Time, id: NodeId) {
@@ -491,17 +490,6 @@ fn last_heard(cx: &Cx<'_>, id: NodeId) -> Time {
     link.map_or(Time::default(), rs2p_base::Link::last_heard)
 }
 
-const TICK: Duration = Duration::from_millis(250);
-/// In ticks.
-const PING_AFTER: u32 = 2;
-const WARN_AFTER: u32 = 3;
-const SUSPECT_AFTER: u32 = 6;
-const SLOW_DIAL: u32 = 8;
-/// The dial of a link that closes sooner has failed.
-const SHORT_LINK: Duration = Duration::from_secs(1);
-const LONG_SILENCE: Duration = Duration::from_secs(3);
-const REDIAL_AFTER: Duration = Duration::from_secs(5);
-const UNUSED_AFTER: Duration = Duration::from_secs(60);
 const SPARE_LINKS: usize = 4;
 const FANOUT: usize = 4;
 const MAX_DIALS: usize = 64;

@@ -75,7 +75,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
             (13, "Large Receiving Silent Failing Missing Present GetTime Time Unheard"),
         ],
         REPLICA => &[
-            (0, "Probe Report Claim Handover Prepare Prepared Commit Replicate Replicated"),
+            (0, "PreVote Report Prepare Promise Accept Accepted Commit Replicate Replicated"),
             (9, "ListChanges Changes FetchRecords Records Lost Recover"),
             (20, "Poll Polled Working Vacated"),
         ],

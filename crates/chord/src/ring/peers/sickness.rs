@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{PING_AFTER, Peers, Reach, last_heard};
+use super::{Peers, Reach, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
+use crate::timeouts::{LATE, RECENTLY_HEARD};
 
 impl Peers {
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
@@ -62,7 +63,7 @@ impl Peers {
     pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.ping(cx, id);
         if let Some(peer) = self.peers.get_mut(&id) {
-            (peer.is_deaf, peer.owes) = (true, peer.owes.max(Some(PING_AFTER)));
+            (peer.is_deaf, peer.owes) = (true, peer.owes.max(Some(LATE)));
         }
     }
 
@@ -82,7 +83,7 @@ impl Peers {
                 continue;
             }
             self.ping(cx, id);
-            if cx.now.since(last_heard(cx, id)) <= RECENT {
+            if cx.now.since(last_heard(cx, id)) <= RECENTLY_HEARD {
                 members.extend(self.contact(id));
                 cx.send(id, RING, &RingMessage::Silent { id: from });
             }
@@ -92,5 +93,3 @@ impl Peers {
 }
 
 const WITNESSES: usize = 4;
-/// Less than the time after which the peer has suspected a member that has failed.
-const RECENT: Duration = Duration::from_secs(1);

@@ -1,0 +1,337 @@
+//! The rules of a claim: what each step sends, and whose answers end it.
+//!
+//! ```text
+//! PreVote ─► Prefetch ─► CatchUp ─► Prepare ─► Fetch ─► Accept ─► lease
+//! └──── the range is in service ┘   └ it is not: only the last changes move ┘
+//! ```
+//!
+//! `Prepare` and `Accept` are the two phases of Paxos, and the value is the next group with its records. The steps before
+//! them only shorten the outage. The same voters take all three last steps, and any of them can be excluded as long as
+//! the others are a [quorum](Proposer::is_quorum_without).
+//!
+//! This file knows no time, and nothing of the health of peers. [`Claim`](super::claim::Claim) decides when to repeat,
+//! exclude and give up, and the models in `tests.rs` try all such decisions.
+
+use rs2p_base::{NodeId, VecMap};
+
+use super::message::{ReplicaMessage, Report};
+use super::promises::{Group, Incarnation};
+use super::quorum::{Reports, Trust};
+use crate::config::Partition;
+use crate::space::{Contact, Range};
+
+#[derive(Clone, Debug)]
+pub(super) struct Proposer {
+    range: Range,
+    /// The future replicas. The epoch is 0 until [`prepare`](Self::prepare).
+    group: Group,
+    quorum: Quorum,
+    step: Step,
+    /// Identifies the messages of this step.
+    number: u64,
+    /// The replicas fetch this node's records up to this change.
+    head: u64,
+    voters: VecMap<NodeId, Voter>,
+}
+
+/// What a claim needs from the earlier groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Quorum {
+    Of(Trust),
+    /// Nothing: availability, or an operator, has decided that the range continues without them.
+    Forced,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Step {
+    /// Collects reports.
+    PreVote,
+    /// Fetches the records of all voters.
+    Prefetch,
+    /// The future replicas fetch the records of this node.
+    CatchUp,
+    /// Collects promises.
+    Prepare,
+    /// Fetches what the voters had at their promises.
+    Fetch,
+    /// The future replicas fetch that, and all voters save the group.
+    Accept,
+}
+
+#[derive(Clone, Debug)]
+struct Voter {
+    contact: Contact,
+    report: Option<Report>,
+    /// In this step.
+    is_done: bool,
+    /// The number of a `CatchUp` that has ended without this replica. A later claim fills it.
+    behind: Option<u64>,
+}
+
+impl Proposer {
+    /// The range begins at this node. No earlier claim of it may have used the numbers from `number` on.
+    pub(super) fn new(range: Range, number: u64) -> Self {
+        Self {
+            range,
+            group: Group { epoch: 0, replicas: Vec::new(), doubts: None },
+            quorum: Quorum::Of(Trust::Runs),
+            step: Step::PreVote,
+            number,
+            head: 0,
+            voters: VecMap::new(),
+        }
+    }
+
+    pub(super) fn range(&self) -> Range {
+        self.range
+    }
+
+    pub(super) fn group(&self) -> &Group {
+        &self.group
+    }
+
+    pub(super) fn quorum(&self) -> Quorum {
+        self.quorum
+    }
+
+    pub(super) fn step(&self) -> Step {
+        self.step
+    }
+
+    pub(super) fn head(&self) -> u64 {
+        self.head
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.voters.keys().copied()
+    }
+
+    pub(super) fn reports(&self) -> Reports<'_> {
+        let reports = self.voters.iter().filter_map(|(id, it)| Some((*id, it.report.as_ref()?)));
+        Reports(reports.collect())
+    }
+
+    /// A voter as it has reported.
+    pub(super) fn replica(&self, id: NodeId) -> Option<(Contact, Incarnation)> {
+        let voter = self.voters.get(&id)?;
+        Some((voter.contact.clone(), voter.report.as_ref()?.incarnation))
+    }
+
+    /// The future replicas that do not receive the records.
+    pub(super) fn behind(&self) -> impl Iterator<Item = NodeId> {
+        self.group.ids().filter(|id| !self.receives_records(*id))
+    }
+
+    pub(super) fn is_done(&self, id: NodeId) -> bool {
+        self.voters.get(&id).is_some_and(|voter| voter.is_done)
+    }
+
+    /// The voters that have not completed this step.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = &Contact> {
+        let takes_part =
+            |id| self.step != Step::CatchUp || self.head > 0 && self.receives_records(id);
+        let awaited =
+            self.voters.values().filter(move |it| !it.is_done && takes_part(it.contact.id));
+        awaited.map(|voter| &voter.contact)
+    }
+
+    /// The message of this step for a voter. `None` in the steps that consist of transfers.
+    pub(super) fn request(&self, to: NodeId) -> Option<ReplicaMessage> {
+        let (number, end) = (self.number, self.range.to);
+        let head = self.receives_records(to).then_some(self.head);
+        Some(match self.step {
+            Step::PreVote => ReplicaMessage::PreVote { number, end },
+            Step::CatchUp => ReplicaMessage::Accept { number, end, head, proposal: None },
+            Step::Prepare => ReplicaMessage::Prepare { number, end, epoch: self.group.epoch },
+            Step::Accept => {
+                ReplicaMessage::Accept { number, end, head, proposal: Some(self.group.clone()) }
+            }
+            Step::Prefetch | Step::Fetch => return None,
+        })
+    }
+
+    /// Whether the other voters are a majority of the new group, and such a quorum of the earlier ones.
+    pub(super) fn is_quorum_without(&self, missing: &[NodeId], quorum: Quorum) -> bool {
+        if !self.is_majority_without(missing) {
+            return false;
+        }
+        let Quorum::Of(trust) = quorum else { return true };
+        let mut others = self.reports();
+        others.0.retain(|(id, _)| !missing.contains(id));
+        others.obtainable(self.range, trust) == Some(self.range)
+    }
+
+    /// Whether this node may serve the range, as far as no earlier lease permits reads.
+    pub(super) fn is_chosen(&self) -> bool {
+        self.has_completed(Step::Accept)
+    }
+
+    /// Returns whether any is new.
+    pub(super) fn add_voters(&mut self, nodes: impl IntoIterator<Item = Contact>) -> bool {
+        debug_assert_eq!(self.step, Step::PreVote, "a later voter would skip steps");
+        let before = self.voters.len();
+        for contact in nodes {
+            if self.voters.len() < MAX_VOTERS && !self.voters.contains_key(&contact.id) {
+                let voter = Voter { contact, report: None, is_done: false, behind: None };
+                self.voters.insert(voter.contact.id, voter);
+            }
+        }
+        self.voters.len() > before
+    }
+
+    /// Waits for another answer of a voter. Returns whether it had given one.
+    pub(super) fn ask_again(&mut self, id: NodeId) -> bool {
+        self.voters.get_mut(&id).is_some_and(|voter| std::mem::take(&mut voter.is_done))
+    }
+
+    /// Returns `false` if the report rejects the claim, or its sender has restarted.
+    pub(super) fn on_report(
+        &mut self,
+        from: NodeId,
+        number: u64,
+        report: Report,
+        is_promise: bool,
+    ) -> bool {
+        let Some(voter) = self.voters.get_mut(&from) else { return true };
+        if number != self.number || voter.is_done {
+            return true;
+        }
+        let expected = if is_promise { Step::Prepare } else { Step::PreVote };
+        let has_restarted =
+            voter.report.as_ref().is_some_and(|it| it.incarnation != report.incarnation);
+        if self.step != expected || has_restarted {
+            return false;
+        }
+        voter.report = Some(report);
+        voter.is_done = true;
+        true
+    }
+
+    /// This node has what all voters but the `unfinished` ones had at their reports.
+    pub(super) fn on_fetched(&mut self, unfinished: &[NodeId]) {
+        debug_assert_eq!(self.step, Step::Fetch);
+        for voter in self.voters.values_mut() {
+            voter.is_done = !unfinished.contains(&voter.contact.id);
+        }
+    }
+
+    /// Returns whether this step has waited for the reply.
+    pub(super) fn on_accepted(&mut self, from: NodeId, number: u64, is_done: bool) -> bool {
+        let Some(voter) = self.voters.get_mut(&from) else { return false };
+        if !matches!(self.step, Step::CatchUp | Step::Accept) {
+            if is_done && voter.behind == Some(number) {
+                voter.behind = None;
+            }
+            return false;
+        }
+        let is_awaited = number == self.number && !voter.is_done;
+        if is_awaited {
+            voter.is_done = is_done;
+        }
+        is_awaited
+    }
+
+    /// Ends the pre-vote with the planner's decision.
+    pub(super) fn plan(
+        &mut self,
+        range: Range,
+        replicas: Vec<(Contact, Incarnation)>,
+        voters: &[NodeId],
+        quorum: Quorum,
+    ) {
+        debug_assert_eq!((self.step, range.from), (Step::PreVote, self.range.from));
+        self.voters.retain(|id, _| voters.contains(id));
+        self.range = range;
+        self.group.replicas = replicas;
+        self.quorum = quorum;
+        debug_assert!(self.group.is_valid() && self.group.ids().next() == Some(range.from));
+        self.begin(Step::Prefetch);
+    }
+
+    /// `head`: the last change of this node's store.
+    pub(super) fn catch_up(&mut self, head: u64) {
+        debug_assert_eq!(self.step, Step::Prefetch);
+        self.head = head;
+        self.begin(Step::CatchUp);
+    }
+
+    pub(super) fn prefetch_again(&mut self) {
+        debug_assert_eq!(self.step, Step::CatchUp);
+        self.begin(Step::Prefetch);
+    }
+
+    /// Sends no records to these replicas, if a majority remains. Returns whether it does.
+    pub(super) fn leave_behind(&mut self, replicas: &[NodeId]) -> bool {
+        if self.step != Step::CatchUp || !self.is_majority_without(replicas) {
+            return false;
+        }
+        for voter in self.voters.values_mut().filter(|it| replicas.contains(&it.contact.id)) {
+            voter.behind = Some(self.number);
+        }
+        true
+    }
+
+    /// Begins phase 1. Any epoch is safe, but voters grant only one above their promises.
+    pub(super) fn prepare(&mut self, epoch: u64) {
+        debug_assert!(self.step == Step::CatchUp && epoch > 0);
+        self.group.epoch = epoch;
+        self.begin(Step::Prepare);
+    }
+
+    /// Goes on without these voters, if a quorum remains. Returns whether it does.
+    pub(super) fn exclude(&mut self, voters: &[NodeId]) -> bool {
+        let suffice = self.is_quorum_without(voters, self.quorum);
+        if suffice {
+            self.voters.retain(|id, _| !voters.contains(id));
+        }
+        suffice
+    }
+
+    /// Ends phase 1. Returns `false` without a quorum: the promises can name groups that the pre-vote has not found.
+    pub(super) fn fetch(&mut self) -> bool {
+        let has_quorum =
+            self.has_completed(Step::Prepare) && self.is_quorum_without(&[], self.quorum);
+        if has_quorum {
+            self.begin(Step::Fetch);
+        }
+        has_quorum
+    }
+
+    /// Begins phase 2. `head`: the last change of this node's store.
+    pub(super) fn propose(&mut self, head: u64, partition: Partition) {
+        debug_assert!(self.has_completed(Step::Fetch));
+        if partition == Partition::Consistency {
+            let unknown = (self.quorum == Quorum::Forced).then(|| self.group.epoch - 1);
+            self.group.doubts = Some(self.reports().doubts(self.range, unknown));
+        }
+        self.head = head;
+        self.begin(Step::Accept);
+    }
+
+    fn has_completed(&self, step: Step) -> bool {
+        self.step == step && self.awaited().next().is_none()
+    }
+
+    fn receives_records(&self, id: NodeId) -> bool {
+        self.group.contains(id) && self.voters.get(&id).is_some_and(|it| it.behind.is_none())
+    }
+
+    /// Whether the other replicas that receive the records are a majority, and include the owner.
+    fn is_majority_without(&self, missing: &[NodeId]) -> bool {
+        let counts = |id: &NodeId| !missing.contains(id) && self.receives_records(*id);
+        counts(&self.range.from) && self.group.ids().filter(counts).count() >= self.group.majority()
+    }
+
+    fn begin(&mut self, step: Step) {
+        self.step = step;
+        self.number += 1;
+        for voter in self.voters.values_mut() {
+            voter.is_done = false;
+        }
+    }
+}
+
+const MAX_VOTERS: usize = 64;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,37 @@
+//! What a replica saves, and loads at its start.
+
+use bytes::Bytes;
+
+use super::Replica;
+use crate::context::Cx;
+use crate::storage::{RestoreError, StorageChanges};
+
+impl Replica {
+    pub(crate) fn restore(&mut self, entries: &[(Bytes, Vec<u8>)]) -> Result<(), RestoreError> {
+        self.acceptor.restore(&mut self.store, entries)
+    }
+
+    pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
+        self.store.keep_changes();
+        self.acceptor.save(&mut self.store, all);
+        self.store.take_changes(all)
+    }
+
+    /// The store has this mark of a backup.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_backup(&mut self, backup: u64) {
+        self.acceptor.disk.backup = backup;
+    }
+
+    pub(crate) fn use_disk(&mut self) {
+        self.acceptor.disk.enable(self.store.head());
+    }
+
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.acceptor.disk.is_awaited()
+    }
+
+    pub(crate) fn on_saved(&mut self, cx: &mut Cx<'_>, count: Option<u64>) {
+        self.acceptor.disk.on_saved(cx, &mut self.outbox, count);
+    }
+}
