@@ -113,6 +113,8 @@ mod limits;
 mod lock_state;
 mod locks;
 mod mirrors;
+#[cfg(test)]
+mod model;
 #[cfg(feature = "plain")]
 mod net;
 mod node;

@@ -52,7 +52,7 @@ pub(crate) use self::permit::Permit;
 use self::promises::Group;
 pub use self::recovery::Recovered;
 pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
-use self::transfer::Page;
+use self::transfer::{MAX_LISTED, Page};
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
@@ -301,8 +301,9 @@ impl Replica {
                 // Single copies move to a new owner, but not to its replicas.
                 let has_spares = from == range.from || intake.has_legacy_peers;
                 let is_revised = peers.is_revised(from);
-                let changes =
-                    transfer::list_changes(store, number, range, since, has_spares, is_revised);
+                let changes = transfer::list_changes(
+                    store, number, range, since, has_spares, is_revised, MAX_LISTED,
+                );
                 out.push_back((from, changes));
                 if from == range.from {
                     self.on_working(peers, from);
@@ -333,7 +334,7 @@ impl Replica {
                     self.on_transferred(cx, from);
                 }
             }
-            ReplicaMessage::Records { number, mut records, count } => {
+            ReplicaMessage::Records { number, records, count } => {
                 for (slot, record) in &records {
                     store.repair(*slot, record);
                 }
@@ -342,13 +343,10 @@ impl Replica {
                 };
                 cx.counts.transferred += records.len() as u64;
                 acceptor.copies.on_mixed(range);
-                records.retain(|(slot, it)| {
-                    range.contains(slot.point()) && !store.is_outdated(*slot, it.rank())
-                });
-                let received = Vec::from_iter(records.iter().map(|(slot, it)| (*slot, it.rank())));
-                let mut absorb = |(slot, it)| intake.absorb(cx, store, owner.as_mut(), slot, it);
-                if records.into_iter().all(|it| absorb(it).is_ok()) {
-                    acceptor.transfers.on_records(store, (from, number), &received, count);
+                let absorb = |store: &mut Store, slot, it| {
+                    intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok()
+                };
+                if acceptor.transfers.on_records(store, (from, number), records, count, absorb) {
                     self.on_transferred(cx, from);
                 }
             }

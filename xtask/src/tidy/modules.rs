@@ -184,7 +184,7 @@ const CHORD: Layers = &[
     &["context"],
     &["event", "status"],
     &["discovery", "lock_state", "options", "space"],
-    &["config", "error", "limits", "timeouts"],
+    &["config", "error", "limits", "model", "timeouts"],
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {

@@ -70,7 +70,7 @@ impl Acceptor {
         let free = peer.and_then(|id| range.before(id)).unwrap_or(range);
         let is_within = is_member && cx.id != range.from && free.contains(cx.id);
         // The claimant considers it dead, and may be right.
-        for id in peer {
+        if let Some(id) = peer {
             peers.expect_reply(cx, id);
         }
         let occupant = if is_within { cx.contact() } else { peer.and_then(|id| peers.contact(id)) };

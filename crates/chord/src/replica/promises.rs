@@ -30,7 +30,7 @@ impl PartialEq for Group {
 
 /// Identifies a replica in a group by two random numbers of 32 bits each: that of its disk, which
 /// keeps its promises, and that of its run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Incarnation(u64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -21,7 +21,7 @@ use rs2p_base::NodeId;
 use super::copies::{Checkpoint, Copies};
 use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
-use crate::space::{HorizonList, Horizons, Range, Rank, Slot};
+use crate::space::{HorizonList, Horizons, Range, Rank, Record, Slot};
 use crate::storage::Store;
 use crate::timeouts::IDLE_TRANSFER;
 
@@ -101,8 +101,7 @@ impl Transfers {
         }
         transfer.range = range;
         transfer.idle = 0;
-        // A record that changes again moves to the end of the list, so only the end proves anything.
-        let is_done = transfer.is_last && transfer.cursor >= head && transfer.missing.is_empty();
+        let is_done = transfer.has_reached(head);
         if !is_done && transfer.request.is_none() {
             self.count += 1;
             let number = (cx.incarnation >> 16) + self.count;
@@ -159,17 +158,29 @@ impl Transfers {
         self.awaiting(reply).map(|transfer| transfer.range)
     }
 
-    /// The first `count` of the requested records are stored, as far as the sender still had them.
+    /// Passes the first `count` of the requested records to `absorb`, as far as the sender still had them. Returns
+    /// `false` if that refuses one, or they were not requested.
     pub(super) fn on_records(
         &mut self,
-        store: &Store,
+        store: &mut Store,
         reply: (NodeId, u64),
-        received: &[(Slot, Rank)],
+        mut records: Vec<(Slot, Record)>,
         count: u64,
-    ) {
-        let Some(transfer) = self.awaiting(reply) else { return };
+        mut absorb: impl FnMut(&mut Store, Slot, Record) -> bool,
+    ) -> bool {
+        let Some(transfer) = self.awaiting(reply) else { return false };
+        records.retain(|(slot, it)| {
+            transfer.range.contains(slot.point()) && !store.is_outdated(*slot, it.rank())
+        });
+        for (slot, record) in records {
+            let rank = record.rank();
+            if !absorb(store, slot, record) {
+                return false;
+            }
+            transfer.note_listed(slot, rank);
+        }
         if !(1..=transfer.missing.len() as u64).contains(&count) {
-            return;
+            return false;
         }
         transfer.request = None;
         transfer.has_progressed = true;
@@ -179,9 +190,7 @@ impl Transfers {
                 transfer.is_last = false;
             }
         }
-        for (slot, rank) in received.iter().filter(|(slot, _)| store.get(*slot).is_some()) {
-            transfer.note_listed(*slot, *rank);
-        }
+        true
     }
 
     /// Gives the store the horizons of a sender whose records it has. Returns the ranges that have lost records by that.
@@ -251,12 +260,18 @@ impl Transfers {
 }
 
 impl Transfer {
+    /// A record that changes again moves to the end of the list, so only the end proves anything.
+    fn has_reached(&self, head: u64) -> bool {
+        self.is_last && self.cursor >= head && self.missing.is_empty()
+    }
+
     fn note_listed(&mut self, slot: Slot, rank: Rank) {
         // See `Store::is_outdated`.
-        if let Some((_, listed)) = self.listing.as_mut().filter(|_| rank.version.epoch > 0) {
-            if slot.is_home() {
-                listed.insert(slot);
-            }
+        if let Some((_, listed)) = &mut self.listing
+            && rank.version.epoch > 0
+            && slot.is_home()
+        {
+            listed.insert(slot);
         }
     }
 
@@ -284,10 +299,11 @@ pub(super) fn list_changes(
     since: u64,
     has_spares: bool,
     is_revised: bool,
+    limit: usize,
 ) -> ReplicaMessage {
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
     for (scanned, held) in store.changes_after(since).enumerate() {
-        if changes.len() == MAX_LISTED || scanned == MAX_SCANNED {
+        if changes.len() == limit || scanned == MAX_SCANNED {
             until = held.change() - 1;
             is_last = false;
             break;
@@ -319,8 +335,11 @@ pub(super) fn fetch_records(store: &Store, number: u64, slots: &[Slot]) -> Repli
 }
 
 const FEW: usize = 16;
-const MAX_LISTED: usize = 512;
+pub(super) const MAX_LISTED: usize = 512;
 const MAX_SCANNED: usize = 8_192;
 /// Bytes of keys and values in a message, unless a single record is larger. One page is in flight,
 /// so it is nearly as large as the soft limit of a send queue.
 pub(crate) const MAX_BYTES: usize = 224 << 10;
+
+#[cfg(test)]
+mod tests;

@@ -47,8 +47,9 @@ impl Ring {
     }
 
     fn delete(&mut self, node: NodeIndex, key: &str) {
-        self.net.change(node, |chord, cx| chord.del(cx, key)).unwrap();
-        self.values.insert(key.to_owned(), None);
+        if self.values.insert(key.to_owned(), None).flatten().is_some() {
+            self.net.change(node, |chord, cx| chord.del(cx, key)).unwrap();
+        }
     }
 
     /// How many of the keys a node has in their homes.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
+use crate::model::{self, Model};
 
 /// Nodes, and the length of successor lists.
 const NODES: u8 = 5;
@@ -44,6 +45,87 @@ impl Network {
             None => self.members.get_mut(&by).unwrap().on_dead(of),
         }
     }
+
+    /// The assumption of the proof: after a failure, every member still has a live successor, and
+    /// the ring is large enough.
+    fn may_die(&self, node: u8) -> bool {
+        let mut after = self.clone();
+        after.members.remove(&node);
+        after.answers.retain(|(to, ..)| *to != node);
+        // Lists in transit count, too.
+        let has_live = |(_, from, view): &(u8, u8, View<u8>)| {
+            std::iter::once(from).chain(&view.successors).take(LENGTH).any(|it| after.is_live(*it))
+        };
+        after.members.len() > LENGTH
+            && after.sure_principals().len() > LENGTH
+            && after.lonely().is_none()
+            && self.answers.iter().filter(|(to, ..)| *to != node).all(has_live)
+    }
+
+    /// A member without a live successor.
+    fn lonely(&self) -> Option<u8> {
+        let is_lonely =
+            |ring: &&Ring<u8>| !ring.successors().iter().any(|next| self.is_live(*next));
+        self.members.values().find(is_lonely).map(Ring::me)
+    }
+
+    /// Members that no successor list leaves out.
+    fn principals(&self) -> BTreeSet<u8> {
+        self.left_out_by_none(self.members.values().map(Self::list).collect())
+    }
+
+    fn list(ring: &Ring<u8>) -> Vec<u8> {
+        std::iter::once(ring.me()).chain(ring.successors().iter().copied()).collect()
+    }
+
+    /// As [`principals`](Self::principals), where lists that are in transit count as well.
+    fn sure_principals(&self) -> BTreeSet<u8> {
+        let lists = self.members.values().map(Self::list);
+        let coming = self.answers.iter().filter_map(|(to, from, view)| {
+            let mut ring = self.members.get(to)?.clone();
+            ring.on_view(*from, view);
+            Some(Self::list(&ring))
+        });
+        self.left_out_by_none(lists.chain(coming).collect())
+    }
+
+    fn left_out_by_none(&self, lists: Vec<Vec<u8>>) -> BTreeSet<u8> {
+        let is_left_out = |node: u8| {
+            lists.iter().any(|list| list.windows(2).any(|pair| between(pair[0], node, pair[1])))
+        };
+        self.members.keys().copied().filter(|node| !is_left_out(*node)).collect()
+    }
+
+    /// Stabilises all members repeatedly, without joins and failures.
+    fn quieten(&mut self) {
+        for _ in 0..20 {
+            for node in 0..NODES {
+                let Some(next) = self.members.get(&node).and_then(Ring::successor) else {
+                    continue;
+                };
+                self.ask(node, next);
+                while let Some(pending) = self.pending() {
+                    *self = pending;
+                }
+            }
+        }
+    }
+
+    /// The state after the first message in transit is delivered.
+    fn pending(&self) -> Option<Network> {
+        let deliveries = self.answers.len() + self.notices.len();
+        let all = self.next();
+        (deliveries > 0).then(|| all[all.len() - deliveries].1.clone())
+    }
+
+    fn is_ideal(&self) -> bool {
+        let members: Vec<u8> = self.members.keys().copied().collect();
+        self.members.values().all(|ring| *ring == Ring::born(ring.me(), LENGTH, &members))
+    }
+}
+
+impl Model for Network {
+    type Action = String;
 
     /// All possible next states.
     fn next(&self) -> Vec<(String, Network)> {
@@ -110,56 +192,6 @@ impl Network {
         all
     }
 
-    /// The assumption of the proof: after a failure, every member still has a live successor, and
-    /// the ring is large enough.
-    fn may_die(&self, node: u8) -> bool {
-        let mut after = self.clone();
-        after.members.remove(&node);
-        after.answers.retain(|(to, ..)| *to != node);
-        // Lists in transit count, too.
-        let has_live = |(_, from, view): &(u8, u8, View<u8>)| {
-            std::iter::once(from).chain(&view.successors).take(LENGTH).any(|it| after.is_live(*it))
-        };
-        after.members.len() > LENGTH
-            && after.sure_principals().len() > LENGTH
-            && after.lonely().is_none()
-            && self.answers.iter().filter(|(to, ..)| *to != node).all(has_live)
-    }
-
-    /// A member without a live successor.
-    fn lonely(&self) -> Option<u8> {
-        let is_lonely =
-            |ring: &&Ring<u8>| !ring.successors().iter().any(|next| self.is_live(*next));
-        self.members.values().find(is_lonely).map(Ring::me)
-    }
-
-    /// Members that no successor list leaves out.
-    fn principals(&self) -> BTreeSet<u8> {
-        self.left_out_by_none(self.members.values().map(Self::list).collect())
-    }
-
-    fn list(ring: &Ring<u8>) -> Vec<u8> {
-        std::iter::once(ring.me()).chain(ring.successors().iter().copied()).collect()
-    }
-
-    /// As [`principals`](Self::principals), where lists that are in transit count as well.
-    fn sure_principals(&self) -> BTreeSet<u8> {
-        let lists = self.members.values().map(Self::list);
-        let coming = self.answers.iter().filter_map(|(to, from, view)| {
-            let mut ring = self.members.get(to)?.clone();
-            ring.on_view(*from, view);
-            Some(Self::list(&ring))
-        });
-        self.left_out_by_none(lists.chain(coming).collect())
-    }
-
-    fn left_out_by_none(&self, lists: Vec<Vec<u8>>) -> BTreeSet<u8> {
-        let is_left_out = |node: u8| {
-            lists.iter().any(|list| list.windows(2).any(|pair| between(pair[0], node, pair[1])))
-        };
-        self.members.keys().copied().filter(|node| !is_left_out(*node)).collect()
-    }
-
     fn broken(&self) -> Option<String> {
         if let Some(lonely) = self.lonely() {
             return Some(format!("{lonely} has no live successor"));
@@ -167,77 +199,19 @@ impl Network {
         let principals = self.principals();
         (principals.len() <= LENGTH).then(|| format!("only {principals:?} are skipped by no list"))
     }
-
-    /// Stabilises all members repeatedly, without joins and failures.
-    fn quieten(&mut self) {
-        for _ in 0..20 {
-            for node in 0..NODES {
-                let Some(next) = self.members.get(&node).and_then(Ring::successor) else {
-                    continue;
-                };
-                self.ask(node, next);
-                while let Some(pending) = self.pending() {
-                    *self = pending;
-                }
-            }
-        }
-    }
-
-    /// The state after the first message in transit is delivered.
-    fn pending(&self) -> Option<Network> {
-        let deliveries = self.answers.len() + self.notices.len();
-        let all = self.next();
-        (deliveries > 0).then(|| all[all.len() - deliveries].1.clone())
-    }
-
-    fn is_ideal(&self) -> bool {
-        let members: Vec<u8> = self.members.keys().copied().collect();
-        self.members.values().all(|ring| *ring == Ring::born(ring.me(), LENGTH, &members))
-    }
 }
 
-/// A state, with the previous state and the event between them.
-struct Reached {
-    network: Network,
-    from: usize,
-    by: String,
-}
-
-/// Explores all sequences of up to `depth` events, and returns the number of states.
+/// Returns the number of states within so many events. The ring has to converge from a sample of them.
 fn explore(depth: usize) -> usize {
-    let first = Network::born(&[0, 2, 4]);
-    let mut seen = BTreeSet::from([first.clone()]);
-    let mut reached = vec![Reached { network: first, from: 0, by: String::new() }];
-    let mut begin = 0;
-    for _ in 0..depth {
-        let end = reached.len();
-        for from in begin..end {
-            for (by, network) in reached[from].network.next() {
-                if !seen.insert(network.clone()) {
-                    continue;
-                }
-                if let Some(what) = network.broken() {
-                    let mut path = vec![by];
-                    let mut at = from;
-                    while at > 0 {
-                        path.push(reached[at].by.clone());
-                        at = reached[at].from;
-                    }
-                    path.reverse();
-                    panic!("{what} after {path:#?}");
-                }
-                reached.push(Reached { network, from, by });
-            }
+    let mut count = 0;
+    model::explore(Network::born(&[0, 2, 4]), depth, |network| {
+        count += 1;
+        if count % 97 == 0 {
+            let mut network = network.clone();
+            network.quieten();
+            assert!(network.is_ideal(), "{network:#?}");
         }
-        begin = end;
-    }
-    // The ring converges from these states.
-    for Reached { network, .. } in reached.iter().step_by(97) {
-        let mut network = network.clone();
-        network.quieten();
-        assert!(network.is_ideal(), "{network:#?}");
-    }
-    reached.len()
+    })
 }
 
 #[test]

@@ -1,0 +1,347 @@
+//! A model of a transfer between two real stores, with one change or record in each page.
+//!
+//! Meanwhile the sender writes, deletes, purges, hands its records off one by one, and gets them back. A request and its
+//! reply can each arrive at any later time. The receiver can restart, and begins with none, some or all of the old records.
+
+use std::cell::RefCell;
+use std::hash::{Hash, Hasher};
+
+use bytes::Bytes;
+use rand::SeedableRng as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rs2p_base::{Deadlines, Time};
+use rs2p_mesh::MeshInit;
+use rs2p_wire::RawValue;
+
+use super::*;
+use crate::config::{ChordConfig, Partition};
+use crate::model::{Model, explore};
+use crate::space::{Record, Table, Version, ZERO};
+
+/// One is overwritten, one is deleted, and one was deleted and purged before.
+const KEYS: [&str; 3] = ["overwritten", "deleted", "purged"];
+const RANGE: Range = Range::WHOLE;
+const SENDER: NodeId = ZERO;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Action {
+    Request,
+    Answer,
+    Receive,
+    Restart,
+    Overwrite,
+    Delete,
+    Purge,
+    HandOff { key: usize },
+    GetBack,
+}
+
+struct Setup<'a> {
+    cx: RefCell<Cx<'a>>,
+    slots: [Slot; 3],
+    /// The keys of which the receiver has old records.
+    old: &'a [usize],
+    /// What can happen besides messages, each at most once.
+    events: &'a [Action],
+}
+
+struct World<'a, 'b> {
+    setup: &'b Setup<'a>,
+    /// A store cannot be cloned, so a copy repeats these.
+    history: Vec<Action>,
+    /// What the ring has acknowledged, without purged tombstones.
+    truth: [Option<Record>; 3],
+    sender: Store,
+    receiver: Store,
+    transfers: Transfers,
+    request: Option<ReplicaMessage>,
+    reply: Option<ReplicaMessage>,
+    /// The keys that the receiver has had at any time.
+    received: [bool; 3],
+}
+
+impl<'a, 'b> World<'a, 'b> {
+    fn new(setup: &'b Setup<'a>) -> Self {
+        let mut world = Self {
+            setup,
+            history: Vec::new(),
+            truth: [Some(record(0, 1)), Some(record(1, 1)), None],
+            sender: Store::default(),
+            receiver: Store::default(),
+            transfers: Transfers::default(),
+            request: None,
+            reply: None,
+            received: [false; 3],
+        };
+        world.fill_sender();
+        for key in setup.old {
+            world
+                .receiver
+                .merge(&mut setup.cx.borrow_mut(), setup.slots[*key], record(*key, 1))
+                .unwrap();
+        }
+        world
+    }
+
+    fn has_done(&self, action: Action) -> bool {
+        self.history.contains(&action)
+    }
+
+    /// A purge needs a new one.
+    fn epoch(&self) -> u64 {
+        if self.has_done(Action::Purge) { 3 } else { 2 }
+    }
+
+    fn is_replica(&self) -> bool {
+        self.sender.horizons().has_purged(RANGE)
+    }
+
+    /// As a complete replica has it.
+    fn fill_sender(&mut self) {
+        for (slot, record) in self.setup.slots.into_iter().zip(self.truth.clone()) {
+            match record {
+                Some(it) => {
+                    _ = self.sender.merge(&mut self.setup.cx.borrow_mut(), slot, it).unwrap()
+                }
+                None => self.sender.remove(slot),
+            }
+        }
+        let epoch = self.epoch();
+        self.sender.change_horizons(|horizons| {
+            horizons.close(RANGE, (1, epoch));
+            horizons.on_purged(RANGE, epoch);
+        });
+    }
+
+    fn write(&mut self, key: usize, record: Option<Record>) {
+        self.truth[key] = record;
+        if self.is_replica() {
+            self.fill_sender();
+        }
+    }
+
+    fn apply(&mut self, action: Action) {
+        self.history.push(action);
+        match action {
+            Action::Request => {
+                let (cx, mut out) = (self.setup.cx.borrow(), Outbox::new());
+                self.transfers.pull(
+                    &cx,
+                    &mut out,
+                    &Copies::default(),
+                    SENDER,
+                    RANGE,
+                    self.sender.head(),
+                );
+                self.request = out.pop_front().map(|(_, request)| request);
+            }
+            Action::Answer => {
+                self.reply = Some(match self.request.as_ref().unwrap() {
+                    ReplicaMessage::ListChanges { number, range, since, .. } => {
+                        list_changes(&self.sender, *number, *range, *since, true, true, 1)
+                    }
+                    ReplicaMessage::FetchRecords { number, slots } => {
+                        fetch_records(&self.sender, *number, slots)
+                    }
+                    _ => unreachable!(),
+                })
+            }
+            Action::Receive => self.receive(),
+            Action::Restart => self.transfers.on_disconnected(SENDER),
+            Action::Overwrite => self.write(0, Some(record(0, self.epoch()))),
+            Action::Delete => self.write(1, Some(Record { value: None, ..record(1, 2) })),
+            Action::Purge => self.write(1, None),
+            Action::HandOff { key } => {
+                self.sender.change_horizons(|it| it.clear(RANGE));
+                self.sender.remove(self.setup.slots[key]);
+            }
+            Action::GetBack => self.fill_sender(),
+        }
+        // No later request has the same number.
+        if self.transfer().is_none_or(|it| it.request.is_none()) {
+            self.request = None;
+            self.reply = None;
+        }
+        for (received, slot) in self.received.iter_mut().zip(self.setup.slots) {
+            *received |= self.receiver.get(slot).is_some();
+        }
+    }
+
+    fn receive(&mut self) {
+        let (cx, store) = (&mut *self.setup.cx.borrow_mut(), &mut self.receiver);
+        match self.reply.take().unwrap() {
+            ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
+                self.transfers.on_changes(
+                    store,
+                    (SENDER, number),
+                    Page { changes, until, is_last, horizons },
+                );
+            }
+            ReplicaMessage::Records { number, records, count } => {
+                let absorb =
+                    |store: &mut Store, slot, record| store.merge(cx, slot, record).is_ok();
+                self.transfers.on_records(store, (SENDER, number), records, count, absorb);
+            }
+            _ => unreachable!(),
+        }
+        self.transfers.settle(cx, store);
+    }
+
+    fn transfer(&self) -> Option<&Transfer> {
+        self.transfers.transfers.values().next()
+    }
+
+    /// Whether the receiver would tell a claim that it has all that the sender has now.
+    fn is_done(&self) -> bool {
+        self.transfer().is_some_and(|it| it.has_reached(self.sender.head()))
+    }
+}
+
+impl Model for World<'_, '_> {
+    type Action = Action;
+
+    fn next(&self) -> Vec<(Action, Self)> {
+        let mut actions = Vec::from_iter(self.setup.events.iter().copied().filter(|it| match it {
+            _ if self.has_done(*it) => false,
+            Action::Purge => self.has_done(Action::Delete),
+            Action::GetBack => !self.is_replica(),
+            _ => true,
+        }));
+        match (&self.request, &self.reply) {
+            (None, _) => actions.push(Action::Request),
+            // Only one reply takes effect, so an answer at each moment covers their repetitions.
+            (Some(_), None) => actions.push(Action::Answer),
+            (Some(_), _) => actions.push(Action::Receive),
+        }
+        let step = |action| {
+            let mut next = Self::new(self.setup);
+            self.history.iter().chain([&action]).for_each(|it| next.apply(*it));
+            (action, next)
+        };
+        actions.into_iter().map(step).collect()
+    }
+
+    fn broken(&self) -> Option<String> {
+        for (key, slot) in self.setup.slots.into_iter().enumerate() {
+            let [ours, theirs] =
+                [&self.receiver, &self.sender].map(|it| it.get(slot).map(|it| it.rank()));
+            let covers = |epoch| self.receiver.horizons().cover(slot.point(), epoch);
+            let has_value = self.receiver.get(slot).is_some_and(|it| !it.is_tombstone());
+            let what = match self.truth[key].as_ref().filter(|it| !it.is_tombstone()) {
+                Some(live) if self.receiver.is_outdated(slot, live.rank()) => {
+                    "takes a live key for deleted"
+                }
+                Some(_) if self.received[key] && ours.is_none() => "has dropped a live key",
+                // The epochs of the two deletions.
+                None if has_value && covers(if key == 1 { 2 } else { 1 }) => "keeps a purged key",
+                None if has_value && self.is_done() && self.is_replica() => {
+                    "ends with a deleted key"
+                }
+                _ if self.is_done() && ours < theirs => "ends without a record",
+                _ => continue,
+            };
+            return Some(format!(
+                "the receiver {what}: {}, with the old keys {:?}",
+                KEYS[key], self.setup.old
+            ));
+        }
+        None
+    }
+}
+
+impl Hash for World<'_, '_> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let versions =
+            |it: &[(Slot, Rank)]| Vec::from_iter(it.iter().map(|it| (it.0, it.1.version)));
+        // All horizons here are those of a purge.
+        let covered = |it: &Horizons| [1, 2].map(|epoch| it.cover(ZERO, epoch));
+        let listed =
+            |it: &Option<HorizonList>| it.as_ref().map(|it| covered(&Horizons::of(RANGE, it)));
+        for event in self.setup.events {
+            self.has_done(*event).hash(state);
+        }
+        for (slot, truth) in self.setup.slots.into_iter().zip(&self.truth) {
+            truth.as_ref().map(|it| it.version).hash(state);
+            self.sender.get(slot).map(|it| (it.version(), it.change())).hash(state);
+            self.receiver.get(slot).map(|it| it.version()).hash(state);
+        }
+        [&self.sender, &self.receiver].map(|it| covered(it.horizons())).hash(state);
+        (self.sender.head(), self.received, self.request.is_some()).hash(state);
+        if let Some(it) = self.transfer() {
+            (it.cursor, it.is_last, versions(&it.missing), listed(&it.horizons)).hash(state);
+            it.listing.as_ref().map(|(horizons, slots)| (covered(horizons), slots)).hash(state);
+        }
+        match &self.reply {
+            Some(ReplicaMessage::Changes { changes, until, is_last, horizons, .. }) => {
+                (versions(changes), until, is_last, listed(horizons)).hash(state);
+            }
+            Some(ReplicaMessage::Records { records, .. }) => {
+                records.first().map(|it| it.1.version).hash(state)
+            }
+            _ => {}
+        }
+    }
+}
+
+fn record(key: usize, epoch: u64) -> Record {
+    Record {
+        version: Version { epoch, counter: epoch },
+        key: Some(Bytes::from_static(KEYS[key].as_bytes())),
+        value: RawValue::new(&true.into(), &Default::default()).ok(),
+        ..Record::default()
+    }
+}
+
+/// Explores all states, in some of which the transfer has to end after all events.
+fn check(events: &[Action]) {
+    let mut states = 0;
+    for old in [&[][..], &[0, 2], &[1], &[0, 1, 2]] {
+        let init = MeshInit::new("model", "[::1]:1".parse().unwrap(), 1);
+        let cx = Cx {
+            now: Time::default(),
+            id: init.id,
+            incarnation: 0,
+            config: &ChordConfig { partition: Partition::Consistency, ..ChordConfig::default() },
+            options: &Default::default(),
+            mesh: &mut init.mesh(),
+            rng: &mut Xoshiro256PlusPlus::seed_from_u64(1),
+            counts: &mut Default::default(),
+            timers: &mut Deadlines::new(),
+            events: &mut Vec::new(),
+        };
+        let slots = KEYS.map(|key| Slot::of(Table::HOME, key.as_bytes()));
+        let setup = Setup { cx: RefCell::new(cx), slots, old, events };
+        let mut has_ended = false;
+        states += explore(World::new(&setup), usize::MAX, |world| {
+            has_ended |= world.is_done() && events.iter().all(|it| world.has_done(*it));
+        });
+        assert!(has_ended);
+    }
+    println!("{states} states");
+}
+
+#[test]
+fn a_sender_that_hands_its_range_off_deletes_no_key_of_the_receiver() {
+    check(&[Action::HandOff { key: 0 }, Action::HandOff { key: 1 }, Action::GetBack]);
+}
+
+#[test]
+fn a_key_that_is_purged_during_a_transfer_stays_deleted() {
+    check(&[Action::Overwrite, Action::Delete, Action::Purge]);
+}
+
+mod long {
+    use super::Action::{Delete, GetBack, HandOff, Overwrite, Purge, Restart};
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_transfer_is_safe_beside_a_purge_and_a_handoff() {
+        super::check(&[Delete, Purge, HandOff { key: 0 }, HandOff { key: 1 }, GetBack]);
+    }
+
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_transfer_is_safe_beside_a_restart() {
+        super::check(&[Overwrite, Delete, Purge, HandOff { key: 0 }, Restart]);
+    }
+}
