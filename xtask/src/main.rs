@@ -36,7 +36,7 @@ use crate::workspace::Workspace;
 #[command(
     name = "cargo xtask",
     bin_name = "cargo xtask",
-    after_help = "Example:\n  cargo xtask test    # everything that must pass before a change is merged"
+    after_help = "Example:\n  cargo xtask test    # test all crates and the program"
 )]
 struct Cli {
     #[command(subcommand)]
