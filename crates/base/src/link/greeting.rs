@@ -146,7 +146,7 @@ impl Link {
                 self.compression = None;
                 // Once for each frame, so that two peers cannot keep each other busy.
                 if let Some(message) = self.cold.last_sent.take() {
-                    self.send(now, (*message).into());
+                    self.send(now, *message);
                 }
             }
             _ => {}
@@ -172,7 +172,7 @@ impl Link {
         wanted: Option<NodeId>,
     ) {
         match handshake.encode_for(now, &self.local.config().limits, wanted) {
-            Ok(message) => self.send(now, message.into()),
+            Ok(message) => self.send(now, message),
             Err(error) => self.end(CloseReason::Limits(error)),
         }
     }

@@ -309,10 +309,7 @@ impl Link {
         if self.repeats() {
             self.keep_to_repeat(fanout.message());
         }
-        // js2p takes a plain frame for a zlib stream when its digest happens to begin like one, and
-        // unpacks it without checking: it drops the link then, or hangs.
-        let is_js = self.encoding() == IdEncoding::Str && !self.is_rs2p();
-        let frame = if is_js {
+        let frame = if self.is_js2p() {
             fanout.frame_for_js2p(self.compression)
         } else {
             fanout.frame(self.compression)
@@ -532,7 +529,7 @@ impl Link {
         let local = &self.local;
         let (id, limits) = (local.id_text(), &local.config().limits);
         match Message::encode(kind, encoding, id, now.as_secs(), payload, limits) {
-            Ok(message) => self.send(now, message.into()),
+            Ok(message) => self.send(now, message),
             Err(error) => self.end(CloseReason::Limits(error)),
         }
     }
@@ -556,7 +553,18 @@ impl Link {
         }
     }
 
-    fn send(&mut self, now: Time, frame: OutFrame) {
+    /// js2p takes a plain frame for a zlib stream when its digest happens to begin like one, and
+    /// unpacks it without checking: it drops the link then, or hangs.
+    fn is_js2p(&self) -> bool {
+        self.encoding() == IdEncoding::Str && !self.is_rs2p()
+    }
+
+    fn send(&mut self, now: Time, message: Message) {
+        let frame = if self.is_js2p() {
+            Fanout::new(message).frame_for_js2p(self.compression)
+        } else {
+            message.into()
+        };
         self.queue(now, frame.weight());
         self.cold.output.push_back(LinkOutput::Send(frame));
     }

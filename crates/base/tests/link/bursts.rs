@@ -1,8 +1,8 @@
 //! Bursts to py2p, which drops a link when one of its 1,024-byte reads ends directly after a
 //! frame's length: see `docs/protocol/handshake.md`.
 
-use rs2p_base::{CloseReason, Fanout, Handshake, Origin};
-use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
+use rs2p_base::{CloseReason, Fanout, Handshake, Link, Origin};
+use rs2p_wire::{Compression, IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
 use crate::harness::End;
 use crate::link::{OURS, at, bytes, frame, greeting, node, rs2p_greeting, whisper};
@@ -156,6 +156,26 @@ fn js2p_and_rs2p_read_as_much_as_comes() {
             assert!(say(&mut end, 10_000, number, 250));
         }
         assert_eq!(left(&mut end), [""; 0]);
+    }
+}
+
+#[test]
+fn no_message_of_the_link_itself_reaches_js2p_as_a_plain_frame_that_looks_compressed() {
+    let greeting = greeting(IdEncoding::Str);
+    for send in [Link::request_peers, Link::repeat_handshake] {
+        let mut compressed = 0;
+        // The digest changes with each second.
+        for second in 10..3_000 {
+            let mut end = with_peer(&greeting);
+            send(&mut end.link, at(second * 1_000));
+            end.advance(at(10_000));
+            let frame = end.take_sent().pop().unwrap();
+            if Compression::sniff(frame.message().id().as_bytes()).is_some() {
+                assert_ne!(frame.bytes(), frame.message().frame().plain());
+                compressed += 1;
+            }
+        }
+        assert!(compressed > 0);
     }
 }
 
