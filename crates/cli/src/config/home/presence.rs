@@ -109,7 +109,9 @@ fn lock_in(directory: &Path, name: &str) -> PathBuf {
 /// An exclusive lock on a file, which ends with the process at the latest; nothing if another
 /// node has it.
 pub(super) fn lock(path: &Path) -> io::Result<Option<File>> {
-    let file = OpenOptions::new().create(true).read(true).write(true).truncate(false).open(path)?;
+    let file = OpenOptions::new().create(true).read(true).write(true).truncate(false).open(path);
+    let file =
+        file.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
     for _ in 0..ATTEMPTS {
         match file.try_lock() {
             Ok(()) => return Ok(Some(file)),

@@ -111,7 +111,8 @@ impl ChordNode {
             _ => format!("{lost} records were not handed over in time"),
         };
         Ok(output.incomplete(&format!(
-            "{cause}: keep this node and its store, start the missing members or a new one, and repeat `unjoin`"
+            "{cause}: keep this node and its store. Run `join` so that it serves again, start the \
+             missing members or a new one, and repeat `unjoin`"
         )))
     }
 }
