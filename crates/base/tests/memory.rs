@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use rs2p_base::net::{Connection, Listener, NodeBuilder, Tcp, Transport};
+use rs2p_base::net::{Connection, Listener, NetConfig, NodeBuilder, Tcp, Transport};
 use rs2p_base::{DialId, Endpoint, Input, LinkConfig, LinkId, Machine as _, Origin, Output, Time};
 use rs2p_wire::{Compression, Message};
 use talk::Talk;
@@ -137,9 +137,12 @@ impl Target {
     /// Runs the node until its input ends, and answers each line with the number of its links.
     #[expect(clippy::print_stdout, reason = "the test reads it")]
     async fn run(way: Way) {
-        let mut builder = NodeBuilder::new(way.transport(1));
+        // On a busy machine, the first links would time out before the last ones are open.
+        let net = NetConfig { frame_timeout: Duration::from_secs(3_600), ..NetConfig::default() };
+        let link = LinkConfig { keepalive_interval: None, ..LinkConfig::default() };
+        let mut builder = NodeBuilder::new(way.transport(1)).config(net);
         let address = builder.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).await;
-        let node = builder.start(talk(1));
+        let node = builder.start(Talk::new("net", 1, link));
         node.call(|talk, _| talk.known.insert(message(1, "known").id())).unwrap();
         let _unread = node.events().unwrap();
         println!("node: {}", address.unwrap());
