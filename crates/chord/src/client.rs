@@ -30,6 +30,10 @@ pub(crate) struct Client {
     explanations: BTreeMap<RequestId, Vec<Path>>,
     /// The reads that end with an entry, and the expiries that their owners have reported.
     entries: BTreeMap<RequestId, Option<Time>>,
+    /// Whether the listings that begin now leave unknown keys out, instead of failing.
+    pub(crate) skips_unknown: bool,
+    /// Whether an owner has reported unknown keys since this node's last recovery.
+    pub(crate) has_met_unknown: bool,
     copies: Copies,
     count: usize,
 }
@@ -40,6 +44,7 @@ struct Operation {
     kind: Kind,
     began: Time,
     timeout: Duration,
+    skips_unknown: bool,
 }
 
 #[derive(Debug)]
@@ -221,7 +226,19 @@ impl Client {
             },
             Err(duplicate) => duplicate.into(),
         };
-        let answer = call.result.map(|reply| match reply.answer {
+        let answer = call.result.and_then(|reply| {
+            let Answer::Incomplete { known } = reply.answer else { return Ok(reply.answer) };
+            self.has_met_unknown = true;
+            match (known, &operation.kind) {
+                (Some(known), Kind::List | Kind::Sorted | Kind::Count)
+                    if operation.skips_unknown =>
+                {
+                    Ok(*known)
+                }
+                _ => Err(Unavailable::StoresAway),
+            }
+        });
+        let answer = answer.map(|answer| match answer {
             answer if matches!(operation.kind, Kind::Holder) => answer,
             Answer::Expiring { expiry: Expiry::LOCK, .. } => Answer::Absent,
             Answer::Expiring { value, expiry } => {
@@ -389,6 +406,7 @@ impl Client {
             kind,
             began: cx.now,
             timeout: cx.config.timeout,
+            skips_unknown: self.skips_unknown,
         })
     }
 

@@ -10,7 +10,7 @@ use rs2p_wire::{Limits, MessageWriter};
 
 use crate::config::{ChordConfig, ChordOptions};
 use crate::event::ChordEvent;
-use crate::space::{Contact, Wire};
+use crate::space::{Contact, Wire, hybrid_time};
 use crate::status::ChordCounts;
 
 /// The time, the options, and the outputs of a node. It contains the state of no module.
@@ -84,6 +84,11 @@ impl Cx<'_> {
     pub(crate) fn wake_around(&mut self, timer: Timer, after: Duration) {
         let after = after.mul_f64(self.rng.random_range(0.75..1.25));
         self.wake(timer, after);
+    }
+
+    /// See [`hybrid_time`].
+    pub(crate) fn hybrid_time(&self, last: u64) -> u64 {
+        hybrid_time(self.mesh.network_time(self.now), self.incarnation, last)
     }
 
     /// This node; `None` if it cannot be dialled.

@@ -122,6 +122,7 @@ pub struct TooManyOperations {
 /// | `NoRoute` | Check the seeds, and that one node creates the ring |
 /// | `OtherRing` | Compare your settings with `status().other_rings` |
 /// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
+/// | `StoresAway` | Start a missing member, or give them up with [`recover`](crate::Chord::recover) |
 /// | `Forgotten` | Read the key: the write was executed, but the owner cannot repeat its result |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -163,6 +164,13 @@ pub enum Unavailable {
     /// The reply does not fit the request.
     #[error("the owner of the key has sent an invalid reply")]
     InvalidReply,
+    /// In an available ring, all members that have stored the key, or some keys of a listing, are away. The answer
+    /// comes at once. Writes without a condition still work.
+    #[error(
+        "all members that store a part of the ring are away, so its keys are unknown: start one of them, or \
+         give them up with `recover`"
+    )]
+    StoresAway,
 }
 
 /// Why an owner rejects a write.
@@ -198,7 +206,8 @@ pub enum RecoverError {
     /// The node is a client, or has never been part of a ring.
     #[error("this node is no member of a ring: recover on a member that has survived")]
     NotMember,
-    /// The ring has [`Partition::Availability`](crate::Partition::Availability).
+    /// The ring has [`Partition::Availability`](crate::Partition::Availability), and this node knows of no range
+    /// that waits for stores.
     #[error("a ring with availability continues without its lost members by itself")]
     NotNeeded,
 }

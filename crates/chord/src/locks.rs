@@ -9,6 +9,7 @@
 mod grants;
 mod queues;
 mod requests;
+mod tokens;
 
 use std::time::Duration;
 

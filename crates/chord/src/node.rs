@@ -200,7 +200,9 @@ impl Node {
             }
             (NextHop::Local, Op::Lock { .. }) => {
                 let Request { route, op, .. } = request;
-                if let Some((route, op)) = self.grants.intercept(cx, &mut self.replica, route, op) {
+                if let Some((route, op)) =
+                    self.grants.intercept(cx, &self.peers, &mut self.replica, route, op)
+                {
                     self.serve(cx, route, op);
                 }
             }
@@ -308,7 +310,7 @@ impl Node {
             Caller::Client => {
                 let owner = call.result.as_ref().ok().and_then(|it| it.route.hops.last());
                 let knows_earlier = !self.legacy.is_present()
-                    && owner.is_some_and(|id| *id == cx.id || self.peers.is_revised(*id));
+                    && owner.is_some_and(|id| *id == cx.id || self.peers.knows_horizons(*id));
                 if let Some(call) = self.legacy.on_result(cx, &mut self.calls, call) {
                     self.client.on_completed(cx, &mut self.calls, call, knows_earlier);
                 }
@@ -379,6 +381,8 @@ impl Node {
                 self.watches.flush(cx, &mut self.calls);
                 if let Some((request, first)) = self.calls.poll_request(cx, &self.peers) {
                     self.dispatch(cx, request, first);
+                } else if let Some(request) = self.grants.poll_parked(cx.now, &self.replica) {
+                    self.dispatch(cx, request, None);
                 } else if let Some((route, answer)) = self.replica.poll_answer() {
                     self.answer(cx, route, answer);
                 } else if !self.flush_legacy(cx) && !self.publisher.is_due(&mut self.replica) {

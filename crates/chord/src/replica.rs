@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `claim`, `proposer`, `quorum`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
@@ -19,6 +19,7 @@ mod copies;
 mod departure;
 mod disk;
 mod doubts;
+mod history;
 mod intake;
 mod leases;
 mod message;
@@ -42,6 +43,7 @@ use self::acceptor::{AcceptRequest, Acceptor};
 use self::claim::Failure;
 use self::claimant::Claimant;
 use self::departure::Departure;
+pub(crate) use self::history::History;
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
 use self::message::{Ack, Outbox};
@@ -300,9 +302,15 @@ impl Replica {
                     since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
                 // Single copies move to a new owner, but not to its replicas.
                 let has_spares = from == range.from || intake.has_legacy_peers;
-                let is_revised = peers.is_revised(from);
+                let knows_horizons = peers.knows_horizons(from);
                 let changes = transfer::list_changes(
-                    store, number, range, since, has_spares, is_revised, MAX_LISTED,
+                    store,
+                    number,
+                    range,
+                    since,
+                    has_spares,
+                    knows_horizons,
+                    MAX_LISTED,
                 );
                 out.push_back((from, changes));
                 if from == range.from {
@@ -318,10 +326,13 @@ impl Replica {
                 self.departure.has_progressed |= peers.is_live_member(from);
                 self.on_working(peers, from);
             }
-            ReplicaMessage::Recover { number, members, forced } => {
-                let is_operable = is_member && cx.config.partition == Partition::Consistency;
-                if is_operable && (from == cx.id || !peers.is_gone(from)) {
-                    claimant.recovery.on_turn(cx.now, number, Recovered { members, forced });
+            ReplicaMessage::Recover { number, members, forced, emptied } => {
+                if is_member && (from == cx.id || !peers.is_gone(from)) {
+                    claimant.recovery.on_turn(
+                        cx.now,
+                        number,
+                        Recovered { members, forced, emptied: emptied.unwrap_or(0) },
+                    );
                     claimant.on_recovery();
                 }
             }
@@ -492,7 +503,9 @@ impl Replica {
         let lost = parts.iter().filter(|part| !reports.has_survivors(part));
         let is_replica = parts.iter().all(|part| part.groups.iter().any(|it| it.contains(cx.id)));
         // With consistency, an operator has decided that this is all there is.
-        let is_forced = cx.counts.forced > 0 && cx.config.partition == Partition::Availability;
+        let is_forced = cx.counts.forced > 0
+            && cx.config.partition == Partition::Availability
+            && !claim.terms.ends_recovery;
         self.lacks_records =
             is_forced && reports.0.len() == 1 && (self.lacks_records || !is_replica);
         self.intake.notices.push_back(Notice::Leased {

@@ -21,7 +21,7 @@ use crate::error::Refusal;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Change, Op, Route};
-use crate::space::{Expiry, Lookup, Record, Signed, Slot, Version, ceiling};
+use crate::space::{Expiry, LOCK_PREFIX, Lookup, Record, Signed, Slot, Version, ZERO, ceiling};
 
 /// When an answer may be sent.
 enum Outcome {
@@ -75,6 +75,9 @@ fn run(
         | Op::Lock { .. }
         | Op::Watch { .. } => return None,
         Op::Inquire { attempt, .. } => return Some(Outcome::Now(Answer::Missing { attempt })),
+        _ if permit.is_unknown() && needed_home(&op).is_some_and(|it| store.get(it).is_none()) => {
+            (needed_home(&op), Answer::Incomplete { known: None })
+        }
         Op::Check { slot, .. } if store.get(slot).is_some_and(|it| !it.is_tombstone()) => {
             return Some(Outcome::Now(Answer::Checked { has_value: true }));
         }
@@ -91,13 +94,16 @@ fn run(
             let record = permit.store().load(slot).ok()?;
             (Some(slot), Answer::Record { record })
         }
-        Op::List { from } => (None, listing::list(store, from, lease.range.to, &[], false)),
+        Op::List { from } => {
+            (None, permit.qualify(ZERO, listing::list(store, from, lease.range.to, &[], false)))
+        }
         Op::Scan { from, prefix, order: Some(order), .. } => {
-            (None, listing::sorted(cx, permit, from, &prefix, &order))
+            (None, permit.qualify(ZERO, listing::sorted(cx, permit, from, &prefix, &order)))
         }
-        Op::Scan { from, prefix, counts, .. } => {
-            (None, listing::list(store, from, lease.range.to, &prefix, counts))
-        }
+        Op::Scan { from, prefix, counts, .. } => (
+            None,
+            permit.qualify(ZERO, listing::list(store, from, lease.range.to, &prefix, counts)),
+        ),
         Op::Write { slot, key, change, earlier: Some(earlier), .. }
             if !execute::may_precede(slot, key.as_deref(), &earlier, &change) =>
         {
@@ -124,9 +130,7 @@ fn run(
             record.key = record.key.or(key);
             let earlier = earlier.filter(|_| record.writers.lookup(id) == Lookup::New);
             record.version.counter += earlier.as_ref().map_or(0, Vec::len) as u64;
-            let results = permit.results();
-            let mut answer =
-                execute::write(cx, results, lease.epoch, is_versioned, &mut record, id, &change);
+            let mut answer = execute::write(cx, permit, is_versioned, &mut record, id, &change);
             let is_written = matches!(answer, Answer::Written { .. });
             if is_written && rank_before == Some(record.rank()) {
                 return Some(Outcome::Repeated(slot, record, answer));
@@ -154,6 +158,8 @@ fn run(
             (Some(slot), accepted(permit.accept(cx, slot, record), is_replica))
         }
         Op::Supersede { .. } if is_replica => (None, Answer::Accepted { is_replica }),
+        // The sender's promise is the only proof that its store has the keys.
+        Op::Supersede { .. } if permit.is_unknown() => (None, Answer::Incomplete { known: None }),
         Op::Supersede { epoch, .. } if epoch < lease.epoch => {
             (None, Answer::Superseded { end: lease.range.to })
         }
@@ -167,6 +173,16 @@ fn run(
         }
     };
     Some(Outcome::Replicated(slot, answer))
+}
+
+/// The home on whose present value the result of an operation depends. Locks end with their replicas.
+fn needed_home(op: &Op) -> Option<Slot> {
+    let (slot, key) = match op {
+        Op::Get { slot, key } | Op::Check { slot, key } => (slot, key),
+        Op::Write { slot, key, change, .. } if change.sets().is_none() => (slot, key),
+        _ => return None,
+    };
+    (slot.is_home() && !key.as_ref()?.starts_with(LOCK_PREFIX)).then_some(*slot)
 }
 
 /// With consistency, makes a record final before a read shows it: see [`execute::needs_confirmation`].

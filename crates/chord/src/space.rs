@@ -11,6 +11,7 @@ mod segments;
 mod settings;
 mod signed;
 mod slot;
+mod stamp;
 mod wire;
 mod writers;
 
@@ -28,5 +29,6 @@ pub(crate) use segments::Segments;
 pub use settings::{OtherRing, OtherSettings, RingId, RingSettings};
 pub use signed::Signed;
 pub use slot::Slot;
+pub(crate) use stamp::{LAST_MILLISECOND, PER_MILLISECOND, Stamp, hybrid_time};
 pub(crate) use wire::{UNLIMITED, Wire, wire_enum, wire_struct};
 pub(crate) use writers::{Execution, Lookup, WriteId, Writers};

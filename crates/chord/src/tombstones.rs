@@ -52,7 +52,7 @@ impl Tombstones {
         // A purge can need a new epoch, whose cost grows with the live records.
         let live = store.len() - store.tombstones();
         let many = live.max((cx.config.max_records / 4).min(FEW)).min(MANY);
-        if store.tombstones() > many && peers.members().all(|id| peers.is_revised(id)) {
+        if store.tombstones() > many && peers.members().all(|id| peers.knows_horizons(id)) {
             self.expired = self.expired.max(settled);
         }
         self.purge(cx, peers, replica);
@@ -75,7 +75,9 @@ impl Tombstones {
             let has_aged = change <= self.expired
                 || held.deleted().is_some_and(|at| clock.since(at) > cx.config.tombstone_age);
             let is_closed = |epoch| replica.store().horizons().have_closed(slot.point(), epoch);
-            let is_needed = held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1));
+            let is_needed = held.replaced().is_some_and(|it| !is_closed(it.0) || !is_closed(it.1))
+                || slot.is_home()
+                    && replica.history().is_some_and(|it| it.at(slot.point()).awaits_stores());
             let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);
             if is_old && lease.range.contains(slot.point()) {
                 if change > first_change {

@@ -101,8 +101,7 @@ impl Watches {
         lacks_records: bool,
     ) {
         if let Some(subscription) = self.all().find(|it| it.awaits(call.number)) {
-            subscription.set_partial(lacks_records);
-            subscription.on_completed(cx, call, has_legacy);
+            subscription.on_completed(cx, call, has_legacy, lacks_records);
         }
     }
 

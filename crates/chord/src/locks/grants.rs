@@ -11,12 +11,14 @@ use rs2p_base::{Deadlines, NodeId, Time, VecMap};
 use rs2p_wire::{RawValue, Value};
 
 use super::queues::{Queues, Waiter};
+use super::tokens::Tokens;
 use super::{LONGEST_LEASE, POLL, SHORTEST_LEASE};
 use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::limits;
 use crate::replica::Replica;
-use crate::route::{Answer, LockAnswer, LockStep, Op, Route, Ticket};
+use crate::ring::Peers;
+use crate::route::{Answer, LockAnswer, LockStep, Op, Request, Route, Ticket};
 use crate::server::Owned;
 use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, lock_key};
 
@@ -24,8 +26,10 @@ use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, lock_key};
 pub(crate) struct Grants {
     /// Of the lease under which this node has begun to count.
     epoch: Option<u64>,
-    /// The tokens and turns that it has given out in this epoch.
-    issued: u64,
+    /// Also numbers the turns of waiters.
+    tokens: Tokens,
+    /// The requests that wait for an epoch with tokens, in their order, each with its time and the epoch before.
+    parked: VecDeque<(Time, Option<u64>, Route, Op)>,
     /// Advances with ticks. The clock of the node can jump ahead, which must not end a lease.
     stopwatch: Time,
     last_tick: Option<Time>,
@@ -60,13 +64,17 @@ impl Grants {
     pub(crate) fn intercept(
         &mut self,
         cx: &mut Cx<'_>,
+        peers: &Peers,
         replica: &mut Replica,
         route: Route,
         op: Op,
     ) -> Option<(Route, Op)> {
         let Op::Lock { slot, ref name, ticket, step } = op else { return Some((route, op)) };
-        self.follow_lease(replica);
-        let Some(mut owned) = Owned::of(cx, replica, slot) else { return Some((route, op)) };
+        self.follow_lease(cx, replica);
+        let Some(mut owned) = Owned::of(cx, replica, slot) else {
+            let follows_others = !self.parked.is_empty() && replica.lease().is_none();
+            return if follows_others { self.park(cx, route, op) } else { Some((route, op)) };
+        };
         let (key, holder) = (lock_key(name), owned.record().as_ref().and_then(Holder::of));
         if Slot::of(Table::HOME, &key) != slot {
             owned.answer(cx, route, Answer::Refused { reason: Refusal::Invalid });
@@ -78,7 +86,9 @@ impl Grants {
             (LockStep::Release, _) => self.release(cx, &mut owned, ticket, holder),
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
-                let Some(number) = self.next_number(&mut owned) else { return Some((route, op)) };
+                let Some(number) = self.tokens.next(cx, peers, &mut owned) else {
+                    return self.park(cx, route, op);
+                };
                 let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);
                 let turn = self.queues.remove(slot, ticket).or(turn).unwrap_or(number);
                 if holder.is_none() && self.queues.is_first(slot, turn) {
@@ -100,6 +110,26 @@ impl Grants {
         let refused = |reason| Answer::Refused { reason };
         owned.answer(cx, route, answer.map_or_else(refused, |answer| Answer::Lock { answer }));
         None
+    }
+
+    /// Returns the request if there is no room.
+    fn park(&mut self, cx: &Cx<'_>, route: Route, op: Op) -> Option<(Route, Op)> {
+        let is_small = matches!(&op, Op::Lock { name, .. } if name.len() <= cx.config.max_key);
+        if self.parked.len() == MAX_PARKED || !is_small {
+            return Some((route, op));
+        }
+        self.parked.push_back((cx.now, self.epoch, route, op));
+        None
+    }
+
+    /// A request whose epoch has begun. Those that have waited too long are dropped: their clients repeat them.
+    pub(crate) fn poll_parked(&mut self, now: Time, replica: &Replica) -> Option<Request> {
+        while self.parked.pop_front_if(|(since, ..)| now.since(*since) >= LONGEST_PARKED).is_some()
+        {
+        }
+        let epoch = Some(replica.lease()?.epoch);
+        let (_, _, route, op) = self.parked.pop_front_if(|(_, before, ..)| *before != epoch)?;
+        Some(Request { route, to: None, op })
     }
 
     /// Appends the holder's node to an answer with the record of a lock.
@@ -125,7 +155,7 @@ impl Grants {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
-        self.follow_lease(replica);
+        self.follow_lease(cx, replica);
         // A tick that seems this late may be early, after a jump of the clock.
         if self.last_tick.take().is_some_and(|last| cx.now.since(last) < CLOCK_JUMP) {
             self.stopwatch = self.stopwatch + TICK;
@@ -154,7 +184,7 @@ impl Grants {
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
-        self.follow_lease(replica);
+        self.follow_lease(cx, replica);
         if self.last_tick.is_none() && !(self.leases.is_empty() && self.queues.is_empty()) {
             self.last_tick = Some(cx.now);
             cx.wake(Timer::Grants, TICK);
@@ -162,9 +192,11 @@ impl Grants {
     }
 
     /// In a new epoch, counts a lease anew if another owner may have renewed it.
-    fn follow_lease(&mut self, replica: &Replica) {
+    fn follow_lease(&mut self, cx: &Cx<'_>, replica: &Replica) {
         let Some(lease) = replica.lease().filter(|it| self.epoch != Some(it.epoch)) else { return };
-        (self.epoch, self.issued, self.began) = (Some(lease.epoch), 0, self.stopwatch);
+        self.epoch = Some(lease.epoch);
+        self.began = self.stopwatch;
+        self.tokens.on_lease(cx);
         let (ends, versions) = (mem::take(&mut self.leases), mem::take(&mut self.versions));
         self.notes = Deadlines::new();
         let store = replica.store();
@@ -203,7 +235,7 @@ impl Grants {
             cx.refuse(&limits::LOCKS, None);
             return Ok(LockAnswer::Crowded);
         }
-        owned.write(cx, holder.to_value()?, Expiry::LOCK)?;
+        owned.write_lock(cx, holder.to_value()?, holder.token)?;
         Ok(self.restart(owned, holder))
     }
 
@@ -215,7 +247,7 @@ impl Grants {
     ) -> Result<LockAnswer, Refusal> {
         // An earlier owner may have left an incomplete grant to another request, which must not win later.
         if !owned.is_of_this_epoch() || !holder.passed.is_zero() {
-            owned.write(cx, holder.to_value()?, Expiry::LOCK)?;
+            owned.write_lock(cx, holder.to_value()?, holder.token)?;
         }
         Ok(self.restart(owned, holder))
     }
@@ -276,17 +308,6 @@ impl Grants {
             }
         }
     }
-
-    /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
-    fn next_number(&mut self, owned: &mut Owned<'_>) -> Option<u64> {
-        let first = self.epoch?.checked_mul(PER_EPOCH)?;
-        if self.issued + 1 >= PER_EPOCH {
-            owned.request_epoch();
-            return None;
-        }
-        self.issued += 1;
-        Some(first + self.issued)
-    }
 }
 
 impl Holder {
@@ -311,8 +332,8 @@ const TICK: Duration = Duration::from_millis(100);
 const FIRST_NOTE: Duration = Duration::from_millis(1_100);
 /// The smallest step by which the clock of the driver jumps.
 const CLOCK_JUMP: Duration = Duration::from_secs(1);
-/// Leaves 42 of a token's 63 bits to the epoch, which can be a time in milliseconds.
-const PER_EPOCH: u64 = 1 << 21;
+const LONGEST_PARKED: Duration = Duration::from_secs(2);
+const MAX_PARKED: usize = 4_096;
 const MAX_HOLDERS: usize = 65_536;
 const MAX_NODES: usize = 4_096;
 const MAX_ENDED: usize = 256;

@@ -5,6 +5,13 @@ use crate::node::Chord;
 use crate::replica::Recovered;
 
 impl ChordSocket {
+    /// A handle whose listings and counts leave out the keys whose stores are [away](crate::Unavailable::StoresAway),
+    /// instead of failing. Use it to save what is left of an available ring.
+    #[must_use]
+    pub fn known(&self) -> Self {
+        Self { chord: self.chord.clone(), skips_unknown: true }
+    }
+
     /// Gives up all members that are unreachable, and waits until each remaining one serves its
     /// range. **This can lose acknowledged writes:** see [`Chord::recover`].
     ///

@@ -51,6 +51,7 @@ use crate::status::ChordStatus;
 #[derive(Clone)]
 pub struct ChordSocket {
     pub(crate) chord: Handle<Chord>,
+    pub(crate) skips_unknown: bool,
 }
 
 impl ChordSocket {
@@ -61,7 +62,7 @@ impl ChordSocket {
         // Starts the protocol if the node has not yet, so that `joined` does not take it for a client.
         let _ = chord.with(|_, _| ());
         super::seeds::resolve_names(&chord);
-        Self { chord }
+        Self { chord, skips_unknown: false }
     }
 
     /// Options for a node; [`start`](ChordBuilder::start) starts it.
@@ -502,7 +503,13 @@ impl ChordSocket {
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, E>,
     ) -> Result<ChordEvent, ChordError> {
-        self.chord.request(begin).await?.map_err(Into::into)
+        let request = self.chord.request(|chord, cx| {
+            chord.skip_unknown(self.skips_unknown);
+            let request = begin(chord, cx);
+            chord.skip_unknown(false);
+            request
+        });
+        request.await?.map_err(Into::into)
     }
 
     async fn read(

@@ -14,7 +14,7 @@ use crate::config::{ChordConfig, ChordOptions};
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
 use crate::replica::REPLICA;
-use crate::ring::{REVISED, RING, Ring};
+use crate::ring::{REVISIONS, RING, Ring};
 use crate::route::{REPLY, REQUEST};
 use crate::space::{Lease, RingSettings};
 use crate::status::{ChordCounts, ChordStatus, Membership};
@@ -116,6 +116,7 @@ impl Chord {
             waits_for: self.node.waits_for(),
             is_slow: self.node.standing.is_slow(replica),
             lacks_records: replica.lacks_records(),
+            has_unknown_keys: replica.has_unknown_keys(),
             predecessor: self.ring().and_then(Ring::predecessor),
             successors: self.ring().map_or(Vec::new(), |ring| ring.successors().to_vec()),
             fingers: fingers.linked(peers),
@@ -211,7 +212,7 @@ impl Protocol for Chord {
         self.rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
         init.seed = self.rng.next_u64();
         let mesh = &mut init.config;
-        mesh.capabilities.extend([Self::CAPABILITY, REVISED]);
+        mesh.capabilities.extend([Self::CAPABILITY].into_iter().chain(REVISIONS));
         mesh.relayed_above.push(SubFlag::Notify);
         mesh.relayed_above.extend([REQUEST, REPLY, RING, REPLICA].map(SubFlag::Other));
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);

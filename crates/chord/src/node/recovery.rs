@@ -10,7 +10,8 @@ use crate::status::Membership;
 
 impl Chord {
     /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
-    /// continues without them. Call it on one member, while all remaining members run.
+    /// continues without them, and the [unknown](crate::Unavailable::StoresAway) keys of an available one become absent.
+    /// Call it on one member, while all remaining members run.
     /// [`recovered`](Self::recovered) has the result when each of them serves its range again.
     ///
     /// **This can lose acknowledged writes:** those that only lost members have stored. The lost
@@ -23,12 +24,17 @@ impl Chord {
             return Err(RecoverError::NotMember);
         }
         self.enter(cx, |node, cx| {
-            if cx.config.partition == Partition::Availability {
+            let is_needed = cx.config.partition == Partition::Consistency
+                || node.client.has_met_unknown
+                || node.replica.lacks_records()
+                || node.replica.awaits_stores();
+            if !is_needed {
                 return Err(RecoverError::NotNeeded);
             }
             if node.member.ring().is_none() && !node.replica.has_history() {
                 return Err(RecoverError::NotMember);
             }
+            node.client.has_met_unknown = false;
             node.replica.recover(cx);
             Ok(())
         })
@@ -38,6 +44,12 @@ impl Chord {
     #[must_use]
     pub fn recovered(&self) -> Option<Recovered> {
         self.node.replica.recovered()
+    }
+
+    /// Applies to the listings that begin from now on: see [`ChordSocket::known`](crate::ChordSocket::known).
+    #[cfg(feature = "plain")]
+    pub(crate) fn skip_unknown(&mut self, skips: bool) {
+        self.node.client.skips_unknown = skips;
     }
 
     /// The node's file replaces a damaged one.

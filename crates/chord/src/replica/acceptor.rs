@@ -49,7 +49,7 @@ impl Acceptor {
         let (range, epoch) = (Range { from: cx.id, to: cx.id }, store.highest_epoch() + 1);
         let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
         let doubts = (cx.config.partition == Partition::Consistency).then(Doubts::default);
-        let group = Group { epoch, replicas, doubts };
+        let group = Group { doubts, ..Group::new(epoch, replicas) };
         self.grant(cx, range, epoch);
         self.promises.propose(range, &group);
         self.copies.begin(range, epoch, Some(store.head()));

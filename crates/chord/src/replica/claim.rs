@@ -10,6 +10,7 @@ use rand::{Rng as _, RngExt as _};
 use rs2p_base::NodeId;
 
 use super::acceptor::Acceptor;
+use super::disk::Disk;
 use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage};
 use super::proposer::{Proposer, Quorum, Step};
@@ -222,7 +223,7 @@ impl Claim {
             self.remind(out, store);
         }
         if mem::take(&mut self.is_working) {
-            let told = self.proposer.voters().filter(|id| peers.is_revised(*id));
+            let told = self.proposer.voters().filter(|id| peers.knows_horizons(*id));
             out.extend(told.map(|id| (id, ReplicaMessage::Working)));
         }
         loop {
@@ -260,7 +261,7 @@ impl Claim {
             {
                 self.postpone(true);
             }
-            if let Some(outcome) = self.end_step(cx, store) {
+            if let Some(outcome) = self.end_step(cx, store, &acceptor.disk) {
                 return outcome;
             }
         }
@@ -318,7 +319,7 @@ impl Claim {
     }
 
     /// `None` if there is more to send.
-    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store) -> Option<Outcome> {
+    fn end_step(&mut self, cx: &mut Cx<'_>, store: &mut Store, disk: &Disk) -> Option<Outcome> {
         let (range, partition) = (self.range(), cx.config.partition);
         match self.step() {
             Step::PreVote if self.add_replicas() => return None,
@@ -358,6 +359,10 @@ impl Claim {
                         horizons.close(range, span);
                     }
                 });
+                if partition == Partition::Availability {
+                    let awaits_stores = disk.exists() && !self.terms.ends_recovery;
+                    self.proposer.continue_history(store.highest_token(), awaits_stores);
+                }
                 self.proposer.propose(store.head_of(range), partition);
             }
             Step::Accept if self.proposer.is_chosen() && self.expiry == 0 => {

@@ -196,7 +196,10 @@ impl Claimant {
                 // The next claim would wait for them as well.
                 self.planner.avoid(cx, &claim.late, AVOID_LATE);
                 if claim.terms.ends_recovery {
-                    self.recovery.on_obtained(out, claim.range().to, claim.is_forced());
+                    let (range, epoch) = (claim.range(), claim.proposer.group().epoch);
+                    let history = claim.proposer.reports().history(range, epoch, true);
+                    let is_emptied = history.within(range).any(|branch| branch.is_unknown);
+                    self.recovery.on_obtained(out, range.to, claim.is_forced(), is_emptied);
                 }
                 return Some(claim);
             }

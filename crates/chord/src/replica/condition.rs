@@ -17,17 +17,38 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::Replica;
+use super::history::Branch;
 use super::owner::Owner;
+use super::{History, Replica};
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
 use crate::ring::Peers;
+use crate::space::Range;
 
 impl Replica {
     /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
     pub(crate) fn lacks_records(&self) -> bool {
         self.lacks_records
             && self.owner.as_ref().is_some_and(|it| it.lease.range.from == it.lease.range.to)
+    }
+
+    /// That of this node's lease.
+    pub(crate) fn history(&self) -> Option<&History> {
+        self.owner.as_ref().map(|owner| &owner.group.history)
+    }
+
+    /// See [`ChordStatus::has_unknown_keys`](crate::ChordStatus::has_unknown_keys).
+    pub(crate) fn has_unknown_keys(&self) -> bool {
+        let Some((history, lease)) = self.history().zip(self.lease()) else { return false };
+        history.within(lease.range).any(|branch| branch.is_unknown)
+    }
+
+    /// Whether a range that this node knows of waits for stores that are away.
+    pub(crate) fn awaits_stores(&self) -> bool {
+        self.acceptor.promises.report(Range::WHOLE).iter().any(|(range, promise)| {
+            let mut branches = promise.committed.iter().flat_map(|it| it.history.within(*range));
+            branches.any(Branch::awaits_stores)
+        })
     }
 
     /// Whether the ring assigns a range to this node.

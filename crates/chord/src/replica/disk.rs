@@ -89,6 +89,10 @@ impl Disk {
         self.saved = Some(saved);
     }
 
+    pub(super) fn exists(&self) -> bool {
+        self.saved.is_some()
+    }
+
     pub(super) fn has(&self, change: u64) -> bool {
         self.saved.is_none_or(|saved| saved >= change)
     }

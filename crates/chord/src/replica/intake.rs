@@ -49,7 +49,7 @@ impl Intake {
         store: &mut Store,
         owner: Option<&mut Owner>,
         slot: Slot,
-        record: Record,
+        mut record: Record,
     ) -> Result<bool, Refusal> {
         let held = store.get(slot);
         // Legacy peers write the mirrors themselves, and may have written them again by now.
@@ -61,6 +61,13 @@ impl Intake {
             return Ok(false);
         }
         self.results.note(&record);
+        if record.version <= before
+            && let Some(stored) = store.get(slot)
+        {
+            // The store may have raised it.
+            record.version = stored.version();
+            record.stamp = stored.stamp();
+        }
         let is_single = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
         if let Some(owner) = owner.filter(|it| !is_single && it.lease.range.contains(slot.point()))
         {

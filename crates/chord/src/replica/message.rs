@@ -109,6 +109,7 @@ pub(crate) enum ReplicaMessage {
         number: u64,
         members: u64,
         forced: u64,
+        emptied: Option<u64>,
     },
     /// Records are moving for the sender's claim, in which the receiver votes. Only for revised peers.
     Working,
@@ -173,7 +174,7 @@ wire_enum!(ReplicaMessage {
     10 => Changes { number, changes, until, is_last; horizons },
     11 => FetchRecords { number, slots },
     12 => Records { number, records, count },
-    14 => Recover { number, members, forced },
+    14 => Recover { number, members, forced; emptied },
     20 => Poll { number, epoch },
     21 => Polled { number, epoch },
     22 => Working {},

@@ -188,12 +188,7 @@ impl Owner {
         } else {
             self.pending.insert(request_of(&waiting.route));
             let lease_end = self.lease.range.to;
-            // Other answers share their bytes with a record.
-            let round = self.open_round(match &waiting.answer {
-                Answer::Listed { keys, .. } => size_of_val(&keys[..]),
-                Answer::Changes { changes } => changes.size(),
-                _ => 0,
-            });
+            let round = self.open_round(own_bytes(&waiting.answer));
             round.lease_end.get_or_insert(lease_end);
             round.is_urgent = true;
             round.waiting.push(waiting);
@@ -369,6 +364,7 @@ impl Owner {
                     | Answer::Sorted { .. }
                     | Answer::Counted { .. }
                     | Answer::Changes { .. }
+                    | Answer::Incomplete { .. }
                         if has_shrunk =>
                     {
                         answer = Answer::NotReady
@@ -411,6 +407,16 @@ impl Owner {
         let last = self.rounds.len() - 1;
         self.rounds[last].bytes += bytes;
         &mut self.rounds[last]
+    }
+}
+
+/// Most answers share their bytes with a record.
+fn own_bytes(answer: &Answer) -> usize {
+    match answer {
+        Answer::Listed { keys, .. } => size_of_val(&keys[..]),
+        Answer::Changes { changes } => changes.size(),
+        Answer::Incomplete { known: Some(known) } => own_bytes(known),
+        _ => 0,
     }
 }
 

@@ -11,7 +11,7 @@ use crate::error::Refusal;
 use crate::limits;
 use crate::results::Results;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot, Version};
+use crate::space::{Lease, Permission, Range, Record, Slot, Stamp, Version};
 use crate::storage::Store;
 
 #[derive(Debug)]
@@ -44,6 +44,33 @@ impl Permit<'_> {
     /// With consistency: whether a write that no node here knows of may replace a record, without following it.
     pub(crate) fn doubts(&self, slot: Slot, version: Version) -> bool {
         self.owner.group.doubts.as_ref().is_some_and(|it| it.cover(slot.point(), version.epoch))
+    }
+
+    /// The stamp of a write at this hybrid time; `None` with consistency.
+    pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
+        let branch = Some(self.owner.group.history.at(self.point).epoch);
+        (cx.config.partition == Partition::Availability).then_some(Stamp { time, branch })
+    }
+
+    /// With availability: no lock of the range has had a higher token.
+    pub(crate) fn highest_token(&self) -> u64 {
+        self.owner.group.history.token.max(self.store.highest_token())
+    }
+
+    /// Whether all stores that had the keys at this point are away.
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.owner.group.history.at(self.point).is_unknown && !self.intake.has_legacy_peers
+    }
+
+    /// Marks an answer that shows the keys from this point up to `end`, if some of them are unknown.
+    pub(crate) fn qualify(&self, end: NodeId, answer: Answer) -> Answer {
+        let shown = Range { from: self.point, to: self.owner.lease.range.to };
+        let mut branches = self.owner.group.history.within(shown.before(end).unwrap_or(shown));
+        if branches.any(|branch| branch.is_unknown) && !self.intake.has_legacy_peers {
+            Answer::Incomplete { known: Some(Box::new(answer)) }
+        } else {
+            answer
+        }
     }
 
     /// Whether the replicas need no copy of a record.

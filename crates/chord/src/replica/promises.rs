@@ -7,6 +7,7 @@ use rs2p_base::NodeId;
 use rs2p_wire::{Element, MessageWriter};
 
 use super::doubts::Doubts;
+use super::history::History;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};
 
@@ -18,6 +19,8 @@ pub(crate) struct Group {
     pub(super) replicas: Vec<(Contact, Incarnation)>,
     /// `None` with availability, and where an earlier release has passed the group on.
     pub(super) doubts: Option<Doubts>,
+    /// Empty with consistency, and where a release before 0.1.2 has passed the group on.
+    pub(super) history: History,
 }
 
 impl Eq for Group {}
@@ -59,6 +62,10 @@ struct Segment {
 }
 
 impl Group {
+    pub(super) fn new(epoch: u64, replicas: Vec<(Contact, Incarnation)>) -> Self {
+        Self { epoch, replicas, doubts: None, history: History::default() }
+    }
+
     pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.replicas.iter().map(|(contact, _)| contact.id)
     }
@@ -74,6 +81,7 @@ impl Group {
     pub(super) fn is_valid(&self) -> bool {
         (1..=ChordConfig::MAX_REPLICAS).contains(&self.replicas.len())
             && self.doubts.as_ref().is_none_or(Doubts::is_valid)
+            && self.history.is_valid()
     }
 }
 
@@ -252,11 +260,16 @@ impl Wire for Incarnation {
 
 impl Wire for Group {
     fn write(&self, writer: &mut MessageWriter) {
-        writer.array(2 + self.doubts.iter().len(), |writer| {
+        let optional =
+            if self.history == History::default() { self.doubts.iter().len() } else { 2 };
+        writer.array(2 + optional, |writer| {
             self.epoch.write(writer);
             self.replicas.write(writer);
-            if let Some(doubts) = &self.doubts {
-                doubts.write(writer);
+            if optional > 0 {
+                self.doubts.write(writer);
+            }
+            if optional > 1 {
+                self.history.write(writer);
             }
         });
     }
@@ -264,7 +277,9 @@ impl Wire for Group {
     fn read(element: Element<'_>) -> Option<Self> {
         let mut fields = element.as_array()?;
         let (epoch, replicas) = (Wire::read(fields.next()?)?, Wire::read(fields.next()?)?);
-        Some(Self { epoch, replicas, doubts: fields.next().map_or(Some(None), Wire::read)? })
+        let doubts = fields.next().map_or(Some(None), Wire::read)?;
+        let history = fields.next().map_or(Some(History::default()), Wire::read)?;
+        Some(Self { epoch, replicas, doubts, history })
     }
 }
 

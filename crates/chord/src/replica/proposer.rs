@@ -73,7 +73,7 @@ impl Proposer {
     pub(super) fn new(range: Range, number: u64) -> Self {
         Self {
             range,
-            group: Group { epoch: 0, replicas: Vec::new(), doubts: None },
+            group: Group::new(0, Vec::new()),
             quorum: Quorum::Of(Trust::Runs),
             step: Step::PreVote,
             number,
@@ -295,6 +295,13 @@ impl Proposer {
             self.begin(Step::Fetch);
         }
         has_quorum
+    }
+
+    /// With availability, precedes [`propose`](Self::propose). `token`: the highest in this node's store.
+    pub(super) fn continue_history(&mut self, token: u64, awaits_stores: bool) {
+        let history = self.reports().history(self.range, self.group.epoch, awaits_stores);
+        self.group.history = history;
+        self.group.history.token = self.group.history.token.max(token);
     }
 
     /// Begins phase 2. `head`: the last change of this node's store.

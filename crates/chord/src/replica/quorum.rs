@@ -10,6 +10,7 @@
 use rs2p_base::NodeId;
 
 use super::doubts::Doubts;
+use super::history::{Branch, History};
 use super::leases::{displaces, ticks_left};
 use super::message::Report;
 use super::promises::{Group, Incarnation, Promise};
@@ -52,9 +53,13 @@ impl<'a> Reports<'a> {
 
     /// The parts of a range, clockwise.
     pub(super) fn parts(&self, range: Range) -> Vec<Part<'a>> {
+        self.parts_with(range, [])
+    }
+
+    fn parts_with(&self, range: Range, cuts: impl IntoIterator<Item = NodeId>) -> Vec<Part<'a>> {
         let segments = self.0.iter().flat_map(|(_, report)| &report.promises);
-        let bounds =
-            segments.flat_map(|(segment, _)| [segment.from, segment.to]).chain([range.from]);
+        let bounds = segments.flat_map(|(segment, _)| [segment.from, segment.to]);
+        let bounds = bounds.chain([range.from]).chain(cuts);
         let mut starts: Vec<NodeId> = bounds.filter(|point| range.contains(*point)).collect();
         starts.sort_unstable_by_key(|point| (*point < range.from, *point));
         starts.dedup();
@@ -146,6 +151,49 @@ impl<'a> Reports<'a> {
         doubts
     }
 
+    /// The history that a group of this epoch continues. Unless it `awaits_stores`, what the voters lack counts as lost.
+    pub(super) fn history(&self, range: Range, epoch: u64, awaits_stores: bool) -> History {
+        let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
+        let earlier =
+            Vec::from_iter(promises.flat_map(|(_, it)| it.groups()).map(|it| &it.history));
+        let mut history = History::default();
+        history.token = earlier.iter().map(|it| it.token).max().unwrap_or(0);
+        for part in self.parts_with(range, earlier.iter().flat_map(|it| it.bounds())) {
+            let mut branch = self.branch(&part, epoch, awaits_stores);
+            branch.skipped.retain(|id| !self.contains(*id));
+            history.push(part.range, branch);
+        }
+        history
+    }
+
+    fn branch(&self, part: &Part<'_>, epoch: u64, awaits_stores: bool) -> Branch {
+        let (point, mut branch) = (part.range.from, Branch::default());
+        for group in &part.groups {
+            branch.unite(group.history.at(point));
+        }
+        let is_forced = !self.has_quorums(part, Trust::Disks);
+        if is_forced {
+            branch.epoch = epoch;
+        }
+        if !awaits_stores {
+            return Branch { epoch: branch.epoch, ..Branch::default() };
+        }
+        for group in &part.groups {
+            let missing = Vec::from_iter(group.ids().filter(|id| !self.contains(*id)));
+            if missing.len() >= group.majority() {
+                branch.skip(&missing);
+            }
+        }
+        // A store that returns is in an earlier group than the latest.
+        let has_store = self.promises_at(point).any(|(voter, promise)| {
+            let is_behind = !branch.is_unknown && self.get(voter).is_some_and(|it| it.is_partial);
+            let mut known = promise.groups().filter(|it| !it.history.at(point).is_unknown);
+            known.any(|it| it.ids().next() == Some(voter) || it.contains(voter) && !is_behind)
+        });
+        branch.is_unknown = (branch.is_unknown || is_forced) && !has_store;
+        branch
+    }
+
     /// The epoch of the latest committed group of a point.
     pub(super) fn committed(&self, point: NodeId) -> Option<u64> {
         self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
@@ -207,7 +255,8 @@ impl<'a> Reports<'a> {
         for group in all.filter(|group| latest.is_some_and(|latest| group.epoch >= latest)) {
             match groups.iter_mut().find(|it| **it == group) {
                 // A replica of an earlier release may have passed on records that it had not saved.
-                Some(known) if group.doubts.is_none() => *known = group,
+                Some(known) if known.doubts.is_some() && group.doubts.is_none() => *known = group,
+                Some(known) if group.history != History::default() => *known = group,
                 Some(_) => {}
                 None => groups.push(group),
             }
@@ -239,6 +288,7 @@ mod tests {
             epoch,
             replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into(),
             doubts: None,
+            history: History::default(),
         }
     }
 

@@ -20,6 +20,8 @@ pub struct Recovered {
     pub members: u64,
     /// Those of them that took a range without a majority of its replicas, so that it can lack writes.
     pub forced: u64,
+    /// The members that took a range without any of its replicas, so that its keys are lost unless they have mirrors.
+    pub emptied: u64,
 }
 
 #[derive(Debug, Default)]
@@ -68,11 +70,19 @@ impl Recovery {
     }
 
     /// This node has its whole range, which ends at the next member.
-    pub(super) fn on_obtained(&mut self, out: &mut Outbox, next: NodeId, is_forced: bool) {
+    pub(super) fn on_obtained(
+        &mut self,
+        out: &mut Outbox,
+        next: NodeId,
+        is_forced: bool,
+        is_emptied: bool,
+    ) {
         for Turn { number, so_far, .. } in self.turns.drain(..) {
             let members = so_far.members.saturating_add(1);
             let forced = so_far.forced.saturating_add(is_forced.into());
-            out.push_back((next, ReplicaMessage::Recover { number, members, forced }));
+            let emptied =
+                Some(so_far.emptied.saturating_add(is_emptied.into())).filter(|it| *it > 0);
+            out.push_back((next, ReplicaMessage::Recover { number, members, forced, emptied }));
         }
     }
 

@@ -75,7 +75,7 @@ impl Replica {
     /// to there.
     pub(crate) fn purgeable(&self, cx: &Cx<'_>, peers: &Peers) -> Option<u64> {
         let owner = self.owner.as_ref().filter(|it| !it.is_busy() && !it.is_outdated)?;
-        let knows_horizons = |id| id == cx.id || peers.is_revised(id) || !peers.contains(id);
+        let knows_horizons = |id| id == cx.id || peers.knows_horizons(id) || !peers.contains(id);
         // Otherwise a replica that has missed a deletion would bring the key back.
         let is_safe = owner.is_complete
             || !self.intake.has_legacy_peers && owner.group.ids().all(knows_horizons);
@@ -93,7 +93,7 @@ impl Replica {
     /// Removes those old tombstones of other owners that a horizon replaces. A restart can undo their purge, and
     /// the owner, which no longer has them, does not repeat it.
     pub(crate) fn repeat_purges(&mut self, peers: &Peers, tombstones: Vec<(Slot, Version)>) {
-        if self.intake.has_legacy_peers || !peers.members().all(|id| peers.is_revised(id)) {
+        if self.intake.has_legacy_peers || !peers.members().all(|id| peers.knows_horizons(id)) {
             return;
         }
         for (slot, version) in tombstones {

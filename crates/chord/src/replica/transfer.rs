@@ -141,7 +141,7 @@ impl Transfers {
         transfer.missing.clear();
         let range = transfer.range;
         for (slot, rank) in page.changes.into_iter().filter(|it| range.contains(it.0.point())) {
-            if has(store, slot, rank) {
+            if store.get(slot).is_some_and(|held| held.surely_beats(rank)) {
                 transfer.note_listed(slot, rank);
             } else if !store.is_outdated(slot, rank) {
                 transfer.missing.push((slot, rank));
@@ -298,7 +298,7 @@ pub(super) fn list_changes(
     range: Range,
     since: u64,
     has_spares: bool,
-    is_revised: bool,
+    knows_horizons: bool,
     limit: usize,
 ) -> ReplicaMessage {
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
@@ -312,7 +312,7 @@ pub(super) fn list_changes(
             changes.push((held.slot(), held.rank()));
         }
     }
-    let horizons = is_revised.then(|| store.horizons().list(range));
+    let horizons = knows_horizons.then(|| store.horizons().list(range));
     let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }

@@ -41,7 +41,7 @@ pub(crate) enum RingMessage {
         other: Option<Endpoint>,
     },
     /// Whether the sender is unable to store records. This and the following messages are only for
-    /// [revised](super::Peers::is_revised) peers.
+    /// [revised](super::Peers::knows_horizons) peers.
     Failing {
         is_failing: bool,
     },

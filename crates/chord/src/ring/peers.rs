@@ -20,8 +20,19 @@ use crate::timeouts::{
     LATE, LONG_SILENCE, REDIAL_AFTER, SHORT_LINK, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER, WARN,
 };
 
-/// What nodes announce that know the revision of the protocol with horizons, witnesses and common times.
-pub(crate) const REVISED: Capability = Capability::new(5);
+/// The additions to the protocol that a peer knows. Each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Revision {
+    /// That of rs2p 0.1.0.
+    First,
+    /// Horizons, indirect probes and common times.
+    Horizons,
+    /// Branches, tokens with the time, and trials of lines.
+    Branches,
+}
+
+/// What a node announces for the two later revisions.
+pub(crate) const REVISIONS: [Capability; 2] = [Capability::new(5), Capability::new(6)];
 
 /// The peers that run this protocol, and the nodes that are being dialled.
 #[derive(Debug, Default)]
@@ -60,7 +71,7 @@ struct Peer {
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
     is_dialled: bool,
-    is_revised: bool,
+    revision: Revision,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
     /// Whether it has complained that this node does not answer. Only a pong shows that messages reach it.
@@ -299,7 +310,11 @@ impl Peers {
             flow: Flow::default(),
             needed,
             is_dialled,
-            is_revised: handshake.can(REVISED),
+            revision: match REVISIONS.map(|it| handshake.can(it)) {
+                [false, _] => Revision::First,
+                [true, false] => Revision::Horizons,
+                [true, true] => Revision::Branches,
+            },
             is_failing: false,
             is_deaf: false,
         };
@@ -461,7 +476,10 @@ impl Peers {
             peer.is_stranger = true;
             cx.counts.suspected += 1;
         }
-        if peer.is_revised && !peer.is_deaf && (ticks == WARN || ticks.is_multiple_of(SUSPECT)) {
+        if peer.revision >= Revision::Horizons
+            && !peer.is_deaf
+            && (ticks == WARN || ticks.is_multiple_of(SUSPECT))
+        {
             cx.send(id, RING, &RingMessage::Silent { id });
         }
         if [WARN, SUSPECT].contains(&ticks) && peer.is_member == Some(true) {

@@ -252,6 +252,10 @@ pub(crate) enum Answer {
         until: Option<Bytes>,
         next: Option<NodeId>,
     },
+    /// The stores that may have the key, or some keys of a listing, are away. `known` is the listing without those.
+    Incomplete {
+        known: Option<Box<Self>>,
+    },
 }
 
 impl Op {
@@ -386,6 +390,7 @@ wire_enum!(Answer {
     34 => Checked { has_value },
     35 => Forgotten {},
     36 => Sorted { items, until, next },
+    37 => Incomplete { known },
 });
 wire_enum!(Refusal {
     0 => Full {},

@@ -23,11 +23,10 @@ pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
         })
 }
 
-/// Executes a write on a record in the epoch of a `lease`, unless an earlier attempt has done so.
+/// Executes a write on a record, unless an earlier attempt has done so.
 pub(super) fn write(
     cx: &Cx<'_>,
-    results: &Results,
-    lease: u64,
+    permit: &Permit<'_>,
     is_versioned: bool,
     record: &mut Record,
     id: WriteId,
@@ -41,7 +40,9 @@ pub(super) fn write(
     {
         return Answer::Refused { reason: Refusal::TooLarge };
     }
-    if record.key.as_deref().is_some_and(Signed::is_key) {
+    let (results, lease) = (permit.results(), permit.lease().epoch);
+    let is_signed = record.key.as_deref().is_some_and(Signed::is_key);
+    if is_signed {
         // Sequence numbers reject late attempts. A forged id would make new writes look executed.
         record.writers = Default::default();
     }
@@ -69,6 +70,12 @@ pub(super) fn write(
             let is_applied = change.apply(&mut record.value, &cx.limits());
             if is_applied {
                 record.expiry = change.expiry(cx, expiry);
+            }
+            if is_versioned && !is_signed && (is_applied || record.version == Version::default()) {
+                let last = record.stamp.map_or(0, |stamp| stamp.time);
+                // A failed condition must lose against every write of another branch.
+                let time = if is_applied { cx.hybrid_time(last) } else { 0 };
+                record.stamp = permit.stamp(cx, time);
             }
             if record.is_tombstone() {
                 record.expiry = Some(Expiry::at(cx.mesh.network_time(cx.now)));

@@ -54,19 +54,29 @@ impl<'a> Owned<'a> {
         self.permit.store().get(self.slot)?.expiry()
     }
 
+    pub(crate) fn epoch(&self) -> u64 {
+        self.permit.lease().epoch
+    }
+
     /// Whether the record is above all that earlier owners may have left behind.
     pub(crate) fn is_of_this_epoch(&self) -> bool {
         self.record().is_some_and(|record| record.version.epoch >= self.permit.lease().epoch)
     }
 
-    /// Writes the next version of the record.
-    pub(crate) fn write(
+    /// See [`Permit::highest_token`].
+    pub(crate) fn highest_token(&self) -> u64 {
+        self.permit.highest_token()
+    }
+
+    /// Writes the next version of a lock's record.
+    pub(crate) fn write_lock(
         &mut self,
         cx: &mut Cx<'_>,
         value: RawValue,
-        expiry: Expiry,
+        token: u64,
     ) -> Result<(), Refusal> {
-        let record = Record { value: Some(value), expiry: Some(expiry), ..self.next_version(cx) };
+        let (expiry, stamp) = (Some(Expiry::LOCK), self.permit.stamp(cx, token));
+        let record = Record { value: Some(value), expiry, stamp, ..self.next_version(cx) };
         self.accept(cx, record)
     }
 
@@ -98,8 +108,8 @@ impl<'a> Owned<'a> {
     }
 
     /// Makes this node claim its range again.
-    pub(crate) fn request_epoch(&mut self) {
-        self.permit.request_epoch_above(0);
+    pub(crate) fn request_epoch_above(&mut self, epoch: u64) {
+        self.permit.request_epoch_above(epoch);
     }
 
     fn next_version(&self, cx: &Cx<'_>) -> Record {

@@ -8,10 +8,13 @@ use super::expiry::Expiry;
 use super::lease::FORCED_EPOCHS;
 use super::signed::Signed;
 use super::slot::Slot;
+use super::stamp::Stamp;
 use super::wire::{Wire, wire_struct};
 use super::writers::Writers;
 
 /// The place of a write among all writes of its key. The higher version wins.
+///
+/// Between the two sides of a partition in an available ring, the later write wins instead. Its version can rise then.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// The epoch of the lease under which the owner accepted the write.
@@ -37,6 +40,8 @@ pub struct Record {
     /// The first and the last epoch of the values that it has replaced across a forced claim. Nodes that were missing
     /// in that claim can still have them, and no horizon covers them until these nodes return.
     pub(crate) replaced: Option<(u64, u64)>,
+    /// `None` with consistency, in a signed record, and after a write by a release before 0.1.2.
+    pub(crate) stamp: Option<Stamp>,
 }
 
 impl Version {
@@ -87,6 +92,15 @@ impl Record {
         let epoch = self.version.epoch;
         if self.value.is_some() && epoch > 0 && lease.saturating_sub(epoch) >= FORCED_EPOCHS {
             self.replaced = Some((self.replaced.map_or(epoch, |(first, _)| first), epoch));
+        }
+    }
+
+    /// Precedes the replacement of an earlier write of another branch. The rank in a slot must never fall.
+    pub(crate) fn raise_above(&mut self, loser: Version) {
+        let counter = loser.counter.max(self.version.counter).saturating_add(1);
+        self.version = Version { epoch: loser.epoch, counter };
+        if let Some(stamp) = &mut self.stamp {
+            stamp.branch = None;
         }
     }
 
@@ -155,10 +169,11 @@ const MAX_AMENDMENTS: u64 = DELETION / AMENDMENT - 1;
 wire_struct!(Version { epoch, counter });
 wire_struct!(Rank { sequence, version, tie });
 
-/// The last two fields are left out unless they are needed.
+/// The last three fields are left out unless they are needed.
 impl Wire for Record {
     fn write(&self, writer: &mut MessageWriter) {
-        let optional = if self.replaced.is_some() { 2 } else { self.expiry.iter().len() };
+        let needed = [self.expiry.is_some(), self.replaced.is_some(), self.stamp.is_some()];
+        let optional = needed.iter().rposition(|is_needed| *is_needed).map_or(0, |last| last + 1);
         writer.array(5 + optional, |writer| {
             self.version.write(writer);
             self.key.write(writer);
@@ -168,7 +183,12 @@ impl Wire for Record {
             if optional > 0 {
                 self.expiry.write(writer);
             }
-            self.replaced.iter().for_each(|epochs| epochs.write(writer));
+            if optional > 1 {
+                self.replaced.write(writer);
+            }
+            if optional > 2 {
+                self.stamp.write(writer);
+            }
         });
     }
 
@@ -186,6 +206,7 @@ impl Wire for Record {
             writers: Wire::read(fields.next()?)?,
             expiry: fields.next().map_or(Some(None), Wire::read)?,
             replaced: fields.next().map_or(Some(None), Wire::read)?,
+            stamp: fields.next().map_or(Some(None), Wire::read)?,
         })
     }
 }

@@ -183,6 +183,20 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
+impl<T: Wire> Wire for Box<T> {
+    fn write(&self, writer: &mut MessageWriter) {
+        T::write(self, writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        T::read(element).map(Self::new)
+    }
+
+    fn weight(&self) -> usize {
+        T::weight(self)
+    }
+}
+
 impl<T: Wire> Wire for Vec<T> {
     fn write(&self, writer: &mut MessageWriter) {
         writer.array(self.len(), |writer| self.iter().for_each(|item| item.write(writer)));

@@ -7,7 +7,9 @@ use rs2p_base::Time;
 use rs2p_wire::{RawValue, Value};
 use smallvec::SmallVec;
 
-use crate::space::{Expiry, Rank, Record, Signed, Slot, UNLIMITED, Version, Writers, ZERO};
+use crate::space::{
+    Expiry, FORCED_EPOCHS, Rank, Record, Signed, Slot, Stamp, UNLIMITED, Version, Writers, ZERO,
+};
 
 /// A stored record without a large value, which may be on the disk: see [`Store::load`](super::Store::load).
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +28,7 @@ struct Rest<'a> {
     tie: u64,
     expiry: Option<Expiry>,
     replaced: Option<(u64, u64)>,
+    stamp: Option<Stamp>,
     large: Option<Large>,
     value: Option<&'a [u8]>,
     writers: Reader<'a>,
@@ -46,12 +49,13 @@ pub(super) fn pack(
     record: &Record,
     large: Option<Large>,
 ) -> Box<[u8]> {
-    let Record { version, key, value, tie, writers, expiry, replaced } = record;
+    let Record { version, key, value, tie, writers, expiry, replaced, stamp } = record;
     let flags = [
         (KEY, key.is_some()),
         (VALUE, value.is_some()),
         (LARGE, large.is_some()),
         (REPLACED, replaced.is_some()),
+        (STAMP, stamp.is_some()),
         (NATIVE, record.is_native()),
         (HOME, slot.is_home()),
     ];
@@ -62,6 +66,9 @@ pub(super) fn pack(
     key.iter().for_each(|key| out.bytes(key));
     out.numbers([row, version.epoch, version.counter, *tie, Expiry::to_number(*expiry)]);
     replaced.iter().for_each(|(first, last)| out.numbers([*first, *last]));
+    if let Some(Stamp { time, branch }) = *stamp {
+        out.numbers([time, branch.map_or(0, |epoch| epoch.saturating_add(1))]);
+    }
     large.iter().for_each(|it| out.numbers([it.id, it.length as u64]));
     value.iter().for_each(|value| out.bytes(value.as_bytes()));
     out.numbers(writers.to_numbers().flatten());
@@ -110,11 +117,11 @@ impl<'a> Held<'a> {
 
     /// The record, with a [`placeholder`] for a large value.
     pub(crate) fn indexed(self) -> Record {
-        let Rest { version, tie, expiry, replaced, mut writers, .. } = self.rest();
+        let Rest { version, tie, expiry, replaced, stamp, mut writers, .. } = self.rest();
         let next = || (!writers.0.is_empty()).then(|| std::array::from_fn(|_| writers.number()));
         let writers = Writers::from_numbers(iter::from_fn(next));
         let (key, value) = (self.key.map(Bytes::copy_from_slice), self.value());
-        Record { version, key, value, tie, writers, expiry, replaced }
+        Record { version, key, value, tie, writers, expiry, replaced, stamp }
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
@@ -129,6 +136,21 @@ impl<'a> Held<'a> {
     /// See [`Record::replaced`].
     pub(crate) fn replaced(self) -> Option<(u64, u64)> {
         self.rest().replaced
+    }
+
+    pub(crate) fn stamp(self) -> Option<Stamp> {
+        if self.has(STAMP) && !self.is_signed() { self.rest().stamp } else { None }
+    }
+
+    /// Whether this record wins against one of which only the rank is known. A lower rank of another branch can be a
+    /// later write, and branches begin above [`FORCED_EPOCHS`].
+    pub(crate) fn surely_beats(self, other: Rank) -> bool {
+        let rank = self.rank();
+        match self.stamp() {
+            Some(Stamp { branch: None, .. }) => false,
+            Some(_) if rank.version.epoch > FORCED_EPOCHS => rank == other,
+            _ => rank >= other,
+        }
     }
 
     pub(crate) fn is_native(self) -> bool {
@@ -181,6 +203,9 @@ impl<'a> Held<'a> {
             tie: it.number(),
             expiry: Expiry::from_number(it.number()),
             replaced: self.has(REPLACED).then(|| (it.number(), it.number())),
+            stamp: self
+                .has(STAMP)
+                .then(|| Stamp { time: it.number(), branch: it.number().checked_sub(1) }),
             large: self.has(LARGE).then(|| Large { id: it.number(), length: it.number() as usize }),
             value: self.has(VALUE).then(|| it.bytes()),
             writers: it,
@@ -242,6 +267,7 @@ const LARGE: u8 = 4;
 const REPLACED: u8 = 8;
 const NATIVE: u8 = 16;
 const HOME: u8 = 32;
+const STAMP: u8 = 64;
 
 #[cfg(test)]
 mod tests {
@@ -260,7 +286,7 @@ mod tests {
         ) {
             let slot = Slot::of(Table::ALL[table % 5], b"key");
             let value = value.map(|it| RawValue::new(&vec![Value::from(it)].into(), &UNLIMITED).unwrap());
-            let record = Record {
+            let record = Record { stamp: (tie % 3 > 0).then_some(Stamp { time: tie, branch: (tie % 3 > 1).then_some(tie / 2) }),
                 version: Version { epoch, counter },
                 key: key.map(Bytes::from),
                 value,

@@ -15,7 +15,9 @@ use super::values::Values;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
-use crate::space::{Expiry, Lookup, Range, Record, Signed, Slot, WriteId, ZERO};
+use crate::space::{
+    Expiry, LOCK_PREFIX, Lookup, Range, Record, Signed, Slot, Stamp, WriteId, ZERO,
+};
 
 #[derive(Debug, Default)]
 pub(crate) struct Store {
@@ -33,6 +35,7 @@ pub(crate) struct Store {
     dead_bytes: usize,
     pub(super) outdated: Outdated,
     highest_epoch: u64,
+    highest_token: u64,
     last_row: u64,
     pub(super) values: Values,
     /// What other modules keep with the records, encoded.
@@ -154,6 +157,11 @@ impl Store {
         self.highest_epoch
     }
 
+    /// Of the locks of an available ring that this run has stored, including their tombstones.
+    pub(crate) fn highest_token(&self) -> u64 {
+        self.highest_token
+    }
+
     /// The next claim has to be above this epoch.
     pub(crate) fn note_epoch(&mut self, epoch: u64) {
         self.highest_epoch = self.highest_epoch.max(epoch);
@@ -230,23 +238,30 @@ impl Store {
         numbers.filter_map(|it| self.changed_by(*it)).map(|it| (it.change(), it.slot(), it))
     }
 
-    /// Stores a record unless the slot has the same or a higher one. Returns whether it did.
+    /// Stores a record unless the slot has the same or a later one. Returns whether it did.
     pub(crate) fn merge(
         &mut self,
         cx: &mut Cx<'_>,
         slot: Slot,
-        record: Record,
+        mut record: Record,
     ) -> Result<bool, Refusal> {
-        let held = self.get(slot).map(|held| (held.rank(), held.row()));
-        if held.is_some_and(|(rank, _)| rank >= record.rank()) {
-            return Ok(false);
+        let held = self.get(slot);
+        let row = held.map(Held::row);
+        if let Some(held) = held {
+            let by_rank = record.rank().cmp(&held.rank());
+            if Stamp::compare(record.stamp, held.stamp()).then(by_rank).is_le() {
+                return Ok(false);
+            }
+            if by_rank.is_le() {
+                record.raise_above(held.version());
+            }
         }
         self.check(cx, slot, &record).inspect_err(|refusal| match refusal {
             Refusal::TooLarge => cx.refuse(&limits::SIZE, None),
             Refusal::Full => cx.refuse(&limits::FULL, None),
             _ => cx.counts.refused += 1,
         })?;
-        self.insert(slot, held.map(|(_, row)| row), record);
+        self.insert(slot, row, record);
         self.note_unsaved(slot);
         Ok(true)
     }
@@ -302,7 +317,14 @@ impl Store {
         self.touch();
         self.last_row = self.last_row.max(row);
         self.note_epoch(record.version.epoch);
-        self.outdated.withheld.extend(slot.is_withheld().then_some(slot));
+        if let (Some(stamp), Some(key)) = (record.stamp, &record.key)
+            && key.starts_with(LOCK_PREFIX)
+        {
+            self.highest_token = self.highest_token.max(stamp.time);
+        }
+        if slot.is_withheld() {
+            self.outdated.withheld.insert(slot);
+        }
         if record.is_tombstone() {
             self.tombstones.insert(self.head);
             self.dead_bytes += record.size();

@@ -24,6 +24,8 @@ pub(super) struct Part {
     pub(super) reading: usize,
     /// Whether all keys have been reported since the last reset.
     pub(super) is_in_sync: bool,
+    /// Whether listings are incomplete, so that a missing key does not imply a deletion.
+    pub(super) is_partial: bool,
     /// Whether the last request has had no answer, and the error if that is reported.
     pub(super) is_late: bool,
     pub(super) failure: Option<ReadError>,
@@ -62,6 +64,7 @@ impl Part {
             unread: BTreeMap::new(),
             reading: 0,
             is_in_sync: false,
+            is_partial: false,
             is_late: false,
             failure: None,
         }

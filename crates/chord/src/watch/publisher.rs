@@ -63,7 +63,8 @@ impl Publisher {
                 && let Some(permit) = replica.permit(cx, point)
             {
                 cx.counts.served += 1;
-                return permit.answer(cx, None, route, Answer::Changes { changes });
+                let answer = permit.qualify(poll.range.to, Answer::Changes { changes });
+                return permit.answer(cx, None, route, answer);
             }
             return replica.reject(route, point);
         }

@@ -20,8 +20,6 @@ pub(super) struct Reporter {
     interest: Interest,
     /// Whether events for new and deleted keys are dropped.
     pub(super) is_muted: bool,
-    /// Whether listings are incomplete, so that a missing key does not imply a deletion.
-    pub(super) is_partial: bool,
     /// The keys that have a value, in the order of the ring.
     known: BTreeMap<Place, Option<Box<Seen>>>,
     /// What waits for the reader of a watch.
@@ -58,14 +56,7 @@ enum Report {
 
 impl Reporter {
     pub(super) fn new(interest: Interest) -> Self {
-        Self {
-            interest,
-            is_muted: false,
-            is_partial: false,
-            known: BTreeMap::new(),
-            queue: Vec::new(),
-            bytes: 0,
-        }
+        Self { interest, is_muted: false, known: BTreeMap::new(), queue: Vec::new(), bytes: 0 }
     }
 
     pub(super) fn wants_values(&self) -> bool {
@@ -123,7 +114,7 @@ impl Reporter {
     ) {
         let listed: BTreeSet<&[u8]> = keys.iter().map(|(key, _)| &key[..]).collect();
         let gone =
-            self.within(range).filter(|(_, key)| !self.is_partial && !listed.contains(&key[..]));
+            self.within(range).filter(|(_, key)| !part.is_partial && !listed.contains(&key[..]));
         for place in gone.cloned().collect::<Vec<_>>() {
             let key = Bytes::copy_from_slice(&place.1);
             if self.wants_values() {

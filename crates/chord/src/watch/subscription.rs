@@ -72,14 +72,19 @@ impl Subscription {
         self.polls.contains_key(&call) || self.reads.contains_key(&call)
     }
 
-    pub(super) fn set_partial(&mut self, is_partial: bool) {
-        self.needs_review |= mem::replace(&mut self.reporter.is_partial, is_partial) != is_partial;
-    }
-
-    pub(super) fn on_completed(&mut self, cx: &mut Cx<'_>, call: Completed, is_muted: bool) {
+    pub(super) fn on_completed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        call: Completed,
+        is_muted: bool,
+        lacks_records: bool,
+    ) {
         self.reporter.is_muted = is_muted;
         let sender = call.result.as_ref().ok().and_then(|reply| reply.route.hops.last().copied());
-        let answer = call.result.map(|reply| reply.answer);
+        let (answer, is_partial) = match call.result.map(|reply| reply.answer) {
+            Ok(Answer::Incomplete { known: Some(known) }) => (Ok(*known), true),
+            answer => (answer, lacks_records),
+        };
         let read = self.reads.remove(&call.number);
         let from = self.polls.remove(&call.number).or(read.as_ref().map(|it| it.0));
         let Some((from, part)) = from.and_then(|it| Some((it, self.parts.get_mut(&it)?))) else {
@@ -92,6 +97,7 @@ impl Subscription {
             (Op::Watch { poll }, Ok(Answer::Changes { changes }), _)
                 if is_valid(cx, &poll, &changes) =>
             {
+                self.needs_review |= mem::replace(&mut part.is_partial, is_partial) != is_partial;
                 self.on_changes(cx, sender, &poll, changes);
             }
             (_, Ok(Answer::Record { record }), Some((_, key, read)))
@@ -235,7 +241,8 @@ impl Subscription {
             self.reporter.wake(cx);
         }
         let gap = failure.map(|error| format!("a part of the ring does not answer: {error}"));
-        let gap = gap.or_else(|| self.reporter.is_partial.then(|| PARTIAL.to_owned()));
+        let is_partial = self.parts.values().any(|part| part.is_partial);
+        let gap = gap.or_else(|| is_partial.then(|| PARTIAL.to_owned()));
         if !self.parts.values().all(|part| part.is_in_sync || part.failure.is_some()) {
             self.reported = None;
         } else if self.reported.replace(gap.is_some()) != Some(gap.is_some()) {
@@ -280,6 +287,7 @@ fn max_size(cx: &Cx<'_>) -> usize {
     cx.config.max_value.max(cx.limits().items as usize).saturating_add(cx.config.max_key)
 }
 
-const PARTIAL: &str = "this node has lost all other members, and lacks their records";
+const PARTIAL: &str =
+    "an owner has lost all other members that store a part of its range, and lacks their records";
 const MAX_READS: usize = 32;
 const MAX_PARTS: usize = 16_384;

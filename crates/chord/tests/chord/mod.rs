@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on says where")]
 
 mod bench;
+mod branches;
 mod cost;
 mod dialling;
 mod disks;

@@ -115,7 +115,7 @@ fn a_key_that_was_deleted_after_a_forced_claim_stays_deleted_however_late_the_ot
     }
     net.run_for(120 * SECOND);
     let homes = net.chord(alone).records().filter(|(slot, _)| slot.is_home()).count();
-    assert_eq!(homes, 30, "only the tombstones of the keys that the others know");
+    assert_eq!(homes, 40, "the others may have written any key");
     for node in absent {
         net.restart(*node, &config, &net.disks[node].saved.clone());
     }

@@ -12,7 +12,7 @@ fn consistency() -> ChordConfig {
 }
 
 #[test]
-fn with_availability_both_sides_write_and_the_higher_version_wins() {
+fn with_availability_both_sides_write_and_the_later_write_wins() {
     for (seed, (members, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (8, 4)]) {
         let mut net = Net::settled(members, seed, &ChordConfig::default());
         let ring = net.ring();
@@ -21,7 +21,8 @@ fn with_availability_both_sides_write_and_the_higher_version_wins() {
         let cut = net.sim.partition(&ring[..cut_off]);
         net.run_for(30 * SECOND);
         // Both sides write ten keys, one side ten more, and ten stay as they are.
-        let (first, second) = (net.write_all(one, 20, 100), net.write_all(other, 10, 200));
+        net.write_all(one, 20, 100);
+        net.write_all(other, 10, 200);
         net.read_all(&[one], 20, 100);
         net.read_all(&[other], 10, 200);
         assert!(net.chord(ring[cut_off - 1]).status().counts.forced > 0);
@@ -29,10 +30,7 @@ fn with_availability_both_sides_write_and_the_higher_version_wins() {
         net.wait_for_ring();
         net.run_for(30 * SECOND);
         for number in 0..30 {
-            let writes = [(first.get(number), 100), (second.get(number), 200)];
-            let winner =
-                writes.into_iter().filter_map(|(ack, base)| Some((ack?.version, base))).max();
-            let (key, value) = (format!("key {number}"), number + winner.map_or(0, |it| it.1));
+            let (key, value) = (format!("key {number}"), number + [200, 100, 0][number / 10]);
             for node in [one, other] {
                 assert_eq!(net.get(node, &key), Ok(Some(value.into())), "seed {seed}");
             }

@@ -20,8 +20,8 @@ use crate::node::dictionary::{self, Dictionary, remark};
 /// A dictionary that can be copied to files, and filled from them.
 #[async_trait]
 pub(crate) trait Transfer: Sync {
-    /// The records that follow a key, in an order of the layer's choice.
-    async fn page(&self, after: Option<&[u8]>) -> Result<Page, Error>;
+    /// The records that follow a key, in an order of the layer's choice. With `force`, unknown keys are left out.
+    async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error>;
 
     /// Writes records up to the first that is refused, and waits until they are stored. Returns the
     /// outcomes in the order of the records; those that were not tried have none.
@@ -92,7 +92,7 @@ pub(super) async fn export(
     flags: Flags,
     is_cut_off: bool,
 ) -> Answer {
-    let Page { records, next, total } = node.page(after.as_deref()).await?;
+    let Page { records, next, total } = node.page(after.as_deref(), flags.force).await?;
     // Before the first record is written, and before the export counts as complete.
     if (after.is_none() || next.is_none())
         && !flags.force

@@ -78,7 +78,12 @@ impl World {
         let mut nodes = vec![Node::default(); nodes];
         let (first, range) = (plans[0], plans[0].range());
         let replicas = first.replicas.iter().map(|it| (contact(*it), Incarnation::new(0, 0)));
-        let group = Group { epoch: first.epoch, replicas: replicas.collect(), doubts: None };
+        let group = Group {
+            epoch: first.epoch,
+            replicas: replicas.collect(),
+            doubts: None,
+            history: Default::default(),
+        };
         for replica in first.replicas {
             let Node { promises, writes, .. } = &mut nodes[*replica];
             assert!(promises.grant(range, first.epoch) && promises.propose(range, &group));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{Peers, Reach, last_heard};
+use super::{Peers, Reach, Revision, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
@@ -13,8 +13,13 @@ use crate::timeouts::{LATE, RECENTLY_HEARD};
 
 impl Peers {
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
-    pub(crate) fn is_revised(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.is_revised)
+    pub(crate) fn knows_horizons(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.revision >= Revision::Horizons)
+    }
+
+    /// The same for rs2p 0.1.1.
+    pub(crate) fn knows_branches(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.revision >= Revision::Branches)
     }
 
     /// Whether a peer is a member that answers, and can store records.
@@ -44,11 +49,11 @@ impl Peers {
 
     /// Some revised members, beginning with those that replicate this node's range.
     pub(crate) fn witnesses(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
-        self.members_before(me).filter(|id| self.is_revised(*id)).take(WITNESSES)
+        self.members_before(me).filter(|id| self.knows_horizons(*id)).take(WITNESSES)
     }
 
     pub(crate) fn announce_failing(&self, cx: &mut Cx<'_>, to: NodeId, is_failing: bool) {
-        if self.is_revised(to) {
+        if self.knows_horizons(to) {
             cx.send(to, RING, &RingMessage::Failing { is_failing });
         }
     }
@@ -69,7 +74,7 @@ impl Peers {
 
     /// An idle node that is cut off from a peer would otherwise notice that only after the others have.
     pub(in crate::ring) fn pass_on_complaint(&self, cx: &mut Cx<'_>, by: NodeId, to: NodeId) {
-        if self.is_revised(to) && self.is_live_member(to) {
+        if self.knows_horizons(to) && self.is_live_member(to) {
             cx.send(to, RING, &RingMessage::Unheard { by });
         }
     }

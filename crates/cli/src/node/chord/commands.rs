@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_base::NodeId;
 use rs2p_chord::{
-    ChordError, ChordStatus, LockError, NotServing, Partition, ReadError, Unavailable, WriteError,
-    WriteOptions,
+    ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition, ReadError, Unavailable,
+    WriteError, WriteOptions,
 };
 use rs2p_wire::Value;
 use tokio::time::timeout;
@@ -115,6 +115,12 @@ impl ChordNode {
              missing members or a new one, and repeat `unjoin`"
         )))
     }
+
+    /// The last member lists what it has, and its reply names the [`gap`]. For others, unknown keys are an error.
+    pub(super) fn lister(&self) -> Result<ChordSocket, ChordError> {
+        let is_last = gap(&self.socket.status()?).is_some();
+        Ok(if is_last { self.socket.known() } else { self.socket.clone() })
+    }
 }
 
 #[async_trait]
@@ -205,7 +211,7 @@ impl Dictionary for ChordNode {
     }
 
     async fn keys_with(&self, prefix: &[u8]) -> Result<Vec<Bytes>, Error> {
-        let mut keys = self.socket.keys_with(prefix);
+        let mut keys = self.lister()?.keys_with(prefix);
         let mut all = Vec::new();
         while let Some(key) = keys.next().await {
             all.push(key.map_err(refused)?);
@@ -221,7 +227,7 @@ impl Dictionary for ChordNode {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        self.socket.keys_from(prefix, after, limit).await.map_err(refused)
+        self.lister()?.keys_from(prefix, after, limit).await.map_err(refused)
     }
 
     async fn item_page(
@@ -229,7 +235,7 @@ impl Dictionary for ChordNode {
         Range { prefix, after, limit }: &Range,
     ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
         let page =
-            self.socket.sorted_page(prefix, after.as_deref(), *limit).await.map_err(refused)?;
+            self.lister()?.sorted_page(prefix, after.as_deref(), *limit).await.map_err(refused)?;
         Ok((page.items, page.next))
     }
 
@@ -244,11 +250,11 @@ impl Dictionary for ChordNode {
     }
 
     async fn count(&self) -> Result<usize, Error> {
-        self.socket.len().await.map_err(refused)
+        self.lister()?.len().await.map_err(refused)
     }
 
     async fn items(&self) -> Result<Vec<Item>, Error> {
-        let all = self.socket.copy().await.map_err(refused)?;
+        let all = self.lister()?.copy().await.map_err(refused)?;
         Ok(all.into_iter().collect())
     }
 
@@ -258,7 +264,7 @@ impl Dictionary for ChordNode {
     }
 
     fn lack(&self) -> Result<Option<String>, Error> {
-        let text = "this node has lost all other members and their records (if that is for good, restart it)";
+        let text = "this node has lost all other members and their records (if that is for good, run `recover`)";
         Ok(self.socket.status()?.lacks_records.then(|| text.to_owned()))
     }
 
@@ -283,6 +289,12 @@ pub(super) fn refused(error: ChordError) -> Error {
             if reason == Unavailable::NoRoute =>
         {
             Error::from(error).map_text(|it| format!("{it} (start the first node with --create)"))
+        }
+        ChordError::Read(ReadError::Unavailable { reason, .. })
+        | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
+            if reason == Unavailable::StoresAway =>
+        {
+            Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
         }
         _ => error.into(),
     }

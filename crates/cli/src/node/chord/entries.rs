@@ -28,7 +28,7 @@ impl ChordNode {
     }
 
     async fn collect(&self, prefix: &[u8], listing: &mut Listing) -> Result<(), ChordError> {
-        let mut keys = self.socket.keys_with(prefix);
+        let mut keys = self.lister()?.keys_with(prefix);
         while let Some(key) = keys.next().await.transpose()? {
             if !listing.has_room() {
                 break;

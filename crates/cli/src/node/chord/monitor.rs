@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use rs2p_chord::{ChordStatus, Membership, NotServing, distance};
+use rs2p_chord::{ChordStatus, Membership, NotServing, Unavailable, distance};
 use rs2p_members::{MemberInfo, MemberRole};
 use rs2p_mesh::MeshSocket;
 
@@ -40,6 +40,9 @@ impl Monitored for ChordNode {
         }
         if let Some(gap) = super::commands::gap(&status) {
             health.warn(gap);
+        }
+        if status.has_unknown_keys {
+            health.warn(Unavailable::StoresAway);
         }
         if status.is_slow && status.serves.is_ok() {
             health.warn("this node's disk takes over 1.5 s for a write, so the others avoid it");

@@ -1,7 +1,8 @@
-//! `recover`: a ring with consistency continues without the members that it has lost.
+//! `recover`: a ring continues without the members that it has lost.
 
 use std::time::Duration;
 
+use rs2p_chord::Recovered;
 use tokio::time::timeout;
 
 use super::ChordNode;
@@ -30,13 +31,19 @@ impl ChordNode {
             );
             return Err(Error::new(ErrorKind::Timeout, text));
         };
-        let (members, forced) = recovered.map(|it| (it.members, it.forced))?;
-        let outcome = match forced {
-            0 => "all ranges had a majority".to_owned(),
-            _ => format!("ranges without a majority, which can lack writes: {forced}"),
-        };
-        let output = Output::reply("recover").field("members", members).field("forced", forced);
-        Ok(output.line([(Style::Faint, format!("remaining members: {members}; {outcome}"))]))
+        let Recovered { members, forced, emptied, .. } = recovered?;
+        let mut output = Output::reply("recover").field("members", members).field("forced", forced);
+        let mut text = format!("remaining members: {members}");
+        if forced > 0 {
+            text = format!("{text}; ranges without a majority, which can lack writes: {forced}");
+        }
+        if emptied > 0 {
+            text = format!("{text}; ranges that have lost all replicas, and so keys: {emptied}");
+            output = output.field("emptied", emptied);
+        } else if forced == 0 {
+            text += "; all ranges had a majority";
+        }
+        Ok(output.line([(Style::Faint, text)]))
     }
 }
 

@@ -11,14 +11,20 @@ use rs2p_chord::WriteOptions;
 use super::ChordNode;
 use super::commands::refused;
 use crate::model::command::Flags;
-use crate::model::error::Error;
+use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Record;
 use crate::node::transfer::{Outcome, Page, Transfer};
 
 #[async_trait]
 impl Transfer for ChordNode {
-    async fn page(&self, after: Option<&[u8]>) -> Result<Page, Error> {
-        let page = self.socket.page(after).await.map_err(refused)?;
+    async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error> {
+        let socket = if force { self.socket.known() } else { self.socket.clone() };
+        let page = socket.page(after).await.map_err(|error| match refused(error) {
+            error if error.kind == ErrorKind::Incomplete => {
+                error.map_text(|it| format!("{it}. --force exports the other keys"))
+            }
+            error => error,
+        })?;
         let records = page.items.into_iter().map(|(key, value)| {
             // An export has whole seconds, and a value never ends early.
             let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));

@@ -14,7 +14,7 @@ use crate::node::transfer::{Outcome, Page, Transfer};
 
 #[async_trait]
 impl Transfer for SyncNode {
-    async fn page(&self, after: Option<&[u8]>) -> Result<Page, Error> {
+    async fn page(&self, after: Option<&[u8]>, _force: bool) -> Result<Page, Error> {
         let page = self.socket.page(after)?;
         let records = page.entries.into_iter().map(|(key, entry)| Record {
             key,

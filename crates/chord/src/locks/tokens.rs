@@ -1,0 +1,68 @@
+//! Fencing tokens. They rise across claims with a quorum whatever the clocks say, and across all else if clocks agree.
+//!
+//! A token begins with the epoch of its lease, or with the time in milliseconds if that is later.
+//!
+//! - **With consistency**, epochs repeat only after all replicas have restarted, without stores or with old ones. So an
+//!   owner needs an epoch above the time of its own start, and no clock after that.
+//! - **With availability**, another owner may grant the same lock at any moment. So each token has the time, and
+//!   records and groups carry the highest one to the next owner, whose clock may be behind.
+
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::ring::Peers;
+use crate::server::Owned;
+use crate::space::{LAST_MILLISECOND, PER_MILLISECOND};
+
+#[derive(Debug, Default)]
+pub(super) struct Tokens {
+    /// The last one, and the epoch of its lease.
+    last: Option<(u64, u64)>,
+    /// The network time at the first lease of this run, in milliseconds.
+    started: Option<u64>,
+}
+
+impl Tokens {
+    pub(super) fn on_lease(&mut self, cx: &Cx<'_>) {
+        self.started.get_or_insert(millis(cx));
+    }
+
+    /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
+    pub(super) fn next(
+        &mut self,
+        cx: &Cx<'_>,
+        peers: &Peers,
+        owned: &mut Owned<'_>,
+    ) -> Option<u64> {
+        let epoch = owned.epoch();
+        let first = epoch.checked_mul(PER_MILLISECOND)?;
+        let last = self.last.filter(|(_, of)| *of == epoch).map_or(first, |(token, _)| token);
+        let last = last.max(owned.highest_token());
+        let token = match cx.config.partition {
+            // An owner of an earlier release would continue with its epoch.
+            Partition::Availability if peers.members().all(|id| peers.knows_branches(id)) => {
+                cx.hybrid_time(last)
+            }
+            Partition::Availability => last.checked_add(1)?,
+            Partition::Consistency => {
+                let started = self.started?;
+                if epoch < started {
+                    // The present time also suffices for the heirs of this node.
+                    owned.request_epoch_above(started.max(millis(cx)));
+                    return None;
+                }
+                last.checked_add(1)?
+            }
+        };
+        if token - first == PER_MILLISECOND {
+            // The next epoch begins here.
+            owned.request_epoch_above(epoch);
+            return None;
+        }
+        self.last = Some((token, epoch));
+        Some(token)
+    }
+}
+
+fn millis(cx: &Cx<'_>) -> u64 {
+    cx.mesh.network_time(cx.now).as_millis().min(LAST_MILLISECOND)
+}

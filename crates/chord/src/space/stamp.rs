@@ -1,0 +1,44 @@
+//! When a write of an available ring took place, and on which side of a partition.
+//!
+//! Claims with a quorum continue a *branch*, within which versions order all writes whatever the clocks say. A forced
+//! claim begins a new branch. The versions of two branches say nothing about each other, so the time decides there.
+
+use std::cmp::Ordering;
+
+use rs2p_base::Time;
+
+use super::wire::wire_struct;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// A [`hybrid_time`], above that of the write that it has replaced. For a lock, it is the token.
+    pub(crate) time: u64,
+    /// The epoch of the forced claim that began its branch, or 0. `None` once its version was raised above another branch.
+    pub(crate) branch: Option<u64>,
+}
+
+impl Stamp {
+    /// The order of two writes; `Equal` if their ranks decide.
+    pub(crate) fn compare(one: Option<Self>, other: Option<Self>) -> Ordering {
+        match one.zip(other) {
+            Some((one, other)) if one.branch.is_none() || one.branch != other.branch => {
+                one.time.cmp(&other.time)
+            }
+            _ => Ordering::Equal,
+        }
+    }
+}
+
+/// Milliseconds, followed by a counter that keeps it above `last` (Kulkarni et al., "Logical physical clocks", 2014).
+/// Each `incarnation` begins to count elsewhere, so that two nodes differ within a millisecond.
+pub(crate) fn hybrid_time(now: Time, incarnation: u64, last: u64) -> u64 {
+    let physical = now.as_millis().min(LAST_MILLISECOND) * PER_MILLISECOND;
+    (physical + incarnation % (PER_MILLISECOND / 2)).max(last.saturating_add(1))
+}
+
+wire_struct!(Stamp { time, branch });
+
+/// Leaves 42 of 63 bits to the milliseconds.
+pub(crate) const PER_MILLISECOND: u64 = 1 << 21;
+/// In the year 2109. A clock that is further ahead must leave room to count on.
+pub(crate) const LAST_MILLISECOND: u64 = (1 << 42) - (1 << 32);

@@ -1,0 +1,262 @@
+//! What an available ring promises across forced claims, and fencing tokens across the loss of all state.
+
+use std::time::Duration;
+
+use rs2p_chord::{
+    Chord, ChordConfig, ChordEvent, ChordOptions, LockState, MemoryStorage, ReadError,
+    RecoverError, Unavailable, WriteError,
+};
+use rs2p_simnet::{Crash, NodeIndex};
+use rs2p_wire::Value;
+
+use crate::chord::disks::ring;
+use crate::chord::network::{Net, SECOND, both_modes};
+
+fn forgetful() -> ChordConfig {
+    ChordConfig { tombstone_age: 10 * SECOND, ..ChordConfig::default() }
+}
+
+fn crash(net: &mut Net, nodes: &[NodeIndex]) {
+    net.run_for(SECOND);
+    for node in nodes {
+        net.sim.crash(*node, Crash::Process);
+    }
+    net.run_for(20 * SECOND);
+}
+
+fn restart(net: &mut Net, nodes: &[NodeIndex], config: &ChordConfig) {
+    for node in nodes {
+        net.restart(*node, config, &net.disks[node].saved.clone());
+        net.call(*node, |chord, _| chord.acknowledge_saved()).unwrap();
+    }
+    net.run_for(30 * SECOND);
+}
+
+fn delete(net: &mut Net, node: NodeIndex, key: &str) -> Result<Option<Value>, WriteError> {
+    net.change(node, |chord, cx| chord.del(cx, key))
+}
+
+#[test]
+fn the_later_write_or_deletion_wins_whichever_side_has_made_it() {
+    for (seed, (nodes, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (9, 1)]) {
+        let (mut net, members) = ring(nodes, seed, &ChordConfig::default());
+        // The second partition begins with epochs that were forced.
+        for base in [0, 1_000] {
+            let sides = [members[0], members[cut_off]];
+            let cut = net.sim.partition(&members[..cut_off]);
+            net.run_for(30 * SECOND);
+            for number in 0..24 {
+                let key = format!("key {number}");
+                net.set(sides[number % 2], &key, "earlier").unwrap();
+                net.set(sides[1 - number % 2], &key, base + number).unwrap();
+                if number % 3 == 0 {
+                    delete(&mut net, sides[1 - number % 2], &key).unwrap();
+                }
+            }
+            net.sim.heal(cut);
+            net.run_for(60 * SECOND);
+            for number in 0..24 {
+                let value = (number % 3 > 0).then(|| Value::from(base + number));
+                assert_eq!(net.get(sides[0], &format!("key {number}")), Ok(value), "{nodes} nodes");
+            }
+            assert!(net.sim.all(|chord| !chord.status().has_unknown_keys));
+        }
+    }
+}
+
+#[test]
+fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
+    let config = ChordConfig::default();
+    let (mut net, members) = ring(3, 1, &config);
+    let (lone, others) = members.split_at(1);
+    crash(&mut net, others);
+    net.write_all(lone[0], 20, 0);
+    crash(&mut net, lone);
+    restart(&mut net, others, &config);
+    net.write_all(others[0], 20, 100);
+    restart(&mut net, lone, &config);
+    net.read_all(&members, 20, 100);
+    // Each of the stores has the winners.
+    crash(&mut net, others);
+    net.read_all(lone, 20, 100);
+}
+
+#[test]
+fn a_lone_member_keeps_the_tombstone_of_a_value_that_it_never_had() {
+    let (mut net, members) = ring(3, 1, &forgetful());
+    let cut = net.sim.partition(&members[..1]);
+    net.run_for(20 * SECOND);
+    net.set(members[1], "key", 1).unwrap();
+    net.set(members[0], "key", 2).unwrap();
+    delete(&mut net, members[0], "key").unwrap();
+    net.run_for(90 * SECOND);
+    net.sim.heal(cut);
+    net.run_for(120 * SECOND);
+    assert_eq!(net.get(members[1], "key"), Ok(None));
+    assert!(net.sim.all(|chord| chord.status().records == 0), "it is purged after the merge");
+}
+
+/// Five members with stores and no mirrors, of which the three replicas of "key 0" have crashed.
+fn without_stores(seed: u64) -> (Net, Vec<NodeIndex>, Vec<NodeIndex>) {
+    let mut net = Net::new(seed);
+    let mut options = ChordOptions::default();
+    options.mirrors = false;
+    net.paged = Some(options);
+    for _ in 0..5 {
+        net.join(&forgetful());
+        net.run_for(5 * SECOND);
+    }
+    net.run_for(30 * SECOND);
+    let mut away = net.ring_from("key 0");
+    let left = away.split_off(3);
+    net.write_all(left[0], 40, 0);
+    crash(&mut net, &away);
+    (net, away, left)
+}
+
+fn is_unknown<T>(result: &Result<T, ReadError>) -> bool {
+    matches!(result, Err(ReadError::Unavailable { reason: Unavailable::StoresAway, .. }))
+}
+
+fn can_list(net: &mut Net, node: NodeIndex) -> bool {
+    let mut from = None;
+    loop {
+        net.call(node, |chord, cx| chord.list(cx, from)).unwrap().unwrap();
+        let until = net.sim.elapsed() + 10 * SECOND;
+        let page =
+            std::iter::from_fn(|| net.next_event(until)).find_map(|(_, event)| match event {
+                ChordEvent::Listed { result, .. } => Some(result),
+                _ => None,
+            });
+        let page = page.unwrap();
+        if is_unknown(&page) {
+            return false;
+        }
+        from = page.unwrap().1;
+        if from.is_none() {
+            return true;
+        }
+    }
+}
+
+#[test]
+fn keys_are_unknown_until_any_of_their_stores_returns() {
+    for returning in 0..3 {
+        let (mut net, away, left) = without_stores(returning as u64);
+        let swap = net
+            .change(left[0], |chord, cx| chord.compare_and_set(cx, "key 0", None, Some(&1.into())));
+        for result in [swap, delete(&mut net, left[0], "key 0")] {
+            assert!(matches!(
+                result,
+                Err(WriteError::NotAcknowledged { reason: Unavailable::StoresAway, .. })
+            ));
+        }
+        // Neither a restart nor a new member makes the ring forget it.
+        crash(&mut net, &left);
+        restart(&mut net, &left, &forgetful());
+        net.join_through(Some(left[0].address()), &forgetful(), None);
+        net.run_for(90 * SECOND);
+        assert!(is_unknown(&net.get(left[1], "key 0")) && !can_list(&mut net, left[1]));
+        restart(&mut net, &away[returning..=returning], &forgetful());
+        net.read_all(&left, 40, 0);
+        assert_eq!(net.keys(left[0]).len(), 40);
+    }
+}
+
+#[test]
+fn an_unknown_key_can_be_set_and_deleted_and_stays_deleted() {
+    let (mut net, away, left) = without_stores(4);
+    net.set(left[0], "key 0", "new").unwrap();
+    assert_eq!(net.get(left[1], "key 0"), Ok(Some("new".into())));
+    delete(&mut net, left[0], "key 0").unwrap();
+    net.run_for(90 * SECOND);
+    assert_eq!(net.get(left[1], "key 0"), Ok(None));
+    restart(&mut net, &away, &forgetful());
+    assert_eq!(net.get(away[0], "key 0"), Ok(None));
+}
+
+#[test]
+fn an_operator_gives_up_the_missing_stores_on_any_member() {
+    for operator in 0..2 {
+        let (mut net, _, left) = without_stores(5);
+        net.call(left[operator], Chord::recover).unwrap().unwrap();
+        net.run_for(10 * SECOND);
+        let recovered = net.chord(left[operator]).recovered().unwrap();
+        assert_eq!((recovered.members, recovered.emptied), (2, 1));
+        assert_eq!(net.get(left[0], "key 0"), Ok(None));
+        assert!(can_list(&mut net, left[0]));
+        assert_eq!(net.call(left[operator], Chord::recover), Some(Err(RecoverError::NotNeeded)));
+    }
+}
+
+#[test]
+fn a_cache_without_stores_keeps_answering() {
+    let mut net = Net::settled(5, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    crash(&mut net, &ring[..3]);
+    assert_eq!(net.get(ring[3], "key"), Ok(None));
+    assert!(can_list(&mut net, ring[3]));
+}
+
+fn token(net: &mut Net, node: NodeIndex) -> u64 {
+    let request =
+        net.call(node, |chord, cx| chord.lock(cx, "job", 10 * SECOND, None)).unwrap().unwrap();
+    net.run_for(3 * SECOND);
+    let LockState::Held { token, .. } = net.chord(node).lock_state(request) else {
+        panic!("no lock")
+    };
+    net.call(node, |chord, cx| chord.unlock(cx, request)).unwrap();
+    net.run_for(SECOND);
+    token
+}
+
+#[track_caller]
+fn assert_rising(tokens: &[u64]) {
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+}
+
+#[test]
+fn tokens_rise_across_a_restore_of_all_members_and_a_restart_without_stores() {
+    for config in both_modes() {
+        let (mut net, members) = ring(3, 2, &config);
+        let mut tokens = vec![token(&mut net, members[0])];
+        let backups = Vec::from_iter(members.iter().map(|node| net.snapshot(*node)));
+        for disks in [backups.clone(), backups, vec![MemoryStorage::default(); 3]] {
+            crash(&mut net, &members);
+            for (node, disk) in members.iter().zip(&disks) {
+                let creates = Some(*node == members[0]);
+                net.restart(*node, &ChordConfig { creates, ..config.clone() }, disk);
+            }
+            net.run_for(30 * SECOND);
+            tokens.extend(members.iter().map(|node| token(&mut net, *node)));
+        }
+        assert_rising(&tokens);
+    }
+}
+
+#[test]
+fn tokens_rise_while_two_sides_of_a_partition_take_turns() {
+    let (mut net, members) = ring(3, 3, &ChordConfig::default());
+    let cut = net.sim.partition(&members[..1]);
+    net.run_for(20 * SECOND);
+    let mut tokens = Vec::from_iter((0..5).map(|turn| token(&mut net, members[turn % 2])));
+    net.sim.heal(cut);
+    net.run_for(40 * SECOND);
+    tokens.push(token(&mut net, members[2]));
+    assert_rising(&tokens);
+}
+
+#[test]
+fn tokens_rise_after_an_owner_whose_clock_was_ahead() {
+    for config in both_modes() {
+        let config = ChordConfig { tombstone_age: Duration::ZERO, ..config };
+        let (mut net, _) = ring(3, 4, &config);
+        let members = net.ring_from("rs2p:lock/job");
+        // Too little for the mesh to correct it.
+        net.sim.set_clock(members[0], net.sim.now() + 19 * SECOND);
+        let first = token(&mut net, members[1]);
+        net.sim.crash(members[0], Crash::Process);
+        net.run_for(3 * SECOND);
+        assert_rising(&[first, token(&mut net, members[1])]);
+    }
+}
