@@ -6,6 +6,7 @@
 //! | `checkpoint` | moves the log into the database |
 //! | `tree`, `deferred` | the entries, and the changes that wait for them |
 //! | `view` | reads through all three, and verifies values |
+//! | `salvage` | reads what is left of a damaged file |
 //!
 //! A key is stored behind a tag, and a value before a checksum of both. That is computed once, and then only copied.
 //!
@@ -26,6 +27,8 @@ mod checkpoint;
 mod deferred;
 mod log;
 mod op;
+#[cfg(feature = "follow")]
+pub(crate) mod salvage;
 mod tree;
 mod view;
 

@@ -243,7 +243,7 @@ fn builder(file: &StoreFile) -> Builder {
 /// The file format of redb.
 pub(crate) const FORMAT: u8 = 3;
 /// Where redb's header has its format and the number of pages in a region.
-const FORMATS: [usize; 2] = [64, 192];
-const REGION_PAGES: usize = 20;
+pub(crate) const FORMATS: [usize; 2] = [64, 192];
+pub(crate) const REGION_PAGES: usize = 20;
 /// What the database may keep in memory. Users keep what they need themselves.
 const CACHE_BYTES: usize = 8 << 20;

@@ -72,6 +72,9 @@ mod store;
 mod writer;
 
 pub use changes::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, TooLarge};
+#[cfg(feature = "follow")]
+#[doc(hidden)]
+pub use current::salvage::{Omitted, Salvage};
 pub use error::{Refused, StoreError};
 #[cfg(feature = "follow")]
 #[doc(hidden)]

@@ -6,3 +6,4 @@ mod full_disk;
 mod kill;
 mod model;
 mod opening;
+mod salvage;

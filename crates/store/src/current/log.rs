@@ -133,13 +133,8 @@ impl Log {
 
     /// The changes of the next frame, if it is whole.
     fn frame<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
-        let (tag, rest) = bytes.split_first_chunk::<TAG>()?;
-        let (length, rest) = rest.split_first_chunk()?;
-        let (sum, rest) = rest.split_first_chunk()?;
-        let changes = rest.get(..u32::from_le_bytes(*length) as usize)?;
-        let is_whole = *tag == self.tag(self.checkpoint, self.end)
-            && u32::from_le_bytes(*sum) == checksum(*tag, changes);
-        is_whole.then_some(changes)
+        let (tag, changes) = whole_frame(bytes)?;
+        (tag == self.tag(self.checkpoint, self.end)).then_some(changes)
     }
 
     fn tag(&self, checkpoint: u32, at: usize) -> [u8; TAG] {
@@ -149,6 +144,46 @@ impl Log {
     fn offset(&self) -> u64 {
         START + self.end as u64
     }
+}
+
+/// A frame of any checkpoint.
+#[cfg(feature = "follow")]
+pub(super) struct Frame<'a> {
+    /// The tag at the beginning of its log, which identifies the checkpoint.
+    pub(super) first_tag: u64,
+    pub(super) place: std::ops::Range<usize>,
+    pub(super) changes: &'a [u8],
+}
+
+/// All frames in the bytes of a log, also those behind damage.
+#[cfg(feature = "follow")]
+pub(super) fn whole_frames(bytes: &[u8]) -> impl Iterator<Item = Frame<'_>> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let mut offsets = (end..bytes.len()).step_by(TAG);
+        let (at, (tag, changes)) = offsets.find_map(|at| Some((at, whole_frame(&bytes[at..])?)))?;
+        end = at + framed(changes.len());
+        let first_tag = u64::from_le_bytes(tag).wrapping_sub(at as u64);
+        Some(Frame { first_tag, place: at..end, changes })
+    })
+}
+
+/// Whether the tags show that nothing was written after the offset `end`.
+#[cfg(feature = "follow")]
+pub(super) fn ends_at(bytes: &[u8], first_tag: u64, end: usize) -> bool {
+    let tag = |at: usize| first_tag.wrapping_add(at as u64).to_le_bytes();
+    let is_tagged = |at: usize| bytes[at..].starts_with(&tag(at));
+    let mut later = (end + TAG..LOG_BYTES).step_by(TAG);
+    is_tagged(end) && !later.any(|at| is_tagged(at) || bytes[EXTENT..] == tag(at))
+}
+
+/// The tag and the changes of the frame with which the bytes begin.
+fn whole_frame(bytes: &[u8]) -> Option<([u8; TAG], &[u8])> {
+    let (tag, rest) = bytes.split_first_chunk::<TAG>()?;
+    let (length, rest) = rest.split_first_chunk()?;
+    let (sum, rest) = rest.split_first_chunk()?;
+    let changes = rest.get(..u32::from_le_bytes(*length) as usize)?;
+    (u32::from_le_bytes(*sum) == checksum(*tag, changes)).then_some((*tag, changes))
 }
 
 fn framed(bytes: usize) -> usize {

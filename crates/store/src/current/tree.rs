@@ -15,7 +15,7 @@ use crate::layout::pages::{self, Change, Pages, Run};
 pub(super) struct Place {
     pub(super) start: Vec<u8>,
     pub(super) end: Option<Vec<u8>>,
-    run: Run,
+    pub(super) run: Run,
     /// Whether it has values with pages of their own.
     pub(super) is_heavy: bool,
 }
@@ -32,7 +32,12 @@ impl Place {
         if start.as_slice() > key || end.as_deref().is_some_and(|end| end <= key) {
             return Err(damaged());
         }
-        Ok(Self { start, end, run: number >> 1, is_heavy: number & 1 == 1 })
+        Ok(Self::new(start, end, number))
+    }
+
+    /// `number` is its value in the [`INDEX`].
+    pub(super) const fn new(start: Vec<u8>, end: Option<Vec<u8>>, number: u64) -> Self {
+        Self { start, end, run: number >> 1, is_heavy: number & 1 == 1 }
     }
 
     /// Its keys from this one on.

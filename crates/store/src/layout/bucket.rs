@@ -91,7 +91,7 @@ fn max_bytes(size: usize, count: usize) -> usize {
 }
 
 impl<'a> Entry<'a> {
-    fn take(bytes: &mut &'a [u8]) -> Option<Self> {
+    pub(crate) fn take(bytes: &mut &'a [u8]) -> Option<Self> {
         let length = usize::try_from(take_number(bytes)?).ok()?;
         Some(Self { key: bytes.split_off(..length)?, value: Value::take(bytes)? })
     }

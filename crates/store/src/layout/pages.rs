@@ -124,7 +124,7 @@ impl<'a> Pages<'a> {
     }
 }
 
-fn keys(run: Run) -> RangeInclusive<u64> {
+pub(crate) fn keys(run: Run) -> RangeInclusive<u64> {
     let first = run << INDEX_BITS;
     first..=first | ((1 << INDEX_BITS) - 1)
 }
