@@ -133,6 +133,9 @@ pub use replica::export::{Gap, Imported, Page};
 pub use replica::persist::RestoreError;
 #[doc(hidden)]
 pub use replica::persist::{Changes, RecordError};
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use replica::salvage::salvage;
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "plain")]
 pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};

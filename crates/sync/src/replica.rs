@@ -5,6 +5,8 @@ pub(crate) mod export;
 mod locks;
 pub(crate) mod persist;
 pub(crate) mod read;
+#[cfg(feature = "net")]
+pub(crate) mod salvage;
 mod withheld;
 mod write;
 

@@ -55,7 +55,7 @@ pub enum RecordError {
 }
 
 /// A node reads back whatever it has written.
-const OWN_FILE: Limits =
+pub(super) const OWN_FILE: Limits =
     Limits { frame: u32::MAX, decompressed: u32::MAX, depth: Limits::MAX_DEPTH, items: u32::MAX };
 
 /// The format of records.
@@ -196,7 +196,7 @@ impl Replica {
     }
 
     /// A record, and whether it still has a value that has expired.
-    fn read_record(&mut self, bytes: &[u8]) -> Result<(Record, bool), RecordError> {
+    pub(super) fn read_record(&mut self, bytes: &[u8]) -> Result<(Record, bool), RecordError> {
         // Its fields are no array, and the first one is the format.
         if bytes.first() == Some(&1) {
             let fields = RawValue::from_bytes(&[&[0x98], bytes].concat(), &OWN_FILE)?;
