@@ -162,6 +162,9 @@ pub use space::{
 pub use space::{Record, Slot, Version};
 pub use status::{ChordCounts, ChordStatus, Membership, NotServing};
 pub use storage::RestoreError;
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use storage::salvage;
 #[doc(hidden)]
 pub use storage::{MemoryStorage, Storage, StorageChanges};
 pub use watch::KeySubscription;

@@ -18,6 +18,8 @@ mod index;
 mod migration;
 mod outdated;
 mod persist;
+#[cfg(feature = "net")]
+mod salvage;
 mod store;
 mod values;
 
@@ -28,4 +30,6 @@ pub(crate) use self::format::{DISK, GROUPS, MIRRORS, RING, encoded_len};
 pub(crate) use self::held::Held;
 pub use self::persist::{MemoryStorage, RestoreError, Storage, StorageChanges};
 pub(crate) use self::persist::{ReadEntry, find_state};
+#[cfg(feature = "net")]
+pub use self::salvage::salvage;
 pub(crate) use self::store::Store;
