@@ -145,6 +145,21 @@ Examples:
 
 Exit status: 0 if nothing is wrong, else 1.")]
     Doctor(doctor::Args),
+    /// Print the records that are still whole in a damaged store, for `rs2p import`.
+    ///
+    /// It needs no node, and never changes the file. Keys can be missing. Standard error lists the
+    /// unconfirmed keys, which may be outdated or deleted.
+    #[command(after_help = "\
+Example:
+  rs2p salvage chord.damaged-1 > salvaged.jsonl
+  rs2p import salvaged.jsonl
+
+Exit status: 0 if the damage affects no record; 1 if records can be missing or outdated, or the file
+cannot be read.")]
+    Salvage {
+        /// The store of a sync, chord or seed node.
+        file: PathBuf,
+    },
     /// Take frames, network names and keys apart, for people who write another implementation.
     #[command(after_help = INSPECT_HELP)]
     Inspect(InspectArgs),

@@ -29,7 +29,7 @@ use crate::client::verbs;
 use crate::model::error::Error;
 use crate::model::output::printable;
 use crate::term::stdout;
-use crate::tools::{demo, doctor, inspect, network};
+use crate::tools::{demo, doctor, inspect, network, salvage};
 
 fn main() -> ExitCode {
     let result = match settings::parse(env::args_os(), |name| env::var_os(name)) {
@@ -67,6 +67,7 @@ fn run(Cli { node, of_demo, command }: Cli) -> Result<(), Error> {
         Command::Prompted(command) => verbs::run(verbs::Verb::Prompted(command), node),
         Command::Network(args) => network::run(&args.command),
         Command::Doctor(args) => doctor::run(&args),
+        Command::Salvage { file } => salvage::run(&file),
         Command::Inspect(args) => inspect::run(&args.what),
         Command::Completions { shell } => pages::completions(shell),
         Command::Man { directory } => pages::manual(&directory),

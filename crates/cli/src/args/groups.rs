@@ -74,7 +74,7 @@ const GROUPS: &[(&str, &str)] = &[
         "Manage a running node",
         "status health members id attach stop export import backup recover withheld",
     ),
-    ("Tools", "network doctor inspect completions"),
+    ("Tools", "network doctor salvage inspect completions"),
 ];
 
 #[cfg(test)]

@@ -4,3 +4,4 @@ pub(crate) mod demo;
 pub(crate) mod doctor;
 pub(crate) mod inspect;
 pub(crate) mod network;
+pub(crate) mod salvage;

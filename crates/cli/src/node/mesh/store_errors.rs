@@ -18,6 +18,13 @@ pub(crate) fn store_failure(error: &StoreError) -> Error {
             Some(difference) => format!("{} {difference}", path.display()),
             None => error.to_string(),
         },
+        StoreError::Damaged { set_aside: path, .. } | StoreError::DamagedInPlace { path, .. } => {
+            format!(
+                "{error}. If it held a dictionary or a ring, `rs2p salvage {}` exports the records \
+                 that are still whole",
+                path.display()
+            )
+        }
         error => error.to_string(),
     })
 }

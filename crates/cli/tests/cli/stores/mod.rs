@@ -4,4 +4,5 @@ mod keys;
 mod machine;
 mod procedures;
 mod released;
+mod salvage;
 mod size;
