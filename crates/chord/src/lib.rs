@@ -112,6 +112,7 @@ mod legacy;
 mod limits;
 mod lock_state;
 mod locks;
+mod marks;
 mod mirrors;
 #[cfg(test)]
 mod model;
@@ -145,6 +146,8 @@ pub use error::{
 };
 pub use event::{Acknowledgement, ChordEvent, Entry, Path, SortedKeys};
 pub use lock_state::{LockError, LockHolder, LockState};
+#[doc(hidden)]
+pub use marks::Marks;
 #[cfg(feature = "plain")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, ChordStartError, Enlisted,

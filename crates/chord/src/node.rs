@@ -43,7 +43,6 @@ use rs2p_mesh::{PeerInfo, PeerKind, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
 pub use self::chord::{Chord, ChordNode};
-use self::health::Renewals;
 use self::lifecycle::Lifecycle;
 use self::standing::Standing;
 use crate::client::Client;
@@ -54,6 +53,7 @@ use crate::expiries::{Expiries, UnknownTime};
 use crate::handoff::Handoff;
 use crate::legacy::{Effect, Legacy};
 use crate::locks::{Grants, Requests};
+use crate::marks::Mark;
 use crate::mirrors::{LossMessage, Mirrors};
 use crate::parked::Parked;
 use crate::replica::{REPLICA, Replica, ReplicaMessage};
@@ -75,7 +75,6 @@ struct Node {
     /// `None` until the node has started.
     id: Option<NodeId>,
     lifecycle: Lifecycle,
-    renewals: Renewals,
     standing: Standing,
     client: Client,
     locks: Requests,
@@ -103,12 +102,18 @@ impl Node {
         let from = received.neighbour();
         let packet = received.message().elements(&cx.limits()).ok()?.nth(1)?;
         let is_broadcast = received.kind() == MainFlag::Broadcast;
-        let is_direct =
-            !is_broadcast && is_from_peer(cx, received) && self.peers.on_heard(cx.now, from);
+        let is_from_peer = !is_broadcast && is_from_peer(cx, received);
+        if is_from_peer && self.peers.on_link_used(from, received.link()) {
+            self.on_slow(cx);
+        }
+        let is_direct = is_from_peer && self.peers.on_heard(cx.now, from);
         match received.sub_flag()? {
             SubFlag::Other(RING) if is_direct => match Wire::read(packet)? {
                 RingMessage::Present { members } if self.peers.is_live_member(from) => {
                     self.standing.on_present(&self.peers, members)
+                }
+                RingMessage::Slow { id } if id == cx.id && self.peers.has_joined(from) => {
+                    self.on_slow(cx)
                 }
                 RingMessage::Time { number, millis } => {
                     self.expiries.clocks.on_time(cx, from, number, millis)
@@ -133,6 +138,7 @@ impl Node {
                     && cx.config.partition == Partition::Availability
                     && self.peers.is_belated(cx.now, from)
                 {
+                    cx.counts.marks.hit(Mark::Belated);
                     self.answer(cx, request.route, Answer::NotReady);
                 } else {
                     self.dispatch(cx, request, None);
@@ -267,6 +273,7 @@ impl Node {
         if (!is_sent || matches!(request.op, Op::Inquire { .. }))
             && self.peers.is_transferring(cx.now, peer)
         {
+            self.peers.watch_line(cx, peer);
             self.answer(cx, request.route, Answer::Pending { is_moving: true });
         }
     }
@@ -358,6 +365,7 @@ impl Node {
                 self.publisher.serve(cx, &self.peers, &mut self.replica, route, poll);
             } else if self.peers.take_changed() {
                 self.lifecycle.on_peers_changed(cx, &mut self.peers);
+                self.peers.repeat_slow(cx);
                 self.member.review(cx, &mut self.peers);
                 self.locator.review(cx, &self.member, &self.peers, &mut self.calls);
                 self.replica.on_peers_changed();
@@ -431,7 +439,6 @@ impl Node {
             Timer::Heartbeat => {
                 self.expiries.on_heartbeat(cx, peers, replica);
                 self.lifecycle.admission.on_heartbeat(cx, peers);
-                self.renewals.on_heartbeat(cx.now, replica.lease());
                 legacy.on_heartbeat(cx);
                 replica.on_heartbeat(cx, peers, calls);
                 self.tombstones.on_heartbeat(cx, peers, replica);
@@ -447,11 +454,20 @@ impl Node {
         }
     }
 
+    /// The node has to withdraw before its next pong makes peers send it requests again.
+    fn on_slow(&mut self, cx: &mut Cx<'_>) {
+        if self.standing.on_slow() {
+            self.review_standing(cx);
+        }
+    }
+
     fn review_standing(&mut self, cx: &mut Cx<'_>) {
         let groups = self.groups();
         if self.standing.on_tick(cx, &mut self.peers, &mut self.replica, groups) {
-            let problem = self.standing.problem(&self.replica).map(|it| it.to_string());
+            let problem =
+                self.standing.problem(&self.peers, &self.replica).map(|it| it.to_string());
             tracing::warn!(problem, "leaving this node's range to the other members");
+            cx.counts.marks.hit(Mark::Withdrawn);
             self.member.leave(cx);
             self.replica.resign();
         }

@@ -4,7 +4,7 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `claim`, `proposer`, `quorum`, `doubts`, `history`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `footing`, `claim`, `proposer`, `quorum`, `doubts`, `history`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `leases`, `disk`, `copies`, `transfer`, `orphans`, `departure` |
 //!
@@ -19,6 +19,7 @@ mod copies;
 mod departure;
 mod disk;
 mod doubts;
+mod footing;
 mod history;
 mod intake;
 mod leases;
@@ -43,6 +44,7 @@ use self::acceptor::{AcceptRequest, Acceptor};
 use self::claim::Failure;
 use self::claimant::Claimant;
 use self::departure::Departure;
+pub(crate) use self::disk::DiskState;
 pub(crate) use self::history::History;
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
@@ -58,6 +60,7 @@ use self::transfer::{MAX_LISTED, Page};
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
+use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
 use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
@@ -353,6 +356,9 @@ impl Replica {
                     return;
                 };
                 cx.counts.transferred += records.len() as u64;
+                if (records.len() as u64) < count {
+                    cx.counts.marks.hit(Mark::Vanished);
+                }
                 acceptor.copies.on_mixed(range);
                 let absorb = |store: &mut Store, slot, it| {
                     intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok()
@@ -389,7 +395,7 @@ impl Replica {
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
         let stalled = owner.as_mut().map(|owner| owner.on_tick(cx, peers, out, answers));
-        claimant.on_tick(cx, &stalled.unwrap_or_default());
+        claimant.on_tick(cx, out, peers, &self.store, &stalled.unwrap_or_default());
         acceptor.leases.on_tick();
         let me = claimant.claim.is_some().then_some(cx.id);
         acceptor.transfers.on_tick(out, me, |id| peers.is_transferring(cx.now, id));
@@ -555,6 +561,9 @@ impl Replica {
         self.owner.insert(Owner::new(lease, group, behind, head, owed)).replicate_owed(&self.store);
         self.claimant.is_due = true;
         self.inherits_from = None;
+        if self.has_unknown_keys() {
+            cx.counts.marks.hit(Mark::Unknown);
+        }
         cx.counts.leases += 1;
         cx.events.push(ChordEvent::Leased { range, epoch: lease.epoch });
     }

@@ -18,6 +18,7 @@ pub(crate) use self::owned::Owned;
 use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
+use crate::marks::Mark;
 use crate::replica::{Permit, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Change, Op, Route};
@@ -196,6 +197,7 @@ fn confirm(cx: &mut Cx<'_>, permit: &mut Permit<'_>, slot: Slot) -> Result<(), R
         && let Ok(Some(held)) = permit.store().load(slot)
     {
         let record = Record { version: Version { epoch, ..held.version }, ..held };
+        cx.counts.marks.hit(Mark::Confirmed);
         permit.absorb(cx, slot, record)?;
     }
     Ok(())

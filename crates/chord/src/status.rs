@@ -4,6 +4,7 @@ use rs2p_base::NodeId;
 use thiserror::Error;
 
 use crate::config::Partition;
+use crate::marks::Marks;
 use crate::space::{Lease, OtherRing, RingSettings};
 
 /// A node's state at one moment, that of its mesh not included.
@@ -129,6 +130,11 @@ pub enum NotServing {
         "this node waits for its ring, because its store was damaged, and a new ring would lack the data"
     )]
     LostData,
+    /// Large messages take far longer to or from it than between other members. It returns by itself.
+    #[error(
+        "this node has withdrawn from the ring, because its line is far slower than those of the others"
+    )]
+    SlowLine,
 }
 
 fn withdrawal(missing: &[NodeId]) -> String {
@@ -196,4 +202,6 @@ pub struct ChordCounts {
     pub suspected: u64,
     /// Connections of distant members that were closed to keep room for neighbours.
     pub displaced: u64,
+    #[doc(hidden)]
+    pub marks: Marks,
 }

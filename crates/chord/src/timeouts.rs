@@ -12,9 +12,9 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 
 /// A reply is late: the request is repeated, the peer is pinged, and a round of an available ring needs only a majority.
 pub(crate) const LATE: u32 = 2;
-/// A node tells the neighbours of a silent peer, and a range without an owner stops waiting for its report.
-pub(crate) const WARN: u32 = SUSPECT / 2;
-/// A peer that owes a reply is suspect. So is a successor whose claim has stopped moving records.
+/// Others act on a delay: a node tells the neighbours of a silent peer, and a step of a claim that has a quorum goes on.
+pub(crate) const GRACE: u32 = SUSPECT / 2;
+/// A peer that owes a reply is suspect, a disk is slow, and a prefetch is worth repeating.
 pub(crate) const SUSPECT: u32 = 6;
 /// A dial, or a pre-vote that may need one, has failed. After as long without a quorum, restarted replicas count.
 pub(crate) const UNREACHABLE: u32 = 8;
@@ -22,52 +22,40 @@ pub(crate) const UNREACHABLE: u32 = 8;
 pub(crate) const STALLED: u32 = 4 * SUSPECT;
 /// The longest pause between two attempts of a claim, or two polls of a replica.
 pub(crate) const LONGEST_PAUSE: u32 = 8;
-/// The dial of a link that closes sooner has failed.
-pub(crate) const SHORT_LINK: Duration = Duration::from_secs(1);
 /// The next messages of a peer may have waited in its link during a cut.
 pub(crate) const LONG_SILENCE: Duration = Duration::from_secs(3);
 /// The pause after a dial has failed.
 pub(crate) const REDIAL_AFTER: Duration = Duration::from_secs(5);
 /// A link that no module has needed is closed.
 pub(crate) const UNUSED_AFTER: Duration = Duration::from_secs(60);
-/// A node vouches for a peer in an indirect probe. Less than the time after which another one suspects it.
-pub(crate) const RECENTLY_HEARD: Duration = Duration::from_secs(1);
+/// A sign of life is fresh, and a link that closes sooner has failed. Less than the time to become suspect.
+pub(crate) const RECENT: Duration = Duration::from_secs(1);
+/// A ping has waited behind large messages, and its line is compared with another.
+pub(crate) const CLOGGED: u32 = 4;
 
 // Claims
 
-/// A step that has a quorum waits for its other voters.
-pub(crate) const GRACE: u32 = 4;
-/// So much has changed during a prefetch that another one follows.
-pub(crate) const LONG_PASS: u32 = 8;
 /// A range is out of service for one step, or for a replica that is not known to have failed.
 pub(crate) const LONGEST_OUTAGE: u32 = 20 * SUSPECT;
 /// A step lasts while the range is in service.
 pub(crate) const LONGEST_STEP: u32 = 2_400;
 /// A transfer that no claim has needed is forgotten.
 pub(crate) const IDLE_TRANSFER: u32 = 40;
-/// A claimant keeps the transfers of its replicas from becoming idle.
-pub(crate) const REMIND_EVERY: u32 = 16;
 /// A leaving node waits for the proposal of a claim that it has granted.
 pub(crate) const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Other replicas are preferred to one that has stalled a claim or a write.
 pub(crate) const AVOID_STALLED: Duration = Duration::from_secs(30);
-/// The same for one that has missed the grace period.
-pub(crate) const AVOID_LATE: Duration = Duration::from_secs(5);
-/// The same for one that was unable to store.
-pub(crate) const AVOID_FAILING: Duration = Duration::from_secs(2);
+/// The same for one that has missed the grace period, or was unable to store.
+pub(crate) const AVOID_LATE: Duration = Duration::from_secs(3);
 
 // Claims without a quorum
 
-/// The missing replicas are known to have failed.
+/// The missing replicas are known to have failed. A node that has served alone waits as long for them at a merge.
 pub(crate) const FORCE: u32 = 4;
 /// No other node has reported.
 pub(crate) const FORCE_ALONE: u32 = 16;
 /// No report names a group.
 pub(crate) const FORCE_UNKNOWN: u32 = 40;
-/// A node that has served alone waits for the replicas that it has skipped.
-pub(crate) const MERGING: u32 = 5;
-/// An orphaned replica waits for the answer of the owner.
-pub(crate) const SUPERSEDE_TIMEOUT: Duration = Duration::from_secs(3);
 /// An operator's decision to give up members holds.
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -79,30 +67,20 @@ pub(crate) const LEASE_EXPIRED: u32 = 5;
 pub(crate) const COLLECT: Duration = Duration::from_millis(10);
 /// Rounds are collected for a replica that the majority does not need.
 pub(crate) const COLLECT_FOR_OTHERS: Duration = Duration::from_millis(25);
-/// No round has completed, and clients are asked to try again.
+/// No round has completed: the owner is not ready, and clients are asked to try again.
 pub(crate) const ROUND_TIMEOUT: u32 = 16;
-/// No round has renewed the lease, and the owner is not ready.
-pub(crate) const RENEWAL_OVERDUE: Duration = Duration::from_secs(3);
 
 // Sick members
 
-/// A reply has waited for the disk, which counts as slow.
-pub(crate) const SLOW_DISK: u64 = SUSPECT as u64;
-/// The same, and it counts as failed.
-pub(crate) const HUNG_DISK: u64 = 20;
-/// An idle disk that may be failing gets something to write.
-pub(crate) const PROBE_DISK_EVERY: u64 = 4;
+/// A reply has waited for the disk, which counts as failed.
+pub(crate) const HUNG_DISK: u32 = 20;
+/// A sick member probes its disk, and asks others whether they reach its missing replicas.
+pub(crate) const PROBE_EVERY: u64 = 3;
 /// A disk has worked again, and the peers are told so.
 pub(crate) const HEALED: u32 = 8;
-/// A timer that fires so late is a sign of overload.
-pub(crate) const LATE_TIMER: Duration = Duration::from_millis(750);
-/// A cause lasts before a member withdraws for it, so that its peers hear of it first.
-pub(crate) const NOTICE: u32 = 1;
 /// A range is not served although it has a quorum, and its member withdraws.
 pub(crate) const STUCK: u32 = 10;
-/// A member asks others whether they reach its missing replicas.
-pub(crate) const INDIRECT_PROBE_EVERY: u64 = 3;
-/// Their answer holds.
+/// The answer to an indirect probe holds.
 pub(crate) const INDIRECT_PROBE_LIFETIME: u64 = 12;
 /// A member that has withdrawn stays away after the cause is over.
 pub(crate) const FIRST_HOLD: u32 = 20;

@@ -184,7 +184,7 @@ const CHORD: Layers = &[
     &["context"],
     &["event", "status"],
     &["discovery", "lock_state", "options", "space"],
-    &["config", "error", "limits", "model", "timeouts"],
+    &["config", "error", "limits", "marks", "model", "timeouts"],
 ];
 
 pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {

@@ -170,7 +170,9 @@ impl Grants {
                     changed.extend(owned.delete(cx).is_ok().then_some(slot));
                 }
                 None if is_own => self.leases.set(slot, Some(self.stopwatch + TICK)),
-                _ => drop(self.versions.remove(&slot)),
+                // If the lock returns to this node with this version, its lease is over.
+                None => {}
+                Some(_) => drop(self.versions.remove(&slot)),
             }
         }
         while let Some(slot) = self.notes.pop_due(self.stopwatch) {
@@ -201,15 +203,18 @@ impl Grants {
         self.notes = Deadlines::new();
         let store = replica.store();
         for (_, slot) in store.expiring((Expiry::LOCK, 0)) {
-            if lease.range.contains(slot.point())
-                && let Some(held) = store.get(slot)
-                && let Some(holder) = Holder::of(&held.indexed())
-            {
-                let end = self.stopwatch + holder.lease.saturating_sub(holder.passed) + TICK;
-                let known =
-                    ends.get(&slot).filter(|_| versions.get(&slot) == Some(&held.version()));
-                self.leases.set(slot, Some(known.map_or(end, |known| end.min(known))));
-                self.versions.insert(slot, held.version());
+            let Some(held) = store.get(slot) else { continue };
+            let Some(holder) = Holder::of(&held.indexed()) else { continue };
+            let is_own = lease.range.contains(slot.point());
+            let mut end = self.stopwatch + holder.lease.saturating_sub(holder.passed) + TICK;
+            if versions.get(&slot) == Some(&held.version()) {
+                end = end.min(ends.get(&slot).unwrap_or(self.stopwatch));
+            } else if !is_own {
+                continue;
+            }
+            self.leases.set(slot, Some(end));
+            self.versions.insert(slot, held.version());
+            if is_own {
                 self.notes.set(slot, Some(self.stopwatch + FIRST_NOTE));
             }
         }

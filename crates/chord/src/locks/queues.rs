@@ -31,9 +31,9 @@ impl Queues {
         self.count == 0
     }
 
-    /// Whether no waiter has an earlier turn.
+    /// Whether no waiter has an earlier turn. Two owners can have given out the same.
     pub(super) fn is_first(&self, slot: Slot, turn: u64) -> bool {
-        self.queues.get(&slot).and_then(|queue| queue.first()).is_none_or(|it| turn < it.turn)
+        self.queues.get(&slot).and_then(|queue| queue.first()).is_none_or(|it| turn <= it.turn)
     }
 
     /// Returns `false` if there is no room.

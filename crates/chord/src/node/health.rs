@@ -1,6 +1,6 @@
 //! Whether a node can serve now, and if not, why.
 
-use rs2p_base::{NodeId, Time};
+use rs2p_base::NodeId;
 use rs2p_mesh::Context;
 
 use super::Node;
@@ -9,28 +9,6 @@ use super::standing::Groups;
 use crate::ring::Reach;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
-use crate::timeouts::RENEWAL_OVERDUE;
-
-/// Notices that no round completes, although the replicas may answer pings.
-#[derive(Debug, Default)]
-pub(super) struct Renewals {
-    /// The lease at the last heartbeats, and since when it is the same.
-    last: Option<(Lease, Time)>,
-    is_overdue: bool,
-}
-
-impl Renewals {
-    /// Each heartbeat begins a round, which renews the lease.
-    pub(super) fn on_heartbeat(&mut self, now: Time, lease: Option<Lease>) {
-        let since = self.last.filter(|(last, _)| Some(*last) == lease).map_or(now, |(_, at)| at);
-        self.last = lease.map(|lease| (lease, since));
-        self.is_overdue = now.since(since) >= RENEWAL_OVERDUE;
-    }
-
-    fn is_stalled(&self, lease: Lease) -> bool {
-        self.is_overdue && self.last.is_some_and(|(last, _)| last == lease)
-    }
-}
 
 impl Chord {
     /// Whether this node can serve now. A member needs a lease for its whole range, and a majority of the
@@ -71,8 +49,10 @@ impl Chord {
 impl Node {
     /// The lease, unless a majority of its replicas has stopped confirming it.
     pub(super) fn confirmed_lease(&self) -> Option<Lease> {
-        let lease = self.replica.lease().filter(|it| !self.renewals.is_stalled(*it))?;
-        self.has_majority(&self.replica.group()).then_some(lease)
+        if self.replica.is_overdue() || !self.has_majority(&self.replica.group()) {
+            return None;
+        }
+        self.replica.lease()
     }
 
     /// The replicas of this node's range that do not answer, or cannot store.
@@ -117,7 +97,7 @@ impl Node {
     }
 
     pub(super) fn serves(&self) -> Result<(), NotServing> {
-        if let Some(problem) = self.standing.problem(&self.replica) {
+        if let Some(problem) = self.standing.problem(&self.peers, &self.replica) {
             return Err(problem);
         }
         let Some(range) = self.member.range() else {
@@ -137,7 +117,14 @@ impl Node {
             return Err(NotServing::NoMajority { waits_for: self.waits_for() });
         }
         match lease {
-            Some(lease) if self.renewals.is_stalled(lease) => Err(NotServing::Stalled),
+            Some(_) if self.replica.is_overdue() => Err(NotServing::Stalled),
+            // A peer that has not greeted yet is most likely a client.
+            Some(_)
+                if self.replica.is_merging(&self.peers, None)
+                    && self.peers.members().next().is_some() =>
+            {
+                Err(NotServing::Syncing)
+            }
             Some(lease) if !range.exceeds(lease.range) => Ok(()),
             // The rest belongs to a member that only another peer can reach.
             Some(lease) if self.replica.detour(lease.range.to).is_some() => Ok(()),

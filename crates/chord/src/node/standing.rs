@@ -9,13 +9,13 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
-use crate::replica::Replica;
-use crate::ring::{Peers, RING, Reach, RingMessage};
+use crate::replica::{DiskState, Replica};
+use crate::ring::{Ballast, Peers, RING, Reach, RingMessage};
 use crate::space::Contact;
 use crate::status::NotServing;
 use crate::timeouts::{
-    FIRST_HOLD, HEALED, HUNG_DISK, INDIRECT_PROBE_EVERY, INDIRECT_PROBE_LIFETIME, LATE_TIMER,
-    LONGEST_HOLD, NOTICE, PROBE_DISK_EVERY, RELAPSE, SLOW_DISK, STUCK, TICK,
+    FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LATE, LONGEST_HOLD, LONGEST_OUTAGE,
+    PROBE_EVERY, RELAPSE, STUCK, TICK,
 };
 
 /// Numbers are in ticks.
@@ -31,8 +31,9 @@ pub(super) struct Standing {
     failing: u32,
     healing: u32,
     is_overfull: bool,
-    has_started: bool,
-    is_untested: bool,
+    start: Start,
+    /// For how long its line still counts as bad, unless trials pass.
+    slow: u32,
     /// For how long its range has not been served, although it has a quorum.
     stuck: u32,
     /// For how long it has lacked a majority.
@@ -41,6 +42,8 @@ pub(super) struct Standing {
     present: VecMap<NodeId, (Contact, u64)>,
     /// While it has withdrawn: why, and for how long it has had no reason to.
     withdrawn: Option<(Cause, u32)>,
+    /// The size of its groups. A small ring has fewer replicas than it is configured for.
+    replicas: usize,
     /// How long that has to last, and when the node has last returned.
     hold: u32,
     returned: Option<Time>,
@@ -50,7 +53,17 @@ pub(super) struct Standing {
 enum Cause {
     Failing,
     CutOff,
-    Stuck,
+    /// Its results were too late. It has to pass trials with this ballast.
+    Slow(Ballast),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Start {
+    #[default]
+    New,
+    /// It has restarted, and waits for the first write of its disk.
+    TestingDisk,
+    Done,
 }
 
 /// The groups from which a node needs a majority.
@@ -66,21 +79,24 @@ impl Standing {
     }
 
     /// Why the node cannot do its job, whether or not it has withdrawn.
-    pub(super) fn problem(&self, replica: &Replica) -> Option<NotServing> {
+    pub(super) fn problem(&self, peers: &Peers, replica: &Replica) -> Option<NotServing> {
         match self.withdrawn {
-            _ if replica.disk_lag() >= HUNG_DISK => Some(NotServing::Unsaved),
+            _ if replica.disk() == DiskState::Failed => Some(NotServing::Unsaved),
             Some((Cause::Failing, _)) if self.is_overfull => Some(NotServing::Overfull),
             Some((Cause::Failing, _)) if self.failing > 0 => Some(NotServing::Unsaved),
-            Some((cause, _)) => {
-                let missing = self.present.keys().copied().filter(|_| cause == Cause::CutOff);
-                Some(NotServing::Withdrawn { missing: missing.collect() })
+            Some((Cause::Slow(Ballast::Large), _)) => Some(NotServing::SlowLine),
+            Some((Cause::CutOff, _)) => {
+                Some(NotServing::Withdrawn { missing: self.present.keys().copied().collect() })
             }
+            Some(_) => Some(NotServing::Withdrawn { missing: Vec::new() }),
+            // Its trials may have stopped its connections.
+            None if self.slow > 0 && peers.members().next().is_none() => Some(NotServing::SlowLine),
             None => None,
         }
     }
 
     pub(super) fn is_slow(&self, replica: &Replica) -> bool {
-        self.failing > 0 && replica.disk_lag() >= SLOW_DISK
+        self.failing > 0 && replica.disk() >= DiskState::Slow
     }
 
     /// Whether a failure of the node's storage is so new that it may still withdraw for that.
@@ -90,12 +106,22 @@ impl Standing {
 
     /// Whether a node that has restarted does not know yet that its disk works. Gives the disk something to write.
     pub(super) fn awaits_disk(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) -> bool {
-        if !mem::replace(&mut self.has_started, true) && replica.has_history() {
-            self.is_untested = true;
+        if self.start == Start::New && replica.has_history() {
+            self.start = Start::TestingDisk;
             replica.tick_disk(cx, true);
         }
-        self.is_untested &= !replica.has_saved() && self.failing < STUCK;
-        self.is_untested
+        if self.start == Start::New || replica.has_saved() || self.failing >= STUCK {
+            self.start = Start::Done;
+        }
+        self.start == Start::TestingDisk
+    }
+
+    /// A peer has found this node's line far slower than another. Returns whether that is news.
+    pub(super) fn on_slow(&mut self) -> bool {
+        if let Some((Cause::Slow(_) | Cause::CutOff, _)) = self.withdrawn {
+            self.withdrawn = Some((Cause::Slow(Ballast::Large), 0));
+        }
+        mem::replace(&mut self.slow, LONGEST_OUTAGE) == 0
     }
 
     pub(super) fn on_connected(&self, cx: &mut Cx<'_>, peers: &Peers, peer: NodeId) {
@@ -130,12 +156,15 @@ impl Standing {
         replica: &mut Replica,
         groups: Option<Groups>,
     ) -> bool {
-        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= LATE_TIMER);
+        let is_late = self.due.take().is_some_and(|due| cx.now.since(due) >= TICK * GRACE);
         self.late = if is_late { self.late.saturating_add(1) } else { 0 };
         self.ticks += 1;
+        self.slow = self.slow.saturating_sub(1);
         self.check_storage(cx, peers, replica);
         let Some(groups) = groups else {
-            (self.withdrawn, self.stuck, self.blocked) = (None, 0, 0);
+            self.withdrawn = None;
+            self.stuck = 0;
+            self.blocked = 0;
             return false;
         };
         let is_blocked = !groups.blocked.is_empty();
@@ -143,24 +172,39 @@ impl Standing {
         let has_lease = mem::replace(&mut self.leases, cx.counts.leases) != cx.counts.leases;
         let is_stuck = replica.is_stuck() && !is_blocked && !has_lease;
         self.stuck = if is_stuck { self.stuck.saturating_add(1) } else { 0 };
-        self.ask_witnesses(cx, peers, &groups);
+        self.probe_indirectly(cx, peers, &groups);
+        let is_well = match self.withdrawn {
+            None => true,
+            Some((Cause::Failing, _)) => self.failing == 0,
+            Some((Cause::CutOff, _)) => self.present.is_empty(),
+            Some((Cause::Slow(ballast), _)) => peers.try_own_line(cx, ballast) && !is_late,
+        };
 
-        let is_sound = |id: &NodeId| peers.is_sound(*id) || self.present.contains_key(id);
-        let sound = peers.members().chain(self.present.keys().copied()).filter(is_sound).count();
+        // On a thin line, this node suspects peers that are sound.
+        let is_thin = self.slow > 0;
+        let is_sound = |id: &NodeId| {
+            peers.is_sound(*id)
+                || self.present.contains_key(id)
+                || is_thin && peers.may_be_sound(*id)
+        };
+        let strangers = self.present.keys().copied().filter(|id| !peers.contains(*id));
+        let sound = peers.ids().chain(strangers).filter(is_sound).count();
         let needed = |cause, replicas: usize| match (cx.config.partition, cause) {
             (Partition::Consistency, _) | (_, Cause::CutOff) => replicas / 2 + 1,
             (Partition::Availability, _) => 1,
         };
-        let has_others =
-            |cause| sound.min(cx.config.replicas() - 1) >= needed(cause, cx.config.replicas());
+        if self.withdrawn.is_none() {
+            let largest = groups.reached.iter().chain(&groups.blocked).map(Vec::len).max();
+            // With availability, a group shrinks when replicas fail.
+            self.replicas = largest.unwrap_or(0).max(3).min(cx.config.replicas());
+        }
+        let has_others = |cause| sound.min(self.replicas - 1) >= needed(cause, self.replicas);
         if let Some((cause, well)) = self.withdrawn {
-            let is_well = match cause {
-                Cause::Failing => self.failing == 0,
-                Cause::CutOff => self.present.is_empty(),
-                Cause::Stuck => !is_late,
-            };
             let well = if is_well { well + 1 } else { 0 };
             self.withdrawn = (has_others(cause) && well < self.hold).then_some((cause, well));
+            if cause == Cause::Slow(Ballast::Large) {
+                self.slow = if well < self.hold { LONGEST_OUTAGE } else { 0 };
+            }
             self.returned = Some(cx.now);
             return false;
         }
@@ -178,10 +222,12 @@ impl Standing {
             let helps = !is_blocked || stalls || groups.blocked.iter().any(suffices);
             has_others(*cause) && (is_useless || helps && groups.reached.iter().all(suffices))
         };
-        let Some(cause) = self.cause(peers, replica).filter(suffice) else { return false };
+        let Some(cause) = self.cause(peers, replica, &groups).filter(suffice) else { return false };
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
         self.hold = if has_relapsed { (2 * self.hold).min(LONGEST_HOLD) } else { FIRST_HOLD };
-        (self.withdrawn, self.stuck, self.blocked) = (Some((cause, 0)), 0, 0);
+        self.withdrawn = Some((cause, 0));
+        self.stuck = 0;
+        self.blocked = 0;
         self.check_storage(cx, peers, replica);
         true
     }
@@ -191,28 +237,33 @@ impl Standing {
             || self.blocked > 0
             || self.stuck > 0
             || self.late > 0
+            || self.slow > 0
             || self.has_withdrawn()
     }
 
-    fn cause(&self, peers: &Peers, replica: &Replica) -> Option<Cause> {
+    fn cause(&self, peers: &Peers, replica: &Replica, groups: &Groups) -> Option<Cause> {
         // The peers hear of a failure first, so that not all members withdraw at once.
         let is_bad = self.is_overfull
-            || self.is_untested
-            || replica.disk_lag() >= HUNG_DISK
-            || self.stuck.max(self.blocked) > NOTICE;
-        if self.failing > NOTICE && self.healing == 0 && is_bad {
+            || self.start == Start::TestingDisk
+            || replica.disk() == DiskState::Failed
+            || self.stuck.max(self.blocked) >= LATE;
+        if self.failing >= LATE && self.healing == 0 && is_bad {
             Some(Cause::Failing)
-        } else if self.blocked > NOTICE && !self.present.is_empty() {
+        } else if self.slow > 0 {
+            Some(Cause::Slow(Ballast::Large))
+        } else if self.blocked >= LATE && !self.present.is_empty() {
             Some(Cause::CutOff)
         } else {
-            // If others fail as well, the cause is probably not in this node.
-            let is_alone = peers.failing().next().is_none();
-            (is_alone && (self.stuck >= STUCK || self.late > NOTICE)).then_some(Cause::Stuck)
+            // If its replicas fail, the cause is probably not in this node.
+            let mut replicas = groups.reached.iter().chain(&groups.blocked).flatten();
+            let is_excused = replicas.any(|id| peers.is_failing(*id));
+            let is_slow = self.stuck >= STUCK || self.late >= LATE;
+            (is_slow && !is_excused).then_some(Cause::Slow(Ballast::Small))
         }
     }
 
     fn check_storage(&mut self, cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica) {
-        let is_due = self.ticks.is_multiple_of(PROBE_DISK_EVERY);
+        let is_due = self.ticks.is_multiple_of(PROBE_EVERY);
         replica.tick_disk(
             cx,
             is_due && (self.failing > 0 || self.has_withdrawn() || has_unsaved(replica)),
@@ -220,38 +271,43 @@ impl Standing {
         self.is_overfull = replica.store().is_overfull(cx);
         // No claim should wait for a node that was too slow for its own range.
         let is_bad = self.is_overfull
-            || replica.disk_lag() >= SLOW_DISK
-            || matches!(self.withdrawn, Some((Cause::Stuck, well)) if well + HEALED < self.hold);
+            || replica.disk() >= DiskState::Slow
+            || matches!(self.withdrawn, Some((Cause::Slow(_), well)) if well + HEALED < self.hold);
         self.healing = if is_bad { 0 } else { self.healing.saturating_add(1) };
         let is_failing = is_bad || self.failing > 0 && self.healing < HEALED;
         // A message can be lost with its link.
         if is_failing != (self.failing > 0)
             || is_failing && self.ticks.is_multiple_of(INDIRECT_PROBE_LIFETIME)
         {
-            peers.ids().for_each(|id| peers.announce_failing(cx, id, is_failing));
+            for id in peers.ids() {
+                peers.announce_failing(cx, id, is_failing);
+            }
         }
         self.failing = if is_failing { self.failing.saturating_add(1) } else { 0 };
     }
 
     /// Finds out whether missing replicas are dead, or only cut off from this node.
-    fn ask_witnesses(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, groups: &Groups) {
-        let (ticks, is_unwell) = (self.ticks, self.is_unwell());
+    fn probe_indirectly(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, groups: &Groups) {
+        if !self.is_unwell() {
+            self.present = VecMap::new();
+            return;
+        }
+        let ticks = self.ticks;
         self.present.retain(|_, (contact, since)| {
-            is_unwell
-                && ticks - *since < INDIRECT_PROBE_LIFETIME
-                && peers.want(cx, contact) != Reach::Live
+            ticks - *since < INDIRECT_PROBE_LIFETIME && peers.want(cx, contact) != Reach::Live
         });
         let mut ids: Vec<_> = self.present.keys().copied().collect();
-        for id in groups.reached.iter().chain(&groups.blocked).flatten().filter(|_| is_unwell) {
+        for id in groups.reached.iter().chain(&groups.blocked).flatten() {
             if *id != cx.id && peers.reach(*id) == Reach::Dead && !ids.contains(id) {
                 ids.push(*id);
             }
         }
-        let is_due =
-            (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(INDIRECT_PROBE_EVERY);
+        let is_due = (1..STUCK).contains(&self.blocked) || ticks.is_multiple_of(PROBE_EVERY);
         if is_due && !ids.is_empty() {
             let message = RingMessage::Missing { ids };
-            peers.witnesses(cx.id).for_each(|id| cx.send(id, RING, &message));
+            for id in peers.witnesses(cx.id) {
+                cx.send(id, RING, &message);
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use rs2p_base::{LinkId, NodeId, Time};
 
 use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
-use crate::context::{Cx, Timer};
+use crate::context::{Cx, LARGE, Timer};
 use crate::ring::{Peers, Reach};
 use crate::space::Lease;
 use crate::timeouts::{COLLECT_FOR_OTHERS, LATE, LONGEST_PAUSE, STALLED, SUSPECT};
@@ -28,8 +28,8 @@ pub(super) struct Backlog {
     /// The numbers of the first entry and of the first incomplete round.
     first: u64,
     incomplete: u64,
-    /// The number of the next round at the last heartbeat.
-    checkpoint: u64,
+    /// The number of the next round at the last two heartbeats, the earlier one first.
+    checkpoints: [Option<u64>; 2],
     /// See [`Batch::after`].
     after: u64,
     replicas: Vec<Progress>,
@@ -64,12 +64,17 @@ struct Progress {
     lagging: Option<u32>,
     /// Whether it has had a round since the last heartbeat.
     is_renewed: bool,
-    has_answered: bool,
-    /// Whether its last acknowledgement was for a round that it has not stored.
-    is_rejecting: bool,
+    last_ack: Option<Receipt>,
     /// Whether it lacks records that are in no entry: it began the epoch without them, has restarted,
     /// or has missed too many rounds.
     is_behind: bool,
+}
+
+/// What a replica has done with a round that it has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Receipt {
+    Stored,
+    Rejected,
 }
 
 impl Backlog {
@@ -179,13 +184,12 @@ impl Backlog {
 
     /// A replica has acknowledged a round. Unless it `has_stored` it, it needs the round again.
     pub(super) fn on_ack(&mut self, index: usize, number: u64, has_stored: bool) {
-        if let Some(entry) = self.entry(number).filter(|_| has_stored) {
+        if has_stored && let Some(entry) = self.entry(number) {
             entry.lacking &= !(1 << index);
         }
         self.trim();
         let progress = &mut self.replicas[index];
-        progress.has_answered = true;
-        progress.is_rejecting = !has_stored;
+        progress.last_ack = Some(if has_stored { Receipt::Stored } else { Receipt::Rejected });
         progress.silent = 0;
     }
 
@@ -240,11 +244,16 @@ impl Backlog {
             }
             let lagging = progress.lagging.take();
             let Some(oldest) = oldest else { continue };
+            let is_large = position.is_some_and(|it| self.entries[it].bytes >= LARGE);
+            if progress.waited > 0 && is_large {
+                peers.watch_line(cx, progress.id);
+            }
             if progress.waited < LATE || !peers.is_transferring(cx.now, progress.id) {
                 progress.waited = progress.waited.saturating_add(1);
                 // A repetition takes three messages, of which each can be dropped. But a replica
                 // that rejects a round receives it again after each poll.
-                let is_due = !progress.is_rejecting && progress.waited <= STALLED
+                let is_due = progress.last_ack != Some(Receipt::Rejected)
+                    && progress.waited <= STALLED
                     || progress.waited.is_power_of_two()
                     || progress.waited.is_multiple_of(LONGEST_PAUSE);
                 if progress.waited >= LATE && is_due {
@@ -267,15 +276,21 @@ impl Backlog {
         stalled
     }
 
-    /// Makes the next round go to all replicas at once. Returns whether they all have every record
-    /// from before the previous heartbeat.
-    pub(super) fn on_heartbeat(&mut self) -> bool {
-        let end = self.end();
+    /// Makes the next round go to all replicas at once.
+    pub(super) fn on_heartbeat(&mut self) {
+        self.checkpoints = [Some(self.checkpoints[1].unwrap_or(0)), Some(self.end())];
         for progress in &mut self.replicas {
             progress.is_renewed = false;
         }
-        std::mem::replace(&mut self.checkpoint, end) <= self.first
-            && self.replicas.iter().all(|progress| progress.has_answered && !progress.is_behind)
+    }
+
+    /// Whether all replicas have every record from before the previous heartbeat.
+    pub(super) fn is_complete(&self) -> bool {
+        self.checkpoints[0].is_some_and(|round| round <= self.first)
+            && self
+                .replicas
+                .iter()
+                .all(|progress| progress.last_ack.is_some() && !progress.is_behind)
     }
 
     fn end(&self) -> u64 {
@@ -313,8 +328,7 @@ impl Progress {
             silent: 0,
             lagging: None,
             is_renewed: false,
-            has_answered: false,
-            is_rejecting: false,
+            last_ack: None,
             is_behind: false,
         }
     }

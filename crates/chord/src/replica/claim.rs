@@ -2,9 +2,12 @@
 //!
 //! The [`Proposer`] has the rules. This file has the timing: when to repeat a request, whom to wait for, and when to
 //! give up. With availability, it also waits until the lease of a silent owner has expired.
+//!
+//! One rule decides whom a step waits for. While the range is in service, it waits for every voter that is healthy.
+//! Otherwise it ends when a quorum has replied and one grace period has passed, whatever delays the others. No step
+//! waits for a dead voter.
 
 use std::collections::BTreeSet;
-use std::mem;
 
 use rand::{Rng as _, RngExt as _};
 use rs2p_base::NodeId;
@@ -17,12 +20,12 @@ use super::proposer::{Proposer, Quorum, Step};
 use super::quorum::Trust;
 use crate::config::Partition;
 use crate::context::Cx;
+use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, FORCED_EPOCHS, Range, ceiling};
 use crate::storage::Store;
 use crate::timeouts::{
-    GRACE, LATE, LONG_PASS, LONGEST_OUTAGE, LONGEST_STEP, REMIND_EVERY, SLOW_DISK, STALLED,
-    SUSPECT, UNREACHABLE, WARN,
+    GRACE, IDLE_TRANSFER, LATE, LONGEST_OUTAGE, LONGEST_STEP, STALLED, SUSPECT, UNREACHABLE,
 };
 
 #[derive(Debug)]
@@ -34,20 +37,13 @@ pub(super) struct Claim {
     wait: Wait,
     /// Ticks until the lease of an owner that has not answered has expired, or a postponement ends.
     expiry: u32,
-    /// The voters that were failing at the pre-vote.
-    failing: BTreeSet<NodeId>,
     /// Completed passes of `Prefetch` and `CatchUp`, and the ticks of this one.
     passes: u32,
     pass_age: u32,
-    /// Whether the replicas should follow this node's changes, while it waits for others.
-    needs_reminder: bool,
-    /// Whether records have moved in the last tick, and the voters do not know it yet.
-    is_working: bool,
     /// Voters without which it has gone on.
     pub(super) late: Vec<NodeId>,
     /// Whether records have moved. The reader resets it.
     pub(super) has_progressed: bool,
-    has_hesitated: bool,
 }
 
 /// What the planner has decided after the pre-vote.
@@ -74,6 +70,13 @@ struct Wait {
     asked: BTreeSet<NodeId>,
 }
 
+impl Wait {
+    /// The grace period begins with the first call.
+    fn is_grace_over(&mut self) -> bool {
+        self.age - *self.sufficed.get_or_insert(self.age) >= GRACE
+    }
+}
+
 /// Where an attempt stands.
 #[derive(Debug)]
 pub(super) enum Outcome {
@@ -88,7 +91,7 @@ pub(super) enum Outcome {
 pub(super) enum Failure {
     /// These voters have not completed a step in time.
     TimedOut(Vec<NodeId>),
-    /// A voter that it needs is unreachable, or cannot save.
+    /// A voter that it needs is unreachable, or has withdrawn.
     VoterLost,
     /// A future replica has left the ring.
     ReplicaLeft,
@@ -118,14 +121,10 @@ impl Claim {
             terms: Terms::default(),
             wait: Wait::default(),
             expiry: 0,
-            failing: BTreeSet::new(),
             passes: 0,
             pass_age: 0,
-            needs_reminder: false,
-            is_working: false,
             late: Vec::new(),
             has_progressed: false,
-            has_hesitated: false,
         };
         claim.on_step();
         claim
@@ -180,13 +179,17 @@ impl Claim {
         }
     }
 
-    pub(super) fn on_tick(&mut self) {
+    pub(super) fn on_tick(&mut self, out: &mut Outbox, peers: &Peers, store: &Store) {
         let is_pre_vote = self.step() == Step::PreVote;
-        self.is_working =
-            self.wait.ticks == 0 && self.wait.age > 0 && !is_pre_vote && self.expiry == 0;
+        if self.wait.ticks == 0 && self.wait.age > 0 && !is_pre_vote && self.expiry == 0 {
+            let told = self.proposer.voters().filter(|id| peers.knows_horizons(*id));
+            out.extend(told.map(|id| (id, ReplicaMessage::Working)));
+        }
         self.wait.ticks += 1;
         self.wait.age += 1;
-        self.needs_reminder |= self.wait.age.is_multiple_of(REMIND_EVERY);
+        if self.wait.age.is_multiple_of(IDLE_TRANSFER / 3) && !self.has_claimed() {
+            self.remind(out, store);
+        }
         self.expiry = self.expiry.saturating_sub(1);
         if self.wait.ticks >= LATE {
             self.wait.asked.clear();
@@ -219,13 +222,6 @@ impl Claim {
         store: &mut Store,
         acceptor: &mut Acceptor,
     ) -> Outcome {
-        if mem::take(&mut self.needs_reminder) && !self.has_claimed() {
-            self.remind(out, store);
-        }
-        if mem::take(&mut self.is_working) {
-            let told = self.proposer.voters().filter(|id| peers.knows_horizons(*id));
-            out.extend(told.map(|id| (id, ReplicaMessage::Working)));
-        }
         loop {
             let awaited = match self.step() {
                 Step::Prefetch | Step::Fetch => self.fetch(cx, out, acceptor),
@@ -237,11 +233,11 @@ impl Claim {
                 }
             } else if self.wait.ticks >= STALLED || self.wait.age >= self.max_age() {
                 return Outcome::Failed(Failure::TimedOut(awaited));
-            } else if !awaited.is_empty() && !self.skip(peers, &awaited) {
+            } else if !awaited.is_empty() && !self.go_on_without(cx, peers, &awaited) {
                 for id in &awaited {
                     peers.expect_reply(cx, *id);
                 }
-                if awaited.iter().any(|id| self.has_lost(cx, peers, *id)) {
+                if awaited.iter().any(|id| *id != cx.id && peers.reach(*id) != Reach::Live) {
                     return Outcome::Failed(Failure::VoterLost);
                 }
                 return Outcome::Waiting;
@@ -251,15 +247,6 @@ impl Claim {
                 && self.terms.members.iter().any(|id| *id != cx.id && peers.is_gone(*id))
             {
                 return Outcome::Failed(Failure::ReplicaLeft);
-            }
-            // If this node is about to withdraw, a new group would only delay its heir.
-            if self.step() == Step::CatchUp
-                && cx.config.partition == Partition::Availability
-                && acceptor.disk.lag() >= SLOW_DISK
-                && !self.terms.is_urgent
-                && !mem::replace(&mut self.has_hesitated, true)
-            {
-                self.postpone(true);
             }
             if let Some(outcome) = self.end_step(cx, store, &acceptor.disk) {
                 return outcome;
@@ -271,48 +258,40 @@ impl Claim {
         self.proposer.step()
     }
 
-    fn waits_for_reports(&self, peers: &Peers, awaited: &[NodeId]) -> bool {
-        let (reports, range, ticks) = (self.proposer.reports(), self.range(), self.wait.ticks);
-        let has_quorums = || reports.obtainable(range, Trust::Runs) == Some(range);
-        let lacks_owner = || !reports.parts(range).iter().all(|part| reports.has_owners(part));
-        // Without its owner, a range waits for no other report than those of its quorums.
-        if ticks >= UNREACHABLE || ticks >= WARN && lacks_owner() && has_quorums() {
+    /// A pre-vote changes nothing, so it also ends without a quorum.
+    fn waits_for_reports(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
+        if self.wait.ticks >= UNREACHABLE
+            || awaited.iter().all(|id| peers.reach(*id) == Reach::Dead)
+        {
             return false;
         }
-        // A node that has withdrawn may not hear this one, and one that cannot save does not report.
-        let is_sick = |id| peers.is_failing(id) || peers.is_gone(id) && has_quorums();
-        !awaited.iter().all(|id| peers.reach(*id) == Reach::Dead || ticks >= LATE && is_sick(*id))
-    }
-
-    fn has_lost(&self, cx: &Cx<'_>, peers: &Peers, voter: NodeId) -> bool {
-        // The next pre-vote shows whether a disk is only slow.
-        let has_failed = matches!(self.step(), Step::Prefetch | Step::Prepare | Step::Fetch)
-            && cx.config.partition == Partition::Consistency
-            && peers.is_failing(voter)
-            && !self.failing.contains(&voter);
-        voter != cx.id && (peers.reach(voter) != Reach::Live || has_failed)
-    }
-
-    /// Goes on without these voters, if the others suffice and the range waits. Returns whether it does.
-    fn skip(&mut self, peers: &Peers, awaited: &[NodeId]) -> bool {
-        let are_failing = awaited.iter().all(|id| peers.is_failing(*id));
-        if !self.has_claimed() {
-            return (self.terms.is_urgent || are_failing) && self.proposer.leave_behind(awaited);
+        let (reports, range) = (self.proposer.reports(), self.range());
+        let is_served = reports.parts(range).iter().all(|part| reports.has_owners(part));
+        let has_quorum = reports.obtainable(range, Trust::Runs) == Some(range);
+        if is_served && awaited.iter().any(|id| is_healthy(peers, *id)) {
+            return true;
         }
-        let needed = match self.proposer.quorum() {
-            // A failing replica is as good as dead.
-            quorum if are_failing => quorum,
-            Quorum::Of(_) => Quorum::Of(Trust::Runs),
-            Quorum::Forced => return false,
-        };
+        !(has_quorum && self.wait.is_grace_over())
+    }
+
+    /// Returns whether the step ends without these voters.
+    fn go_on_without(&mut self, cx: &mut Cx<'_>, peers: &Peers, awaited: &[NodeId]) -> bool {
+        if !self.has_claimed() {
+            // A copy takes far longer than a vote, so no grace period would help.
+            let waits = !self.terms.is_urgent && awaited.iter().any(|id| !peers.is_failing(*id));
+            return !waits && self.proposer.leave_behind(awaited);
+        }
+        // Where the quorum is a weak one, each healthy voter may have the only copy of a write.
+        let are_failing = awaited.iter().all(|id| peers.is_failing(*id));
+        let needed = if are_failing { self.proposer.quorum() } else { Quorum::Of(Trust::Runs) };
         if !self.proposer.is_quorum_without(awaited, needed) {
             return false;
         }
-        let waited = self.wait.age - *self.wait.sufficed.get_or_insert(self.wait.age);
-        let may_answer = |id: &NodeId| peers.reach(*id) == Reach::Live && !peers.is_failing(*id);
-        if waited < GRACE && awaited.iter().any(may_answer) || !self.proposer.exclude(awaited) {
+        let may_answer = awaited.iter().any(|id| peers.reach(*id) == Reach::Live);
+        if may_answer && !self.wait.is_grace_over() || !self.proposer.exclude(awaited) {
             return false;
         }
+        cx.counts.marks.hit(Mark::Excluded);
         self.terms.members.retain(|id| !awaited.contains(id));
         self.late.extend(awaited);
         true
@@ -331,7 +310,7 @@ impl Claim {
             }
             // What has changed during a long pass would move while the range is out of service.
             Step::CatchUp
-                if self.pass_age >= LONG_PASS
+                if self.pass_age >= SUSPECT
                     && self.passes < MAX_PASSES
                     && !self.terms.is_urgent =>
             {
@@ -406,9 +385,6 @@ impl Claim {
                 continue;
             }
             self.wait.asked.insert(id);
-            if self.step() == Step::PreVote && peers.is_failing(id) {
-                self.failing.insert(id);
-            }
             peers.expect_reply(cx, id);
             if let Some(request) = self.proposer.request(id) {
                 out.push_back((id, request));
@@ -463,6 +439,11 @@ impl Claim {
         }
         has_added
     }
+}
+
+/// A node that has withdrawn may not hear this one, and one that cannot save does not report.
+fn is_healthy(peers: &Peers, id: NodeId) -> bool {
+    !peers.is_gone(id) && !peers.is_failing(id)
 }
 
 /// The beginnings of ids, for the log.

@@ -33,7 +33,7 @@
 //!   confirms them, and has no lease after a restart. A store that is declared old counts towards
 //!   no majority; if all replicas report, one that still has the write is enough. The same protects
 //!   against an old store that is not declared, as long as the other replicas are reachable.
-//!   With `availability`, a node whose disk fails or is slow votes without saving. If it then
+//!   With `availability`, a node whose disk reports an error votes without saving. If it then
 //!   restarts, it is like one with an old store.
 //! - **A record leaves a node only if a group has it, or has deleted it.** See
 //!   [`departure`](super::departure) and [`handoff`](crate::handoff) for the first, and
@@ -52,6 +52,7 @@ use super::planner::Planner;
 use super::promises::Promises;
 use super::recovery::Recovery;
 use crate::context::Cx;
+use crate::marks::Mark;
 use crate::ring::Peers;
 use crate::space::{Contact, Range, ceiling};
 use crate::storage::Store;
@@ -112,11 +113,18 @@ impl Claimant {
     }
 
     /// `stalled`: replicas that should be replaced.
-    pub(super) fn on_tick(&mut self, cx: &Cx<'_>, stalled: &[NodeId]) {
+    pub(super) fn on_tick(
+        &mut self,
+        cx: &Cx<'_>,
+        out: &mut Outbox,
+        peers: &Peers,
+        store: &Store,
+        stalled: &[NodeId],
+    ) {
         self.planner.avoid(cx, stalled, AVOID_STALLED);
         self.is_due |= !stalled.is_empty() || self.needs_ticks();
         if let Some(claim) = &mut self.claim {
-            claim.on_tick();
+            claim.on_tick(out, peers, store);
         }
         self.planner.on_tick();
     }
@@ -170,7 +178,7 @@ impl Claimant {
                     self.is_due = true;
                 } else {
                     claim.log_failure(&Failure::NothingToGain);
-                    self.end_merge(peers);
+                    self.end_merge(cx, peers);
                     self.planner.on_failed();
                 }
             }
@@ -187,18 +195,15 @@ impl Claimant {
                     epoch: claim.proposer.group().epoch,
                 };
                 out.extend(claim.proposer.voters().map(|id| (id, commit.clone())));
-                self.planner.on_obtained(
-                    cx,
-                    claim.proposer.group().replicas.len(),
-                    claim.is_forced(),
-                );
-                self.end_merge(peers);
+                self.planner.on_obtained(claim.proposer.group().replicas.len(), claim.is_forced());
+                self.end_merge(cx, peers);
                 // The next claim would wait for them as well.
                 self.planner.avoid(cx, &claim.late, AVOID_LATE);
                 if claim.terms.ends_recovery {
                     let (range, epoch) = (claim.range(), claim.proposer.group().epoch);
                     let history = claim.proposer.reports().history(range, epoch, true);
                     let is_emptied = history.within(range).any(|branch| branch.is_unknown);
+                    cx.counts.marks.hit(Mark::Recovered);
                     self.recovery.on_obtained(out, range.to, claim.is_forced(), is_emptied);
                 }
                 return Some(claim);
@@ -208,8 +213,8 @@ impl Claimant {
     }
 
     /// A node that is still alone has none of the other members' writes: their reports were too late for its pre-vote.
-    fn end_merge(&self, peers: &mut Peers) {
-        if !self.planner.is_isolated() {
+    fn end_merge(&self, cx: &Cx<'_>, peers: &mut Peers) {
+        if !self.planner.footing.is_alone() || cx.config.replicas() == 1 {
             peers.clear_strangers();
         }
     }

@@ -7,7 +7,8 @@
 //! | a write to its disk fails, or it holds twice its limits | after 0.5 s | when that has been over for 7 s |
 //! | its disk is slow: a reply has waited for 1.5 s | when its range is out of service, or after 5 s | likewise |
 //! | it lacks a majority, but a witness reaches the missing replicas | after 0.5 s | 5 s after it reaches them, or no witness does |
-//! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while a peer is failing | after 5 s |
+//! | no round or claim completes despite a quorum, or two timers in a row are 750 ms late | after 2.5 s, or at once; not while one of its replicas is failing | when its trials have passed for 5 s |
+//! | a peer finds its line far slower than another | at once | when its trials with ballast have passed for 5 s |
 //!
 //! A member stays if the other replicas could not serve without it, and returns at once if too few
 //! members remain. If it withdraws again within a minute, its absence doubles, up to 20 s. After a
@@ -19,7 +20,7 @@ use rs2p_base::NodeId;
 
 use super::history::Branch;
 use super::owner::Owner;
-use super::{History, Replica};
+use super::{DiskState, History, Replica};
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
 use crate::ring::Peers;
@@ -62,9 +63,9 @@ impl Replica {
         self.owner.as_ref().is_some_and(|owner| owner.lacks_room(is_full))
     }
 
-    /// For how many calls of [`tick_disk`](Self::tick_disk) replies wait for the disk; `u64::MAX` if it fails.
-    pub(crate) fn disk_lag(&self) -> u64 {
-        self.acceptor.disk.lag()
+    /// Its time advances with [`tick_disk`](Self::tick_disk).
+    pub(crate) fn disk(&self) -> DiskState {
+        self.acceptor.disk.state()
     }
 
     /// Whether the node has no disk, or has saved something in this run.
@@ -75,14 +76,13 @@ impl Replica {
     /// If it `probes`, an idle disk gets something to write.
     pub(crate) fn tick_disk(&mut self, cx: &mut Cx<'_>, probes: bool) {
         self.acceptor.disk.on_tick(cx, &mut self.store, probes);
-        self.acceptor.disk.release_votes(cx, &mut self.outbox);
     }
 
     /// A node that was alone serves no request until it has merged with the ring that it has just met. A request
     /// `via` a peer can arrive before the peer has proven that it hears this node.
     pub(crate) fn is_merging(&self, peers: &Peers, via: Option<NodeId>) -> bool {
         // Its first new neighbour takes a part of the whole ring away at once.
-        let was_cut_off = self.claimant.planner.was_cut_off();
+        let was_cut_off = !self.claimant.planner.footing.has_quorum();
         let is_alone = |it: &Owner| {
             it.lease.range.from == it.lease.range.to || was_cut_off && it.group.replicas.len() == 1
         };
@@ -92,8 +92,10 @@ impl Replica {
 
     /// The former replicas that this node needs, if it has served alone and has just met a ring.
     pub(crate) fn skipped(&self, peers: &Peers) -> Vec<NodeId> {
-        let is_merging = self.is_merging(peers, None) && peers.members().next().is_some();
-        self.claimant.planner.skipped().filter(|_| is_merging).collect()
+        if !self.is_merging(peers, None) || peers.members().next().is_none() {
+            return Vec::new();
+        }
+        self.claimant.planner.footing.skipped().iter().map(|it| it.id).collect()
     }
 
     /// The groups whose majority the last pre-vote has lacked.
@@ -118,6 +120,11 @@ impl Replica {
         self.owner.as_ref().is_some_and(Owner::is_stalled)
     }
 
+    /// See [`Owner::is_overdue`].
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.owner.as_ref().is_some_and(Owner::is_overdue)
+    }
+
     /// Whether a round or a claim is in progress.
     pub(crate) fn is_working(&self) -> bool {
         self.claimant.needs_ticks() || self.owner.as_ref().is_some_and(Owner::has_sent_rounds)
@@ -135,6 +142,6 @@ impl Replica {
             (None, Some(range)) => !has_claimed && planner.owner_of(range.from).is_some(),
             (None, None) => true,
         };
-        !is_served && !has_progressed && !planner.is_blocked()
+        !is_served && !has_progressed && (has_claimed || !planner.is_blocked())
     }
 }

@@ -14,7 +14,9 @@ use crate::space::Range;
 
 #[derive(Debug, Default)]
 pub(super) struct Departure {
-    handovers: Vec<Handover>,
+    /// The claims that it has granted, and those that have committed without it as a replica.
+    promised: Vec<Handover>,
+    committed: Vec<Handover>,
     /// Whether records have moved for a claim. The reader resets it.
     pub(super) has_progressed: bool,
 }
@@ -26,21 +28,18 @@ struct Handover {
     /// The ranges that this node replicated. Its other records may be outdated, which only an offer shows.
     copies: Vec<Range>,
     head: u64,
-    is_committed: bool,
 }
 
 impl Departure {
     pub(super) fn on_promise(&mut self, claimed: Range, epoch: u64, copies: &Copies, head: u64) {
         // The claimant uses the first reply.
-        if self.find(claimed.from, epoch).is_none() {
-            self.handovers.retain(|it| it.is_committed || it.claimed.from != claimed.from);
-            let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
-            if !copies.is_empty() {
-                if self.handovers.len() == MAX_HANDOVERS {
-                    self.handovers.remove(0);
-                }
-                self.handovers.push(Handover { claimed, epoch, copies, head, is_committed: false });
-            }
+        if self.promised.iter().chain(&self.committed).any(|it| it.is_of(claimed.from, epoch)) {
+            return;
+        }
+        self.promised.retain(|it| it.claimed.from != claimed.from);
+        let copies = Vec::from_iter(copies.complete().filter(|it| it.overlaps(claimed)));
+        if !copies.is_empty() {
+            remember(&mut self.promised, Handover { claimed, epoch, copies, head });
         }
     }
 
@@ -53,27 +52,37 @@ impl Departure {
         epoch: u64,
     ) {
         let group = promises.at(claimant).committed.as_ref().filter(|it| it.epoch == epoch);
-        let Some((group, handover)) = group.zip(self.find(claimant, epoch)) else { return };
+        let index = self.promised.iter().position(|it| it.is_of(claimant, epoch));
+        let Some((group, index)) = group.zip(index) else { return };
+        let handover = self.promised.remove(index);
         // With availability, a replica whose disk fails votes without saving.
         let is_saved = cx.config.partition == Partition::Consistency
             || group.replicas.len() > 1 && !group.ids().any(|id| peers.is_failing(id));
-        handover.is_committed = is_saved && !group.contains(cx.id);
-        self.handovers
-            .retain(|it| it.is_committed || (it.claimed.from, it.epoch) != (claimant, epoch));
+        if is_saved && !group.contains(cx.id) {
+            remember(&mut self.committed, handover);
+        }
     }
 
     /// `granted`: the last epoch of the point, if a later claim may have made this node a replica again.
     pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<u64>) -> bool {
-        let holds =
-            |it: &&Handover| it.is_committed && granted.is_none_or(|epoch| epoch == it.epoch);
-        self.handovers.iter().filter(holds).filter(|it| change <= it.head).any(|it| {
+        let holds = |it: &&Handover| granted.is_none_or(|epoch| epoch == it.epoch);
+        self.committed.iter().filter(holds).filter(|it| change <= it.head).any(|it| {
             it.claimed.contains(point) && it.copies.iter().any(|copy| copy.contains(point))
         })
     }
+}
 
-    fn find(&mut self, claimant: NodeId, epoch: u64) -> Option<&mut Handover> {
-        self.handovers.iter_mut().find(|it| (it.claimed.from, it.epoch) == (claimant, epoch))
+impl Handover {
+    fn is_of(&self, claimant: NodeId, epoch: u64) -> bool {
+        (self.claimed.from, self.epoch) == (claimant, epoch)
     }
+}
+
+fn remember(handovers: &mut Vec<Handover>, new: Handover) {
+    if handovers.len() == MAX_HANDOVERS {
+        handovers.remove(0);
+    }
+    handovers.push(new);
 }
 
 const MAX_HANDOVERS: usize = 64;
@@ -86,8 +95,8 @@ mod tests {
     #[test]
     fn a_later_claim_ends_what_a_member_has_passed_on() {
         let (claimed, copies) = (Range::WHOLE, vec![Range::WHOLE]);
-        let handovers = vec![Handover { claimed, epoch: 2, copies, head: 9, is_committed: true }];
-        let departure = Departure { handovers, has_progressed: false };
+        let committed = vec![Handover { claimed, epoch: 2, copies, head: 9 }];
+        let departure = Departure { committed, ..Departure::default() };
         let passed = [Some(2), Some(3), None].map(|it| departure.has_passed_on(ZERO, 9, it));
         assert_eq!(passed, [true, false, true]);
     }

@@ -2,7 +2,6 @@
 //! that wait until a change is saved.
 
 use std::collections::VecDeque;
-use std::mem;
 
 use rs2p_base::NodeId;
 
@@ -13,25 +12,49 @@ use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::space::wire_struct;
 use crate::storage::Store;
-use crate::timeouts::{HUNG_DISK, SLOW_DISK};
+use crate::timeouts::{HUNG_DISK, SUSPECT};
 
 #[derive(Debug, Default)]
 pub(super) struct Disk {
-    /// As the store had it at the start, and as it has it now.
+    /// As the store had it at the start, as it should have it now, and as it was last given to the store.
     loaded: Option<Label>,
     label: Option<Label>,
-    has_changed: bool,
+    taken: Option<Label>,
     /// Differs between a file and each of its backups.
     pub(super) backup: u64,
     /// The last change that is on the disk; `None` if replies do not wait for one.
     saved: Option<u64>,
-    /// Replies that wait until a change is on the disk, each with the tick since which it does.
-    unsaved: VecDeque<(u64, NodeId, ReplicaMessage, u64)>,
+    unsaved: VecDeque<Unsaved>,
     ticks: u64,
-    /// Whether the last write has failed, and for how many ticks the last reply has waited.
-    has_failed: bool,
-    has_saved: bool,
-    waited: u64,
+    last_write: LastWrite,
+}
+
+/// Something that waits until a change is on the disk.
+#[derive(Debug)]
+struct Unsaved {
+    change: u64,
+    /// The tick at which it began to wait.
+    since: u64,
+    /// `None` for a probe, which only measures the disk.
+    reply: Option<(NodeId, ReplicaMessage)>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum LastWrite {
+    #[default]
+    None,
+    /// Its first reply had waited for so many ticks.
+    Saved(u64),
+    Failed,
+}
+
+/// From best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DiskState {
+    Sound,
+    Slow,
+    /// It reports errors, or hangs.
+    Failed,
 }
 
 /// It is saved together with the promises.
@@ -48,12 +71,17 @@ impl Disk {
     pub(super) fn restore(&mut self, label: Label) -> u64 {
         self.loaded = Some(label);
         self.label = Some(label);
+        self.taken = Some(label);
         label.forgotten
     }
 
     /// The label, if it has changed since the last call or `all` is needed.
     pub(super) fn take_changed(&mut self, all: bool) -> Option<Label> {
-        self.label.filter(|_| mem::take(&mut self.has_changed) || all)
+        if self.taken == self.label && !all {
+            return None;
+        }
+        self.taken = self.label;
+        self.label
     }
 
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
@@ -71,7 +99,6 @@ impl Disk {
         let label = Label { disk, backup: self.backup, forgotten };
         if self.label.map_or(self.saved.is_some(), |it| it != label) {
             self.label = Some(label);
-            self.has_changed = true;
             self.request_save(cx, store);
         }
     }
@@ -99,46 +126,44 @@ impl Disk {
 
     /// Whether so many pages of records wait for a peer that its further requests have to be repeated.
     pub(super) fn has_records_for(&self, peer: NodeId) -> bool {
-        let waiting = self.unsaved.iter().filter(|(_, to, ..)| *to == peer);
-        waiting.filter(|it| matches!(it.2, ReplicaMessage::Records { .. })).count() >= MAX_PAGES
+        let is_page = |it: &&Unsaved| matches!(it.reply, Some((to, ReplicaMessage::Records { .. })) if to == peer);
+        self.unsaved.iter().filter(is_page).count() >= MAX_PAGES
     }
 
     pub(super) fn is_awaited(&self) -> bool {
         !self.unsaved.is_empty()
     }
 
-    /// For how many ticks replies wait; `u64::MAX` if the last write has failed.
-    pub(super) fn lag(&self) -> u64 {
-        let oldest = self.unsaved.front().map_or(0, |(.., since)| self.ticks - since);
-        if self.has_failed { u64::MAX } else { oldest.max(self.waited) }
+    pub(super) fn state(&self) -> DiskState {
+        let waited = match self.last_write {
+            LastWrite::None => 0,
+            LastWrite::Saved(ticks) => ticks,
+            LastWrite::Failed => return DiskState::Failed,
+        };
+        let lag = waited.max(self.unsaved.front().map_or(0, |oldest| self.ticks - oldest.since));
+        if lag >= HUNG_DISK.into() {
+            DiskState::Failed
+        } else if lag >= SUSPECT.into() {
+            DiskState::Slow
+        } else {
+            DiskState::Sound
+        }
     }
 
     pub(super) fn cannot_vote(&self, cx: &Cx<'_>) -> bool {
-        cx.config.partition == Partition::Consistency && self.lag() >= HUNG_DISK
+        cx.config.partition == Partition::Consistency && self.state() == DiskState::Failed
     }
 
     pub(super) fn has_saved(&self) -> bool {
-        self.saved.is_none() || self.has_saved
+        !self.exists() || matches!(self.last_write, LastWrite::Saved(_))
     }
 
     /// If it `probes`, the disk gets something to write, so that its state becomes known.
     pub(super) fn on_tick(&mut self, cx: &mut Cx<'_>, store: &mut Store, probes: bool) {
         self.ticks += 1;
-        if probes && self.saved.is_some() && !self.is_awaited() {
+        if probes && self.exists() && !self.is_awaited() {
             store.touch();
-            self.reply_when_saved(cx, &mut Outbox::new(), store, cx.id, PROBE);
-        }
-    }
-
-    /// With availability, a claim waits for a disk that is slow no more than for one that fails.
-    pub(super) fn release_votes(&mut self, cx: &Cx<'_>, out: &mut Outbox) {
-        if cx.config.partition == Partition::Consistency || self.lag() < SLOW_DISK {
-            return;
-        }
-        for (_, to, reply, _) in &mut self.unsaved {
-            if matches!(reply, ReplicaMessage::Promise { .. } | ReplicaMessage::Accepted { .. }) {
-                out.push_back((mem::replace(to, cx.id), mem::replace(reply, PROBE)));
-            }
+            self.wait(cx, store, None);
         }
     }
 
@@ -153,25 +178,31 @@ impl Disk {
         if self.has(store.head()) {
             out.push_back((to, reply));
         } else if self.unsaved.len() < MAX_UNSAVED {
-            if self.unsaved.is_empty() {
-                cx.events.push(ChordEvent::Unsaved);
-            }
-            self.unsaved.push_back((store.head(), to, reply, self.ticks));
+            self.wait(cx, store, Some((to, reply)));
         } else {
             cx.counts.dropped += 1;
         }
     }
 
+    fn wait(&mut self, cx: &mut Cx<'_>, store: &Store, reply: Option<(NodeId, ReplicaMessage)>) {
+        if self.unsaved.is_empty() {
+            cx.events.push(ChordEvent::Unsaved);
+        }
+        self.unsaved.push_back(Unsaved { change: store.head(), since: self.ticks, reply });
+    }
+
     /// The changes up to `count` are on the disk. `None`: it fails, and the replies report that.
     pub(super) fn on_saved(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, count: Option<u64>) {
         self.saved = self.saved.map(|saved| saved.max(count.unwrap_or(0)));
-        self.has_failed = count.is_none();
-        self.has_saved = self.has_saved || count.is_some();
-        let mut waited = None;
-        while let Some((_, to, mut reply, since)) =
-            self.unsaved.pop_front_if(|(change, ..)| count.is_none_or(|it| *change <= it))
-        {
-            self.waited = *waited.get_or_insert(self.ticks - since);
+        let is_due = |it: &Unsaved| count.is_none_or(|count| it.change <= count);
+        self.last_write = match (self.unsaved.front(), self.last_write) {
+            _ if count.is_none() => LastWrite::Failed,
+            (Some(first), _) if is_due(first) => LastWrite::Saved(self.ticks - first.since),
+            (_, LastWrite::Saved(ticks)) => LastWrite::Saved(ticks),
+            _ => LastWrite::Saved(0),
+        };
+        while let Some(due) = self.unsaved.pop_front_if(|it| is_due(it)) {
+            let Some((to, mut reply)) = due.reply else { continue };
             if let ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } = &mut reply
             {
                 *is_saved = count.is_some();
@@ -189,7 +220,5 @@ impl Disk {
 
 wire_struct!(Label { disk, backup, forgotten });
 
-/// A reply that only measures the disk: no lease has this epoch.
-const PROBE: ReplicaMessage = ReplicaMessage::Polled { number: 0, epoch: 0 };
 const MAX_UNSAVED: usize = 16_384;
 const MAX_PAGES: usize = 8;

@@ -13,7 +13,7 @@ use crate::context::Cx;
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Reply};
 use crate::space::Range;
-use crate::timeouts::SUPERSEDE_TIMEOUT;
+use crate::timeouts::{STUCK, TICK};
 
 /// Compares the groups that include this node with those that should.
 pub(super) struct Orphans<'a> {
@@ -44,7 +44,7 @@ impl Orphans<'_> {
     pub(super) fn report_at(&self, cx: &Cx<'_>, calls: &mut Calls, point: NodeId) {
         if let Some(group) = self.group_at(cx, point) {
             let op = Op::Supersede { point, epoch: epoch_to_exceed(cx, group) };
-            calls.start(cx, Caller::Replica, op, SUPERSEDE_TIMEOUT);
+            calls.start(cx, Caller::Replica, op, TICK * STUCK);
         }
     }
 

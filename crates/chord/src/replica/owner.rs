@@ -34,23 +34,29 @@ pub(super) struct Owner {
     pub(super) is_outdated: bool,
     /// The change of the store with which the lease began.
     pub(super) first_change: u64,
-    /// Whether all replicas have every record from before the previous heartbeat.
-    pub(super) is_complete: bool,
     /// The incomplete rounds: first those in flight, then unsent ones.
     rounds: VecDeque<Round>,
     backlog: Backlog,
     /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
     owed: Vec<Slot>,
-    /// Ticks for which rounds have been in flight without progress.
-    stalled: u32,
-    /// Whether they wait for a large message to reach a replica.
-    is_moving: bool,
+    pace: Pace,
+    /// If no majority has saved the last write: the heartbeats for which that counts.
+    unsaved: u8,
     /// The requests whose answers wait in a round.
     pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
     dirty: BTreeMap<Slot, u64>,
     /// Replicas that are full, one bit each.
     full: u8,
+}
+
+/// How the rounds in flight get on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Pace {
+    /// A large message is on its way to a replica.
+    Moving,
+    /// None has completed for so many ticks.
+    Waiting(u32),
 }
 
 #[derive(Debug, Default)]
@@ -97,12 +103,11 @@ impl Owner {
             group,
             is_outdated: false,
             first_change,
-            is_complete: false,
             rounds: VecDeque::from([Round { is_urgent: true, ..Round::default() }]),
             backlog,
             owed,
-            stalled: 0,
-            is_moving: false,
+            pace: Pace::Waiting(0),
+            unsaved: 0,
             pending: BTreeSet::new(),
             dirty: BTreeMap::new(),
             full: 0,
@@ -132,7 +137,17 @@ impl Owner {
 
     /// Whether rounds are in flight, and none has been completed for some ticks.
     pub(super) fn is_stalled(&self) -> bool {
-        self.stalled >= LATE
+        self.pace >= Pace::Waiting(LATE)
+    }
+
+    /// Whether clients are turned away, because rounds do not complete or are not saved.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.pace >= Pace::Waiting(ROUND_TIMEOUT) || self.unsaved > 0
+    }
+
+    /// See [`Backlog::is_complete`].
+    pub(super) fn is_complete(&self) -> bool {
+        self.backlog.is_complete()
     }
 
     /// The replicas that lack records which no round will bring. Only a new claim brings them up to date.
@@ -213,7 +228,7 @@ impl Owner {
 
     /// The answer to an inquiry, if the answer to its request waits in a round.
     pub(super) fn progress(&self, route: &Route) -> Option<Answer> {
-        let is_moving = self.is_moving;
+        let is_moving = self.pace == Pace::Moving;
         self.pending.contains(&request_of(route)).then_some(Answer::Pending { is_moving })
     }
 
@@ -254,7 +269,11 @@ impl Owner {
             Ack::Unknown => self.backlog.leave_behind(from),
             Ack::Stored { end, is_saved, is_full } if self.backlog.contains(number) => {
                 self.lease.range = self.lease.range.before(end).unwrap_or(self.lease.range);
-                self.full = self.full & !(1 << index) | u8::from(is_full) << index;
+                if is_full {
+                    self.full |= 1 << index;
+                } else {
+                    self.full &= !(1 << index);
+                }
                 let position = number.checked_sub(self.backlog.incomplete());
                 if let Some(round) = position.map(|it| &mut self.rounds[it as usize]) {
                     round.stored |= 1 << index;
@@ -288,17 +307,21 @@ impl Owner {
             round.ticks += 1;
         }
         let is_moving = |id| peers.is_transferring(cx.now, id);
-        self.is_moving = self.rounds.front().is_some_and(|round| {
+        let is_moving = self.rounds.front().is_some_and(|round| {
             let stored = |index: usize| round.stored & 1 << index != 0;
             let expected =
                 self.group.ids().enumerate().filter(|(it, id)| stored(*it) || is_moving(*id));
             let count = expected.count();
             count >= self.group.majority() && count > round.stored.count_ones() as usize
         });
-        self.stalled =
-            if in_flight == 0 || self.is_moving { 0 } else { self.stalled.saturating_add(1) };
+        self.pace = match self.pace {
+            _ if is_moving => Pace::Moving,
+            _ if in_flight == 0 => Pace::Waiting(0),
+            Pace::Moving => Pace::Waiting(1),
+            Pace::Waiting(ticks) => Pace::Waiting(ticks.saturating_add(1)),
+        };
         self.complete_rounds(cx, answers);
-        if self.stalled >= ROUND_TIMEOUT {
+        if self.pace >= Pace::Waiting(ROUND_TIMEOUT) {
             self.reject_waiting(answers);
         }
         self.backlog.on_tick(cx, peers, out, self.lease.epoch)
@@ -309,7 +332,8 @@ impl Owner {
         if !self.is_busy() {
             self.renew();
         }
-        self.is_complete = self.backlog.on_heartbeat();
+        self.backlog.on_heartbeat();
+        self.unsaved = self.unsaved.saturating_sub(1);
     }
 
     pub(super) fn purge(&mut self, tombstones: Vec<(Slot, Version)>) {
@@ -345,7 +369,7 @@ impl Owner {
             debug_assert!(
                 round.saved & !round.stored == 0 && round.stored.count_ones() >= majority
             );
-            self.stalled = 0;
+            self.pace = self.pace.min(Pace::Waiting(0));
             self.backlog.on_complete(round.stored);
             if cx.config.partition == Partition::Consistency {
                 self.backlog.prefer(round.saved);
@@ -357,6 +381,9 @@ impl Owner {
             let has_shrunk = round.lease_end != Some(self.lease.range.to);
             for Waiting { point, route, mut answer } in round.waiting {
                 self.pending.remove(&request_of(&route));
+                if matches!(answer, Answer::Written { .. }) {
+                    self.unsaved = if saved < majority { 2 } else { 0 };
+                }
                 match &mut answer {
                     _ if !self.lease.range.contains(point) => answer = Answer::NotReady,
                     // They show a range, and the round is not valid for all of it.

@@ -8,17 +8,18 @@ use std::time::Duration;
 use rs2p_base::{NodeId, Time, VecMap};
 
 use super::claim::{Claim, Terms};
+use super::footing::Footing;
 use super::owner::Owner;
 use super::promises::Promises;
 use super::proposer::Quorum;
 use super::quorum::{Part, Reports, Trust};
 use crate::config::Partition;
 use crate::context::Cx;
+use crate::marks::Mark;
 use crate::ring::{Peers, Reach};
 use crate::space::{Contact, Range, distance};
 use crate::timeouts::{
-    AVOID_FAILING, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, MERGING,
-    UNREACHABLE,
+    AVOID_LATE, FORCE, FORCE_ALONE, FORCE_UNKNOWN, LONGEST_OUTAGE, LONGEST_PAUSE, UNREACHABLE,
 };
 
 #[derive(Debug, Default)]
@@ -35,12 +36,7 @@ pub(super) struct Planner {
     /// Those of the attempts that were forced, and the replicas for whose return the last one yields.
     forced: u32,
     missing: Vec<NodeId>,
-    /// The replicas of its own range without which it has forced claims. They may have served that range since.
-    skipped: Vec<Contact>,
-    /// Whether it is alone since a forced claim. The node may not know which replicas that claim has skipped.
-    is_isolated: bool,
-    /// The ticks for which it still waits for them, or for the word of a witness, once it has met a ring again.
-    merging: Option<u32>,
+    pub(super) footing: Footing,
     /// A part of this node's range that belongs to a member which only this peer can reach.
     detour: Option<(Range, NodeId)>,
     /// The owners that the last pre-vote has found.
@@ -65,20 +61,7 @@ impl Planner {
     }
 
     pub(super) fn is_pausing(&self) -> bool {
-        self.pause > 0 || self.merging.is_some_and(|ticks| ticks > 0)
-    }
-
-    /// The replicas that have to be asked before a node that was cut off serves a part of a ring again.
-    pub(super) fn skipped(&self) -> impl Iterator<Item = NodeId> {
-        self.skipped.iter().map(|it| it.id)
-    }
-
-    pub(super) fn is_isolated(&self) -> bool {
-        self.is_isolated
-    }
-
-    pub(super) fn was_cut_off(&self) -> bool {
-        self.is_isolated || !self.skipped.is_empty()
+        self.pause > 0 || self.footing.is_waiting()
     }
 
     pub(super) fn detour(&self, point: NodeId) -> Option<NodeId> {
@@ -98,23 +81,18 @@ impl Planner {
 
     pub(super) fn on_tick(&mut self) {
         self.pause = self.pause.saturating_sub(1);
-        self.merging = self.merging.map(|ticks| ticks.saturating_sub(1));
+        self.footing.on_tick();
         self.blocked = self.blocked.map(|ticks| ticks.saturating_add(1));
     }
 
     /// An attempt has obtained a lease with so many replicas.
-    pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, replicas: usize, is_forced: bool) {
-        self.is_isolated =
-            replicas == 1 && cx.config.replicas() > 1 && (is_forced || self.is_isolated);
+    pub(super) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
+        self.footing.on_obtained(replicas, is_forced);
         self.committed.clear();
-        if replicas > 1 && !is_forced {
-            self.skipped.clear();
-        }
     }
 
-    /// A node that returns can still make a quorum of the group in which it was alone.
     pub(super) fn on_withdrawn(&mut self) {
-        *self = Self { is_isolated: self.is_isolated, ..Self::default() };
+        *self = Self { footing: self.footing.after_withdrawal(), ..Self::default() };
     }
 
     /// An attempt has ended without a lease.
@@ -135,8 +113,9 @@ impl Planner {
         self.avoided.retain(|_, until| cx.now < *until);
         // If most disks are slow, there are no better ones.
         let sound = || peers.members().filter(|id| peers.is_sound(*id)).count();
-        for id in peers.failing().filter(|_| peers.failing().count() <= sound()) {
-            self.avoided.insert(id, cx.now + AVOID_FAILING);
+        let failing = Vec::from_iter(peers.failing());
+        if !failing.is_empty() && failing.len() <= sound() {
+            self.avoid(cx, &failing, AVOID_LATE);
         }
         let current =
             || owner.iter().flat_map(|owner| &owner.group.replicas).map(|(contact, _)| contact);
@@ -154,14 +133,16 @@ impl Planner {
         if !is_recovering
             && owner.is_some_and(|it| self.is_sufficient(it, range, &replicas, is_live))
         {
-            let (avoided, skipped) = (mem::take(&mut self.avoided), mem::take(&mut self.skipped));
-            *self = Self { avoided, skipped, is_isolated: self.is_isolated, ..Self::default() };
+            self.footing.set_merging(false);
+            let (avoided, footing) = (mem::take(&mut self.avoided), mem::take(&mut self.footing));
+            *self = Self { avoided, footing, ..Self::default() };
             return None;
         }
         let was_alone = owner.is_some_and(|it| it.group.replicas.len() == 1);
-        let lacks = self.skipped.iter().filter(|it| peers.want(cx, it) != Reach::Live).count() > 0;
-        let waits = was_alone && lacks && peers.members().next().is_some();
-        self.merging = waits.then(|| self.merging.unwrap_or(MERGING));
+        let lacks =
+            self.footing.skipped().iter().filter(|it| peers.want(cx, it) != Reach::Live).count()
+                > 0;
+        self.footing.set_merging(was_alone && lacks && peers.members().next().is_some());
         if self.is_pausing() {
             return None;
         }
@@ -180,10 +161,14 @@ impl Planner {
             .chain(further)
             .chain([range.to])
             .filter_map(|id| peers.contact(id));
-        // The predecessor of a joining node has the records, whatever other nodes report.
-        let known = current().chain(predecessor.filter(|_| owner.is_none()));
-        let known = known.chain(self.skipped.iter().filter(|_| was_alone));
-        let nodes: Vec<_> = cx.contact().into_iter().chain(others).chain(known.cloned()).collect();
+        let mut nodes =
+            Vec::from_iter(cx.contact().into_iter().chain(others).chain(current().cloned()));
+        if owner.is_none() {
+            // The predecessor of a joining node has the records, whatever other nodes report.
+            nodes.extend(predecessor.cloned());
+        } else if was_alone {
+            nodes.extend_from_slice(self.footing.skipped());
+        }
         Some(Claim::new(cx, range, nodes))
     }
 
@@ -254,9 +239,7 @@ impl Planner {
             let own = parts.first().into_iter().flat_map(|it| &it.groups);
             for (contact, _) in own.flat_map(|it| &it.replicas).filter(|it| !all.contains(it.0.id))
             {
-                if self.skipped.len() < WIDE_PROBE && !self.skipped.contains(contact) {
-                    self.skipped.push(contact.clone());
-                }
+                self.footing.skip(contact);
             }
             self.forced = self.forced.saturating_add(1);
             // A replica that comes and goes must not keep the range out of service.
@@ -286,7 +269,7 @@ impl Planner {
     /// How much of a range this node may claim, and with which quorums.
     fn reach(
         &mut self,
-        cx: &Cx<'_>,
+        cx: &mut Cx<'_>,
         peers: &Peers,
         all: &Reports<'_>,
         wanted: Range,
@@ -299,6 +282,9 @@ impl Planner {
             wanted.contains(*point) && all.committed(*point) < Some(*epoch)
         });
         let outdated = Vec::from_iter(self.committed.iter().map(|(point, _)| *point));
+        if !outdated.is_empty() && all.obtainable(wanted, Trust::Disks).is_some() {
+            cx.counts.marks.hit(Mark::OldQuorum);
+        }
         let starts = all.parts(wanted).into_iter().map(|part| part.range.from);
         self.committed.extend(starts.filter_map(|it| Some((it, all.committed(it)?))));
         self.committed.truncate(Promises::MAX_SEGMENTS);

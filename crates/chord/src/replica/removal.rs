@@ -4,6 +4,7 @@ use rs2p_base::{NodeId, Time};
 
 use super::Replica;
 use crate::context::Cx;
+use crate::marks::Mark;
 use crate::ring::Peers;
 use crate::space::{Range, Slot, Version, distance};
 use crate::storage::Held;
@@ -61,6 +62,7 @@ impl Replica {
     /// A transfer has taken a step. With the last one, it retires the records that are outdated.
     pub(super) fn on_transferred(&mut self, cx: &mut Cx<'_>, from: NodeId) {
         for range in self.acceptor.transfers.settle(cx, &mut self.store) {
+            cx.counts.marks.hit(Mark::Stale);
             self.acceptor.copies.on_mixed(range);
             // No round removes the records from its replicas, or tells its watchers.
             if let Some(owner) = &mut self.owner {
@@ -77,7 +79,7 @@ impl Replica {
         let owner = self.owner.as_ref().filter(|it| !it.is_busy() && !it.is_outdated)?;
         let knows_horizons = |id| id == cx.id || peers.knows_horizons(id) || !peers.contains(id);
         // Otherwise a replica that has missed a deletion would bring the key back.
-        let is_safe = owner.is_complete
+        let is_safe = owner.is_complete()
             || !self.intake.has_legacy_peers && owner.group.ids().all(knows_horizons);
         is_safe.then_some(owner.first_change)
     }

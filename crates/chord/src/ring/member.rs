@@ -133,6 +133,13 @@ impl Member {
                 peers.pass_on_complaint(cx, from, id);
             }
             RingMessage::Unheard { by } => peers.on_silent(cx, by),
+            RingMessage::Trial { number, ballast } => Peers::on_trial(cx, from, number, ballast),
+            RingMessage::Tried { number, .. } => peers.on_tried(cx, from, number),
+            RingMessage::Slow { id } => {
+                if peers.is_sound(from) {
+                    peers.on_slow(cx, id);
+                }
+            }
             RingMessage::Large => peers.on_large(cx, from),
             RingMessage::Receiving => peers.on_receiving(cx.now, from),
             RingMessage::Hello { hello, .. } => peers.on_hello(from, hello),
@@ -220,6 +227,12 @@ impl Member {
         let is_next = before.successor() == Some(from) || before.owns(from);
         let Some(contact) = peers.contact(from).filter(|_| is_next) else { return };
         peers.on_answer(from, true);
+        // A member takes its range out of service, so it must not wait for a dial to the node that has the records.
+        let is_dialling = before.predecessor().is_some_and(|id| peers.is_dialling(id));
+        if self.is_joining() && is_dialling {
+            self.asked = None;
+            return;
+        }
         let (mut ring, before) = (before.clone(), before.successors().to_vec());
         let view = self.learn(cx, neighbours);
         self.contacts.insert(from, contact);

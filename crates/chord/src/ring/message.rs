@@ -1,5 +1,6 @@
 //! The messages of ring maintenance and failure detection.
 
+use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
 
 pub(crate) use crate::context::RING;
@@ -65,6 +66,19 @@ pub(crate) enum RingMessage {
     Unheard {
         by: NodeId,
     },
+    /// Asks for the same bytes. This and the following messages are only for peers that know branches.
+    Trial {
+        number: u64,
+        ballast: Bytes,
+    },
+    Tried {
+        number: u64,
+        ballast: Bytes,
+    },
+    /// The line to this member, which can be the receiver, is far slower than another.
+    Slow {
+        id: NodeId,
+    },
 }
 
 /// The ring of a node, or its part in the creation of one.
@@ -123,6 +137,9 @@ wire_enum!(RingMessage {
     19 => GetTime { number },
     20 => Time { number, millis },
     21 => Unheard { by },
+    22 => Trial { number, ballast },
+    23 => Tried { number, ballast },
+    24 => Slow { id },
 });
 wire_enum!(Role {
     0 => Client {},

@@ -3,21 +3,24 @@
 //! A peer that owes a reply is pinged, and is *suspect* if it stays silent. The detector counts its
 //! own ticks instead of reading the clock, so a node that was paused suspects no peer for that.
 
+mod lines;
 mod rings;
 mod sickness;
 
 use std::mem;
 
 use rand::seq::SliceRandom as _;
-use rs2p_base::{Capability, Endpoint, Handshake, NodeId, RequestId, Time, VecMap};
+use rs2p_base::{Capability, Endpoint, Handshake, LinkId, NodeId, RequestId, Time, VecMap};
 
+pub(crate) use self::lines::Ballast;
+use self::lines::Trials;
 use super::flow::Flow;
 use super::message::{Hello, RING, RingMessage};
 use crate::context::{Cx, Timer};
 use crate::limits;
 use crate::space::Contact;
 use crate::timeouts::{
-    LATE, LONG_SILENCE, REDIAL_AFTER, SHORT_LINK, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER, WARN,
+    GRACE, LATE, LONG_SILENCE, RECENT, REDIAL_AFTER, SUSPECT, TICK, UNREACHABLE, UNUSED_AFTER,
 };
 
 /// The additions to the protocol that a peer knows. Each includes those before it.
@@ -44,6 +47,7 @@ pub(crate) struct Peers {
     /// When all peers were last checked because one had failed.
     checked: Time,
     has_changed: bool,
+    trials: Trials,
     /// The number of peers at which the mesh rejects further ones.
     pub(crate) capacity: usize,
 }
@@ -51,9 +55,7 @@ pub(crate) struct Peers {
 #[derive(Debug)]
 struct Peer {
     address: Option<Endpoint>,
-    /// `None` until its greeting arrives.
-    is_member: Option<bool>,
-    was_member: bool,
+    greeting: Greeting,
     hello: Option<Hello>,
     /// Whether its hello names a ring that is not this node's.
     is_foreign: bool,
@@ -64,9 +66,13 @@ struct Peer {
     /// When its link opened.
     since: Time,
     heard: Time,
+    /// The link of its last message.
+    link: Option<LinkId>,
     /// When it was heard again after a long silence.
     revived: Option<Time>,
     flow: Flow,
+    /// For how many ticks a ping has waited behind large messages.
+    clogged: Option<u32>,
     /// When a module last needed the link.
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
@@ -74,8 +80,18 @@ struct Peer {
     revision: Revision,
     /// Whether it has announced that it cannot store records.
     is_failing: bool,
-    /// Whether it has complained that this node does not answer. Only a pong shows that messages reach it.
+    /// Whether it has complained that this node does not answer, or its line is clogged. Only a pong shows that messages reach it.
     is_deaf: bool,
+}
+
+/// What a peer has said that it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Greeting {
+    Awaited,
+    Member,
+    Client,
+    /// A client that was a member on this link.
+    Former,
 }
 
 #[derive(Debug)]
@@ -95,17 +111,25 @@ pub(crate) enum Reach {
 }
 
 impl Peer {
+    fn is_member(&self) -> bool {
+        self.greeting == Greeting::Member
+    }
+
+    fn is_client(&self) -> bool {
+        matches!(self.greeting, Greeting::Client | Greeting::Former)
+    }
+
     fn is_suspect(&self) -> bool {
         self.owes.is_some_and(|ticks| ticks >= SUSPECT)
     }
 
     fn is_live_member(&self) -> bool {
-        self.is_member == Some(true) && self.is_admitted() && !self.is_suspect()
+        self.is_member() && self.is_admitted() && !self.is_suspect()
     }
 
     /// Whether its ring is known. A member always has one.
     fn is_introduced(&self) -> bool {
-        self.hello.is_some_and(|it| it.ring.id.is_some() || self.is_member != Some(true))
+        self.hello.is_some_and(|it| it.ring.id.is_some() || !self.is_member())
     }
 
     fn is_admitted(&self) -> bool {
@@ -125,7 +149,7 @@ impl Peers {
     pub(crate) fn reach(&self, id: NodeId) -> Reach {
         match self.peers.get(&id) {
             Some(peer) if peer.is_suspect() || peer.is_foreign => Reach::Dead,
-            Some(peer) if peer.is_failing && peer.is_member == Some(false) => Reach::Dead,
+            Some(peer) if peer.is_failing && peer.is_client() => Reach::Dead,
             Some(_) => Reach::Live,
             None if self.unreachable.contains_key(&id) => Reach::Dead,
             None => Reach::Pending,
@@ -135,6 +159,10 @@ impl Peers {
     /// Whether large messages to or from a peer are making progress. Others may be waiting behind them.
     pub(crate) fn is_transferring(&self, now: Time, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.flow.is_moving(now))
+    }
+
+    pub(super) fn is_dialling(&self, id: NodeId) -> bool {
+        self.dials.contains_key(&id) && self.reach(id) == Reach::Pending
     }
 
     pub(crate) fn is_suspect(&self, id: NodeId) -> bool {
@@ -158,8 +186,7 @@ impl Peers {
 
     /// Whether a node has failed or has left the ring.
     pub(crate) fn is_gone(&self, id: NodeId) -> bool {
-        self.reach(id) == Reach::Dead
-            || self.peers.get(&id).is_some_and(|peer| peer.is_member == Some(false))
+        self.reach(id) == Reach::Dead || self.peers.get(&id).is_some_and(Peer::is_client)
     }
 
     /// The peers that are members of a ring and not suspect.
@@ -185,9 +212,7 @@ impl Peers {
     pub(crate) fn former_members(&self) -> impl Iterator<Item = NodeId> {
         self.peers
             .iter()
-            .filter(|(_, peer)| {
-                peer.was_member && peer.is_member == Some(false) && !peer.is_foreign
-            })
+            .filter(|(_, peer)| peer.greeting == Greeting::Former && !peer.is_foreign)
             .map(|(id, _)| *id)
     }
 
@@ -211,7 +236,7 @@ impl Peers {
     }
 
     pub(crate) fn is_strange_member(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|it| it.is_stranger && it.is_member == Some(true))
+        self.peers.get(&id).is_some_and(|it| it.is_stranger && it.is_member())
     }
 
     /// This node has obtained a lease in view of all current members.
@@ -298,14 +323,15 @@ impl Peers {
         let (heard, needed) = (cx.now, is_dialled.then_some(cx.now));
         let peer = Peer {
             address: handshake.address.clone(),
-            is_member: None,
-            was_member: false,
+            greeting: Greeting::Awaited,
+            clogged: None,
             hello: None,
             is_foreign: false,
             is_stranger: true,
             owes: None,
             since: cx.now,
             heard,
+            link: None,
             revived: None,
             flow: Flow::default(),
             needed,
@@ -351,7 +377,7 @@ impl Peers {
         self.has_changed = true;
         // A node that is full, or refuses this one, closes the link after the handshake. Either
         // side can have dialled.
-        if peer.is_member.is_none() || peer.is_dialled && now.since(peer.since) < SHORT_LINK {
+        if peer.greeting == Greeting::Awaited || peer.is_dialled && now.since(peer.since) < RECENT {
             self.note_unreachable(now, id);
         } else if peer.is_suspect() {
             // It may be dialled at once, but no claim should wait for that.
@@ -376,7 +402,7 @@ impl Peers {
         }
         peer.flow.on_message();
         // Until its role and its ring are known, it owes those.
-        if peer.is_member.is_some() && peer.hello.is_some() && !peer.is_deaf {
+        if peer.greeting != Greeting::Awaited && peer.hello.is_some() && !peer.is_deaf {
             self.has_changed |= peer.is_suspect();
             peer.owes = None;
         }
@@ -385,17 +411,26 @@ impl Peers {
 
     /// A peer has answered, so messages reach it.
     pub(crate) fn on_answer(&mut self, id: NodeId, is_member: bool) {
-        self.peers.get_mut(&id).into_iter().for_each(|peer| peer.is_deaf = false);
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.is_deaf = false;
+            peer.clogged = None;
+        }
         self.on_role(id, is_member);
     }
 
     pub(crate) fn on_role(&mut self, id: NodeId, is_member: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            self.has_changed |=
-                peer.is_member.replace(is_member) != Some(is_member) || peer.is_suspect();
+            let greeting = match peer.greeting {
+                _ if is_member => Greeting::Member,
+                Greeting::Member | Greeting::Former => Greeting::Former,
+                Greeting::Awaited | Greeting::Client => Greeting::Client,
+            };
+            self.has_changed |= peer.greeting != greeting || peer.is_suspect();
+            peer.greeting = greeting;
             peer.is_stranger &= is_member;
-            peer.was_member |= is_member;
-            peer.owes = peer.owes.filter(|_| peer.hello.is_none() || peer.is_deaf);
+            if peer.hello.is_some() && !peer.is_deaf {
+                peer.owes = None;
+            }
         }
     }
 
@@ -404,8 +439,8 @@ impl Peers {
     pub(super) fn on_silent(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         let is_quiet = cx.now.since(last_heard(cx, id)) >= TICK * LATE;
         let Some(peer) = self.peers.get_mut(&id).filter(|_| is_quiet) else { return };
-        if peer.owes < Some(WARN) {
-            peer.owes = Some(WARN);
+        if peer.owes < Some(GRACE) {
+            peer.owes = Some(GRACE);
             cx.send(id, RING, &RingMessage::Ping);
             cx.wake(Timer::Peers, TICK);
         } else if peer.owes == Some(SUSPECT - 1) {
@@ -423,23 +458,33 @@ impl Peers {
     }
 
     pub(super) fn on_receiving(&mut self, now: Time, id: NodeId) {
-        self.peers.get_mut(&id).into_iter().for_each(|peer| peer.flow.on_progress(now));
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.flow.on_progress(now);
+        }
     }
 
     pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>) {
         self.report_progress(cx);
+        self.check_lines(cx);
         let owing = self.peers.iter().filter(|(_, peer)| peer.owes.is_some());
         let mut has_new_suspect = false;
         for id in owing.map(|(id, _)| *id).collect::<Vec<_>>() {
             has_new_suspect |= self.check(cx, id);
         }
         self.has_changed |= has_new_suspect;
+        if has_new_suspect {
+            self.redial_if_alone(cx);
+        }
         // Nodes often fail together. Requests would find the others one timeout after the other.
         if has_new_suspect && cx.now.since(self.checked) >= REDIAL_AFTER {
             self.checked = cx.now;
-            self.peers.values_mut().for_each(|peer| peer.owes = peer.owes.or(Some(0)));
+            for peer in self.peers.values_mut() {
+                peer.owes.get_or_insert(0);
+            }
         }
-        self.dials.values_mut().for_each(|dial| dial.ticks += 1);
+        for dial in self.dials.values_mut() {
+            dial.ticks += 1;
+        }
         let slow = self.dials.iter().filter(|(_, dial)| dial.ticks == UNREACHABLE);
         for id in slow.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.note_unreachable(cx.now, id);
@@ -478,17 +523,24 @@ impl Peers {
         }
         if peer.revision >= Revision::Horizons
             && !peer.is_deaf
-            && (ticks == WARN || ticks.is_multiple_of(SUSPECT))
+            && (ticks == GRACE || ticks.is_multiple_of(SUSPECT))
         {
             cx.send(id, RING, &RingMessage::Silent { id });
         }
-        if [WARN, SUSPECT].contains(&ticks) && peer.is_member == Some(true) {
-            let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());
-            let mut neighbours: Vec<_> = before.collect();
-            neighbours.extend(self.member_after(id).filter(|it| !neighbours.contains(it)));
-            neighbours.into_iter().for_each(|to| cx.send(to, RING, &RingMessage::Silent { id }));
+        if [GRACE, SUSPECT].contains(&ticks) && peer.is_member() {
+            for to in self.neighbours_of(cx, id) {
+                cx.send(to, RING, &RingMessage::Silent { id });
+            }
         }
         ticks == SUSPECT
+    }
+
+    /// The members whose consent a takeover of a peer's range needs.
+    fn neighbours_of(&self, cx: &Cx<'_>, id: NodeId) -> Vec<NodeId> {
+        let before = self.members_before(id).filter(|it| *it != id).take(cx.config.replicas());
+        let mut neighbours: Vec<_> = before.collect();
+        neighbours.extend(self.member_after(id).filter(|it| !neighbours.contains(it)));
+        neighbours
     }
 
     fn note_unreachable(&mut self, now: Time, id: NodeId) {

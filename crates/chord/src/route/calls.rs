@@ -318,7 +318,13 @@ impl Calls {
             }
             match call.state {
                 State::Sent(hop) if is_early => {
-                    hop.into_iter().for_each(|hop| peers.expect_reply(cx, hop));
+                    if let Some(hop) = hop {
+                        peers.expect_reply(cx, hop);
+                        let is_large = call.op.weight() >= LARGE || peers.is_receiving(hop);
+                        if call.caller == Caller::Client && is_large {
+                            peers.watch_line(cx, hop);
+                        }
+                    }
                     self.wake_after(cx, number, REPLY_TIMEOUT.saturating_sub(waited));
                     continue;
                 }

@@ -15,6 +15,7 @@ use super::values::Values;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::limits;
+use crate::marks::Mark;
 use crate::space::{
     Expiry, LOCK_PREFIX, Lookup, Range, Record, Signed, Slot, Stamp, WriteId, ZERO,
 };
@@ -253,6 +254,7 @@ impl Store {
                 return Ok(false);
             }
             if by_rank.is_le() {
+                cx.counts.marks.hit(Mark::Raised);
                 record.raise_above(held.version());
             }
         }

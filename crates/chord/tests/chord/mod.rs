@@ -16,6 +16,7 @@ mod hostile;
 mod joining;
 mod leases;
 mod limits;
+mod lines;
 mod locks;
 mod majorities;
 mod mirrors;

@@ -135,6 +135,14 @@ impl Net {
         self.sim.machine(node).unwrap()
     }
 
+    /// How often the running nodes have taken a rare branch.
+    pub(crate) fn marks(&self, name: &str) -> u32 {
+        let nodes = self.sim.nodes().filter_map(|node| self.sim.machine(node));
+        nodes
+            .map(|chord| chord.status().counts.marks.all().find(|it| it.0 == name).unwrap().1)
+            .sum()
+    }
+
     /// The members in the order of the ring.
     pub(crate) fn ring(&self) -> Vec<NodeIndex> {
         self.members().into_iter().map(|(_, node)| node).collect()

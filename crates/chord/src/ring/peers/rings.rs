@@ -4,7 +4,7 @@ use std::mem;
 
 use rs2p_base::NodeId;
 
-use super::{Peer, Peers, Reach};
+use super::{Greeting, Peer, Peers, Reach};
 use crate::ring::message::{Hello, Role};
 use crate::space::RingSettings;
 
@@ -23,9 +23,8 @@ impl Peers {
 
     /// The rings of the peers that are members, or have been.
     pub(crate) fn rings(&self) -> impl Iterator<Item = RingSettings> {
-        let held = |peer: &Peer| {
-            peer.hello.filter(|it| it.role == Role::Holder || peer.is_member == Some(true))
-        };
+        let held =
+            |peer: &Peer| peer.hello.filter(|it| it.role == Role::Holder || peer.is_member());
         self.peers.values().filter_map(held).map(|it| it.ring).filter(|it| it.id.is_some())
     }
 
@@ -44,13 +43,20 @@ impl Peers {
         self.peers.get(&id).is_some_and(Peer::is_admitted)
     }
 
+    /// Whether a peer is a member of this node's ring, even if it is suspect.
+    pub(crate) fn has_joined(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.is_member() && peer.is_admitted())
+    }
+
     /// The peer is not admitted until the next call of [`admit`](Self::admit).
     pub(crate) fn on_hello(&mut self, id: NodeId, hello: Hello) {
         if let Some(peer) = self.peers.get_mut(&id) {
             let before = peer.hello.replace(hello);
             peer.is_foreign |= before.is_none_or(|it| it.ring != hello.ring);
             self.has_changed |= before != Some(hello);
-            peer.owes = peer.owes.filter(|_| peer.is_member.is_none());
+            if peer.greeting != Greeting::Awaited {
+                peer.owes = None;
+            }
         }
     }
 

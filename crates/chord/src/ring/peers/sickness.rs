@@ -1,15 +1,14 @@
 //! What peers tell each other about members that are only half broken.
 
 use std::mem;
-use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
 
-use super::{Peers, Reach, Revision, last_heard};
+use super::{Peer, Peers, Reach, Revision, last_heard};
 use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::message::{RING, RingMessage};
-use crate::timeouts::{LATE, RECENTLY_HEARD};
+use crate::timeouts::{LATE, RECENT, STALLED};
 
 impl Peers {
     /// Whether a peer knows the messages and rules that rs2p 0.1.0 lacks.
@@ -27,6 +26,12 @@ impl Peers {
         self.peers.get(&id).is_some_and(|peer| peer.is_live_member() && !peer.is_failing)
     }
 
+    /// The same, if its reply may still be on its way over a thin line.
+    pub(crate) fn may_be_sound(&self, id: NodeId) -> bool {
+        let is_fit = |peer: &Peer| !peer.is_failing && peer.owes < Some(STALLED);
+        self.has_joined(id) && self.peers.get(&id).is_some_and(is_fit)
+    }
+
     /// The peers that have announced that they cannot store records.
     pub(crate) fn failing(&self) -> impl Iterator<Item = NodeId> {
         self.peers.iter().filter(|(_, peer)| peer.is_failing).map(|(id, _)| *id)
@@ -34,13 +39,13 @@ impl Peers {
 
     /// Whether a message of a peer has arrived within the last second.
     pub(crate) fn is_recent(&self, now: Time, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < Duration::from_secs(1))
+        self.peers.get(&id).is_some_and(|peer| now.since(peer.heard) < RECENT)
     }
 
     /// Whether the messages of a peer may have waited in its link during a cut.
     pub(crate) fn is_belated(&self, now: Time, id: NodeId) -> bool {
         let revived = self.peers.get(&id).and_then(|peer| peer.revived);
-        revived.is_some_and(|at| now.since(at) < Duration::from_secs(1))
+        revived.is_some_and(|at| now.since(at) < RECENT)
     }
 
     pub(crate) fn is_failing(&self, id: NodeId) -> bool {
@@ -68,7 +73,8 @@ impl Peers {
     pub(in crate::ring) fn on_complaint(&mut self, cx: &mut Cx<'_>, id: NodeId) {
         self.ping(cx, id);
         if let Some(peer) = self.peers.get_mut(&id) {
-            (peer.is_deaf, peer.owes) = (true, peer.owes.max(Some(LATE)));
+            peer.is_deaf = true;
+            peer.owes = peer.owes.max(Some(LATE));
         }
     }
 
@@ -88,7 +94,7 @@ impl Peers {
                 continue;
             }
             self.ping(cx, id);
-            if cx.now.since(last_heard(cx, id)) <= RECENTLY_HEARD {
+            if cx.now.since(last_heard(cx, id)) <= RECENT {
                 members.extend(self.contact(id));
                 cx.send(id, RING, &RingMessage::Silent { id: from });
             }

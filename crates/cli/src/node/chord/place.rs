@@ -246,13 +246,16 @@ pub(super) fn remedy(problem: &NotServing) -> &'static str {
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => "start those members, or restore the connections to them",
         NotServing::Stalled => "check the disks of the replicas, and the connections to them",
+        NotServing::SlowLine => {
+            "check the rate and the MTU of its line; the node returns by itself"
+        }
         NotServing::Unsaved => "make room on the disk, or repair it; the node returns by itself",
         NotServing::Overfull => "make room on the disk, or raise --max-records and --max-bytes",
         NotServing::Withdrawn { missing } if !missing.is_empty() => {
             "restore the connections to those members; the node returns by itself"
         }
         NotServing::Withdrawn { .. } => {
-            "check its load and its connections; it returns within 30 s"
+            "check its load and its connections; it returns within 30 s after the cause is over"
         }
         _ => "this usually ends within seconds",
     }
