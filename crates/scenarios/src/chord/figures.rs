@@ -36,6 +36,17 @@ figures! {
     "max_ms", Result, "ms", "Read latency, maximum";
     "write_p50_ms", Result, "ms", "Write latency, median";
     "write_p99_ms", Result, "ms", "Write latency, 99th percentile";
+    "vanished", Operations, "times", "Transfers that asked for a record which was gone";
+    "stale", Operations, "times", "Transfers whose horizons removed records";
+    "excluded", Operations, "times", "Steps of claims that went on without a voter";
+    "old_quorum", Operations, "times", "Quorums of a group that was known to be replaced";
+    "confirmed", Operations, "times", "Reads that made a doubted record final";
+    "raised", Operations, "times", "Later writes that replaced a higher version";
+    "unknown", Operations, "times", "Leases with unknown keys";
+    "belated", Operations, "times", "Writes rejected after a long silence";
+    "withdrawn", Operations, "times", "Withdrawals of sick members";
+    "thin_line", Operations, "times", "Lines found far slower than another";
+    "recovered", Operations, "times", "Claims that carried out a recovery";
     charts {
         "members in order", "share", "Members with the correct neighbours";
         "reads that succeed", "share", "Successful reads";

@@ -73,6 +73,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
             (0, "Ping Pong GetView View Notify Changed Hello"),
             (10, "GetPlace Place"),
             (13, "Large Receiving Silent Failing Missing Present GetTime Time Unheard"),
+            (22, "Trial Tried Slow"),
         ],
         REPLICA => &[
             (0, "PreVote Report Prepare Promise Accept Accepted Commit Replicate Replicated"),

@@ -11,6 +11,7 @@ mod messages;
 mod node;
 mod old;
 mod operations;
+mod operator;
 mod options;
 mod persistence;
 mod progress;
@@ -28,10 +29,11 @@ mod watches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Partition, Table, distance,
+    Chord, ChordConfig, ChordEvent, ChordNode, ChordOptions, Marks, Partition, Table, distance,
 };
 use rs2p_mesh::{MeshInit, MeshNode};
 use rs2p_simnet::{
@@ -50,6 +52,7 @@ use focus::Focus;
 use node::{Node, Told};
 use old::Old;
 use operations::{Operations, Owners};
+use operator::Operator;
 use options::Options;
 use persistence::Disks;
 use progress::Progress;
@@ -75,8 +78,8 @@ pub struct ChordLayer {
     focus: Option<Focus>,
     declares_restores: bool,
     checks_ring: bool,
-    /// Whether the higher epoch must win a partition. In chaos, both sides can execute the same write.
-    checks_epochs: bool,
+    /// Whether the later write must win a partition. In chaos, both sides can execute the same write.
+    checks_order: bool,
     bug: Option<String>,
     seed: u64,
     ids: Vec<NodeId>,
@@ -95,7 +98,11 @@ pub struct ChordLayer {
     forced: BTreeMap<(NodeIndex, u64), u64>,
     /// The node that has been told to leave the ring.
     leaver: Option<NodeIndex>,
+    operator: Operator,
+    /// The rare branches so far, by node and life.
+    marks: BTreeMap<(NodeIndex, u64), Marks>,
     clocks_are_doubted_until: Duration,
+    had_wrong_clock: bool,
     /// Phases that have begun.
     phases: u64,
     /// Whether nodes leave out periodic repair.
@@ -238,7 +245,7 @@ impl Trial for ChordLayer {
             old: options.old.clamp(0.0, 1.0),
             focus: options.focus.then(Focus::default),
             declares_restores: !options.undeclared_restores,
-            checks_epochs: true,
+            checks_order: true,
             checks_ring: !options.false_suspicions,
             bug: bug.map(Into::into),
             seed,
@@ -254,7 +261,10 @@ impl Trial for ChordLayer {
             has_forced: false,
             forced: BTreeMap::new(),
             leaver: None,
+            operator: Operator::default(),
+            marks: BTreeMap::new(),
             clocks_are_doubted_until: Duration::ZERO,
+            had_wrong_clock: false,
             phases: 0,
             is_frozen: false,
             lenient_until: Duration::ZERO,
@@ -303,14 +313,14 @@ impl Trial for ChordLayer {
         if is_restored && self.leaver.is_some() && self.circle.len() <= 1 && self.may_force {
             self.disturb(self.operations.truth.now);
         }
-        if is_restored && self.has_forced {
+        if is_restored && self.has_forced && self.had_wrong_clock {
             self.locks.forget_tokens();
         }
         for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
             self.operations.on_destroyed(key);
         }
         // Chaos can erase all nodes of a small ring. An operator then has to create a new one.
-        let is_chaos = !self.checks_epochs && self.config.partition == Partition::Availability;
+        let is_chaos = !self.checks_order && self.config.partition == Partition::Availability;
         let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
         let creates = Some(node.0 == 0 && lives == 0 || is_erased);
         let mut chord =
@@ -349,10 +359,13 @@ impl Trial for ChordLayer {
     }
 
     fn act(&mut self, world: &mut World<Node>, workload: &Workload, rng: &mut Xoshiro256PlusPlus) {
+        if workload.odds.is_some_and(|odds| stream(self.seed, "odds", 0).random::<f64>() >= odds) {
+            return;
+        }
         let workload = &workload.resolved();
         self.freeze(world, workload.frozen);
         if workload.disturbed {
-            self.checks_epochs = false;
+            self.checks_order = false;
         }
         self.is_swarm |= workload.preset.is_some();
         self.may_force = workload.may_force;
@@ -364,8 +377,17 @@ impl Trial for ChordLayer {
         }
         let seed = self.seed;
         let includes = |what| workload.includes(seed, what, 0);
+        let paused = self.operator.interrupt(world, workload.interrupts, rng);
         if workload.unjoins || self.leaver.is_some() {
-            self.unjoin(world, workload.unjoins && includes("unjoins"), rng);
+            let is_due = if workload.interrupts {
+                paused.is_some() && self.leaver.is_none()
+            } else {
+                rng.random_ratio(1, 60)
+            };
+            self.unjoin(world, workload.unjoins && includes("unjoins"), is_due, rng);
+        }
+        if workload.recovers {
+            self.operator.recover(world, rng);
         }
         if workload.mass_failure {
             self.excuse_destroyed(world);
@@ -446,6 +468,7 @@ impl Trial for ChordLayer {
         self.operations.log.forget_gone(world, |_| true);
         if self.is_swarm {
             self.compare_clocks(world);
+            self.note_marks(world);
             self.progress.check(world, &self.disks, &self.locks)?;
         }
         let is_in_order = self.in_order(world) >= 1.0;
@@ -476,6 +499,9 @@ impl Trial for ChordLayer {
         figures.insert("lost", verdict.lost.len() as f64);
         figures.extend(self.destroyed.into_iter().flatten());
         figures.extend(self.current_watches(world).map(|share| ("watched", share)));
+        for (name, count) in self.marks.values().flat_map(|marks| marks.all()) {
+            *figures.entry(name).or_default() += f64::from(count);
+        }
         figures.insert("keys", verdict.keys as f64);
         let phase_since = self.operations.phase.since;
         let seconds = world.sim.elapsed().saturating_sub(phase_since).as_secs_f64();

@@ -61,8 +61,8 @@ impl ChordLayer {
                     let (truth, version) = (&mut self.operations.truth, acknowledgement.version);
                     if self.is_swarm {
                         truth.set_lineage(write, version);
-                    } else if self.checks_epochs {
-                        truth.set_epoch(write, version.epoch);
+                    } else if self.checks_order {
+                        truth.set_ordered(write);
                     }
                 }
                 let outcome = match result {

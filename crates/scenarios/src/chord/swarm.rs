@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_chord::Membership;
 use rs2p_simnet::{NodeIndex, World};
@@ -19,14 +18,14 @@ impl ChordLayer {
         self.operations.disturb(now, self.lenient_until);
     }
 
-    /// Now and then, if that is `wanted`, a member leaves. A node that has left joins again.
+    /// If that is `wanted` and due, a member leaves. A node that has left joins again.
     pub(super) fn unjoin(
         &mut self,
         world: &mut World<Node>,
         wanted: bool,
+        is_due: bool,
         rng: &mut Xoshiro256PlusPlus,
     ) {
-        let is_due = rng.random_ratio(1, 60);
         let Some(node) = self.leaver else {
             self.leaver = world.draw(rng, |node| world.counts(node)).filter(|_| wanted && is_due);
             self.leaver = self.leaver.filter(|node| {
@@ -47,6 +46,14 @@ impl ChordLayer {
         }
     }
 
+    pub(super) fn note_marks(&mut self, world: &World<Node>) {
+        for node in world.sim.nodes() {
+            if let Some(chord) = world.machine(node).and_then(Node::chord) {
+                self.marks.insert((node, world.sim.lives(node)), chord.status().counts.marks);
+            }
+        }
+    }
+
     /// Expiries need two right clocks beside a wrong one.
     pub(super) fn compare_clocks(&mut self, world: &World<Node>) {
         let now = world.sim.now();
@@ -56,6 +63,7 @@ impl ChordLayer {
         };
         let wrong = world.sim.nodes().filter(is_wrong);
         let wrong: Vec<_> = wrong.filter_map(|node| world.machine(node)?.chord()).collect();
+        self.had_wrong_clock |= !wrong.is_empty();
         if wrong.len() > 1 || wrong.iter().any(|chord| chord.status().storing_peers < 2) {
             self.clocks_are_doubted_until = world.sim.elapsed() + Duration::from_secs(10);
         }

@@ -45,8 +45,8 @@ struct Write {
     known: Duration,
     /// Since when it changes nothing any more.
     ended: Duration,
-    /// The epoch of its acknowledgement, if that decides against concurrent writes.
-    epoch: Option<u64>,
+    /// Whether every later write replaces it, on whichever side of a partition.
+    is_ordered: bool,
     /// The version of its acknowledgement, if that decides only against writes on its side of a partition.
     lineage: Option<Version>,
     /// When its value can expire at the earliest.
@@ -103,7 +103,7 @@ impl Truth {
             begun: now,
             known: NEVER,
             ended: NEVER,
-            epoch: None,
+            is_ordered: false,
             lineage: None,
             expires: NEVER,
             lives: NEVER,
@@ -113,7 +113,7 @@ impl Truth {
     }
 
     /// Faults are expected until then: separate parts of the network can accept writes of the same key, and
-    /// the higher epoch wins, not the later write.
+    /// their clocks decide.
     pub(super) fn disturb(&mut self, now: Duration, until: Duration) {
         if now <= self.disturbed_until {
             let undecided = self.writes.iter_mut().filter(|it| it.ended == self.disturbed_until);
@@ -129,9 +129,9 @@ impl Truth {
         (write.known, write.ended) = (write.known.min(now), ended);
     }
 
-    /// Once it is acknowledged, it replaces all writes of its key with lower epochs.
-    pub(super) fn set_epoch(&mut self, id: WriteId, epoch: u64) {
-        self.writes[id as usize].epoch = Some(epoch);
+    /// Each write of its key that begins after its acknowledgement replaces it.
+    pub(super) fn set_ordered(&mut self, id: WriteId) {
+        self.writes[id as usize].is_ordered = true;
     }
 
     /// Once it is acknowledged, it replaces the earlier writes that its side of a partition has acknowledged.
@@ -257,7 +257,6 @@ impl Truth {
         let known = known.map(|id| self.writes[*id as usize]);
         let latest = known.clone().max_by_key(|write| write.begun);
         let Some(latest) = latest else { return Ok(()) };
-        let highest = known.clone().max_by_key(|write| write.epoch).unwrap_or(latest);
         let successor = |write: Write| {
             let side = write.lineage.map(|it| it.epoch..it.epoch + FORCED_EPOCHS)?;
             let follows = |it: &Write| it.lineage.is_some_and(|it| side.contains(&it.epoch));
@@ -277,9 +276,7 @@ impl Truth {
             write if successor(write).is_some() => successor(write),
             write if is_outlived(write) => None,
             write if write.ended < latest.begun => Some(latest),
-            // The reply to a repeated attempt can have the epoch of a write that came in between.
-            write if write.begun < highest.known && highest.begun < write.known => None,
-            write => (write.epoch.is_some() && write.epoch < highest.epoch).then_some(highest),
+            write => (write.is_ordered && write.known < latest.begun).then_some(latest),
         };
         let stands = |id: &WriteId| replacement(id).is_none();
         let Some(value) = value else {
@@ -328,8 +325,7 @@ fn describe(write: Write) -> String {
         NEVER => "not acknowledged".to_owned(),
         known => format!("acknowledged at {:.3} s", known.as_secs_f64()),
     };
-    let epoch = write.epoch.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default();
-    format!("the {what} of {:.3} s, {end}{epoch},", write.begun.as_secs_f64())
+    format!("the {what} of {:.3} s, {end},", write.begun.as_secs_f64())
 }
 
 /// The value of a write: a map with its number, which no other write has, and something more.

@@ -64,6 +64,15 @@ pub struct Workload {
     /// Whether members leave the ring and join it again, one at a time.
     #[serde(default)]
     pub(super) unjoins: bool,
+    /// Whether a joining member pauses during its transfer. With `unjoins`, another one leaves meanwhile.
+    #[serde(default)]
+    pub(super) interrupts: bool,
+    /// Whether an operator runs `recover` if a member waits for others.
+    #[serde(default)]
+    pub(super) recovers: bool,
+    /// The share of the runs in which users do anything in this phase. One draw decides for all phases.
+    #[serde(default)]
+    pub(super) odds: Option<f64>,
     /// Whether faults may make members with availability force their claims. From the first such claim on, the phase is
     /// [`disturbed`](Self::disturbed).
     #[serde(default)]
