@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::error::{Refusal, Unavailable};
-use crate::replica::Replica;
+use crate::replica::{Epoch, Replica};
 use crate::ring::Peers;
 use crate::route::{Answer, Caller, Calls, Completed, Op, Window};
 use crate::space::{Range, Rank, Slot, ZERO};
@@ -40,7 +40,7 @@ struct Offer {
     slot: Slot,
     rank: Rank,
     /// The epoch that this node had granted for the slot.
-    epoch: u64,
+    epoch: Epoch,
     bytes: usize,
 }
 

@@ -1,6 +1,6 @@
 //! Consensus: which node may answer for a range, and how its records reach the replicas.
 //!
-//! A node has three roles, and this file passes messages between them:
+//! A node has three roles, and `dispatch` passes messages between them:
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
@@ -18,12 +18,14 @@ mod condition;
 mod copies;
 mod departure;
 mod disk;
+mod dispatch;
 mod doubts;
 mod footing;
 mod history;
 mod intake;
 mod leases;
 mod message;
+mod numbers;
 mod orphans;
 mod owner;
 mod permit;
@@ -40,7 +42,7 @@ use std::mem;
 
 use rs2p_base::{NodeId, Time};
 
-use self::acceptor::{AcceptRequest, Acceptor};
+use self::acceptor::Acceptor;
 use self::claim::Failure;
 use self::claimant::Claimant;
 use self::departure::Departure;
@@ -48,15 +50,15 @@ pub(crate) use self::disk::DiskState;
 pub(crate) use self::history::History;
 use self::intake::Intake;
 pub(crate) use self::intake::{Notice, Written};
-use self::message::{Ack, Outbox};
+use self::message::Outbox;
 pub(crate) use self::message::{REPLICA, ReplicaMessage};
+pub(crate) use self::numbers::Epoch;
 use self::orphans::Orphans;
 use self::owner::{Answers, Owner};
 pub(crate) use self::permit::Permit;
 use self::promises::Group;
 pub use self::recovery::Recovered;
 pub(crate) use self::transfer::MAX_BYTES as PAGE_BYTES;
-use self::transfer::{MAX_LISTED, Page};
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
 use crate::event::ChordEvent;
@@ -182,9 +184,8 @@ impl Replica {
 
     /// Lets the client try again, at the owner of the point if that is known.
     pub(crate) fn reject(&mut self, route: Route, point: NodeId) {
-        let heir = self
-            .inherits_from
-            .filter(|_| self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes()));
+        let awaits_pre_votes = self.claimant.claim.as_ref().is_some_and(|it| it.awaits_pre_votes());
+        let heir = if awaits_pre_votes { self.inherits_from } else { None };
         let owner = self.claimant.planner.owner_of(point).or(heir);
         self.reply(route, owner.map_or(Answer::NotReady, |to| Answer::Moved { to }));
     }
@@ -209,174 +210,13 @@ impl Replica {
                 == Ok(true)
     }
 
-    pub(crate) fn on_message(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &mut Peers,
-        from: NodeId,
-        message: ReplicaMessage,
-    ) {
-        let Self { store, claimant, owner, acceptor, intake, outbox: out, .. } = self;
-        let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
-        match message {
-            // The claimant would count on a vote that this node cannot save.
-            ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
-            ReplicaMessage::PreVote { number, end } => {
-                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                out.push_back((from, ReplicaMessage::Report { number, report }));
-            }
-            ReplicaMessage::Prepare { number, end, epoch } => {
-                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
-                if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
-                    return out.push_back((from, ReplicaMessage::Report { number, report }));
-                }
-                store.touch();
-                if acceptor.has_left || cx.config.partition == Partition::Consistency {
-                    self.departure.on_promise(up_to(end), epoch, &acceptor.copies, report.head);
-                }
-                let reply = ReplicaMessage::Promise { number, report };
-                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
-                claimant.on_granted(cx.id, up_to(end));
-                self.hand_over(up_to(end));
-            }
-            ReplicaMessage::Report { number, report } => {
-                claimant.on_report(cx, from, number, report, false)
-            }
-            ReplicaMessage::Promise { number, report } => {
-                claimant.on_report(cx, from, number, report, true)
-            }
-            ReplicaMessage::Accept { number, end, head, proposal } => {
-                acceptor
-                    .on_accept(out, AcceptRequest { number, range: up_to(end), head, proposal });
-                acceptor.accept(cx, out, store, from);
-            }
-            ReplicaMessage::Accepted { number, is_done } => {
-                if let Some(claim) = &mut claimant.claim {
-                    claim.on_accepted(from, number, is_done);
-                }
-                claimant.is_due = true;
-            }
-            ReplicaMessage::Commit { end, epoch } => {
-                acceptor.on_commit(cx, store, up_to(end), epoch);
-                acceptor.copies.confirm(from, epoch);
-                acceptor.transfers.on_commit(from);
-                self.departure.on_commit(cx, peers, &acceptor.promises, from, epoch);
-                self.has_regrouped = true;
-            }
-            ReplicaMessage::Replicate { number, end, epoch, batch } => {
-                let is_renewal = batch.records.is_empty();
-                for (_, record) in &batch.records {
-                    intake.results.note(record);
-                }
-                // The store of the owner also has the rounds that it has not sent yet.
-                let own = owner.as_ref().filter(|_| from == cx.id).map_or(0, Owner::next_round);
-                let rounds = (number, own.max(number.saturating_add(1)));
-                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, rounds, batch)
-                else {
-                    return;
-                };
-                let reply = ReplicaMessage::Replicated { number, epoch, ack };
-                if is_renewal {
-                    out.push_back((from, reply));
-                } else {
-                    acceptor.disk.reply_when_saved(cx, out, store, from, reply);
-                }
-            }
-            ReplicaMessage::Replicated { number, epoch, ack } => {
-                self.on_ack(cx, from, number, epoch, ack)
-            }
-            ReplicaMessage::Poll { number, epoch } => {
-                let reply = ReplicaMessage::Polled { number, epoch };
-                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
-            }
-            ReplicaMessage::Polled { number, epoch } => {
-                if let Some(owner) = owner.as_mut().filter(|it| it.lease.epoch == epoch) {
-                    owner.on_polled(from, number);
-                }
-            }
-            // The request is repeated, and may be a repetition itself.
-            ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
-            ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
-                // Legacy peers turn single copies into records that the replicas lack.
-                if intake.has_legacy_peers {
-                    checkpoints.clear();
-                }
-                let since =
-                    since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
-                // Single copies move to a new owner, but not to its replicas.
-                let has_spares = from == range.from || intake.has_legacy_peers;
-                let knows_horizons = peers.knows_horizons(from);
-                let changes = transfer::list_changes(
-                    store,
-                    number,
-                    range,
-                    since,
-                    has_spares,
-                    knows_horizons,
-                    MAX_LISTED,
-                );
-                out.push_back((from, changes));
-                if from == range.from {
-                    self.on_working(peers, from);
-                }
-            }
-            ReplicaMessage::FetchRecords { number, slots } => {
-                acceptor.send_records(cx, out, store, (from, number), &slots);
-                self.on_working(peers, from);
-            }
-            ReplicaMessage::Working => {
-                // A request for records proves no progress, because it is repeated until they arrive.
-                self.departure.has_progressed |= peers.is_live_member(from);
-                self.on_working(peers, from);
-            }
-            ReplicaMessage::Recover { number, members, forced, emptied } => {
-                if is_member && (from == cx.id || !peers.is_gone(from)) {
-                    claimant.recovery.on_turn(
-                        cx.now,
-                        number,
-                        Recovered { members, forced, emptied: emptied.unwrap_or(0) },
-                    );
-                    claimant.on_recovery();
-                }
-            }
-            ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
-                // They can remove records.
-                let horizons =
-                    horizons.filter(|_| peers.is_live_member(from) || claimant.claim.is_some());
-                let page = Page { changes, until, is_last, horizons };
-                if acceptor.transfers.on_changes(store, (from, number), page) {
-                    self.on_transferred(cx, from);
-                }
-            }
-            ReplicaMessage::Records { number, records, count } => {
-                for (slot, record) in &records {
-                    store.repair(*slot, record);
-                }
-                let Some(range) = acceptor.transfers.requested_range((from, number)) else {
-                    return;
-                };
-                cx.counts.transferred += records.len() as u64;
-                if (records.len() as u64) < count {
-                    cx.counts.marks.hit(Mark::Vanished);
-                }
-                acceptor.copies.on_mixed(range);
-                let absorb = |store: &mut Store, slot, it| {
-                    intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok()
-                };
-                if acceptor.transfers.on_records(store, (from, number), records, count, absorb) {
-                    self.on_transferred(cx, from);
-                }
-            }
-        }
-    }
-
     /// Forgets an orphaned group in one range, and continues with the next range.
     pub(crate) fn on_superseded(&mut self, cx: &Cx<'_>, calls: &mut Calls, call: &Completed) {
         let Some((range, epoch)) = self.orphans(cx.id).superseded(cx, call) else { return };
         self.acceptor.promises.forget(range, epoch);
         self.acceptor.promises.trim(cx.id);
         self.store.touch();
-        if self.lease().is_some_and(|lease| lease.epoch == epoch) {
+        if self.lease().is_some_and(|lease| lease.epoch == epoch.get()) {
             self.hand_over(range);
             self.acceptor.release(cx.id);
         }
@@ -481,7 +321,7 @@ impl Replica {
     }
 
     /// The highest epoch that this node has granted for a point.
-    pub(crate) fn granted_epoch(&self, point: NodeId) -> u64 {
+    pub(crate) fn granted_epoch(&self, point: NodeId) -> Epoch {
         self.acceptor.promises.at(point).epoch
     }
 
@@ -552,7 +392,7 @@ impl Replica {
         head: u64,
     ) {
         debug_assert_eq!((range.from, group.ids().next()), (cx.id, Some(cx.id)));
-        let lease = Lease { range, epoch: group.epoch, until: Time::default() };
+        let lease = Lease { range, epoch: group.epoch.get(), until: Time::default() };
         tracing::debug!(epoch = lease.epoch, replicas = group.replicas.len(), "obtained a lease");
         let Self { store, intake, .. } = &*self;
         let later =
@@ -572,25 +412,12 @@ impl Replica {
     fn hand_over(&mut self, range: Range) {
         let Some(owner) = &mut self.owner else { return };
         let owned = owner.lease.range;
-        match owned.before(range.from).filter(|_| !range.contains(owned.from)) {
-            Some(rest) => owner.lease.range = rest,
-            None => {
+        match owned.before(range.from) {
+            Some(rest) if !range.contains(owned.from) => owner.lease.range = rest,
+            _ => {
                 owner.reject_waiting(&mut self.answers);
                 self.owner = None;
             }
-        }
-    }
-
-    fn on_ack(&mut self, cx: &Cx<'_>, from: NodeId, number: u64, epoch: u64, ack: Ack) {
-        let Some(owner) = self.owner.as_mut().filter(|it| it.lease.epoch == epoch) else { return };
-        let before = owner.lease.range;
-        if owner.on_ack(cx, &mut self.answers, from, number, ack) {
-            self.claimant.is_due |= owner.is_outdated
-                || owner.lease.range != before
-                || owner.behind().any(|id| id == from);
-        } else {
-            self.resign();
-            self.claimant.is_due = true;
         }
     }
 

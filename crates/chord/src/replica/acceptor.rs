@@ -10,6 +10,7 @@ use super::disk::Disk;
 use super::doubts::Doubts;
 use super::leases::Leases;
 use super::message::{Ack, Batch, Outbox, ReplicaMessage, Report};
+use super::numbers::{Epoch, RoundNumber};
 use super::promises::{Group, Promises};
 use super::quorum::Reports;
 use super::transfer::{Transfers, fetch_records};
@@ -46,7 +47,8 @@ pub(super) struct AcceptRequest {
 impl Acceptor {
     /// Grants this node the first lease of a new ring.
     pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store) -> Option<(Range, Group)> {
-        let (range, epoch) = (Range { from: cx.id, to: cx.id }, store.highest_epoch() + 1);
+        let (range, epoch) =
+            (Range { from: cx.id, to: cx.id }, Epoch::new(store.highest_epoch()).next());
         let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
         let doubts = (cx.config.partition == Partition::Consistency).then(Doubts::default);
         let group = Group { doubts, ..Group::new(epoch, replicas) };
@@ -86,8 +88,8 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn grant(&mut self, cx: &Cx<'_>, range: Range, epoch: u64) -> bool {
-        let is_granted = epoch <= ceiling(cx.now) && self.promises.grant(range, epoch);
+    pub(super) fn grant(&mut self, cx: &Cx<'_>, range: Range, epoch: Epoch) -> bool {
+        let is_granted = epoch.get() <= ceiling(cx.now) && self.promises.grant(range, epoch);
         self.promises.trim(cx.id);
         if is_granted && range.from != cx.id {
             self.granted.insert(range.from, cx.now);
@@ -194,7 +196,7 @@ impl Acceptor {
         cx: &mut Cx<'_>,
         store: &mut Store,
         range: Range,
-        epoch: u64,
+        epoch: Epoch,
     ) {
         if !self.promises.commit(range, epoch) {
             return;
@@ -214,8 +216,8 @@ impl Acceptor {
         cx: &mut Cx<'_>,
         store: &mut Store,
         range: Range,
-        epoch: u64,
-        (round, end): (u64, u64),
+        epoch: Epoch,
+        (round, end): (RoundNumber, RoundNumber),
         batch: Batch,
     ) -> Option<Ack> {
         let Some(range) = self.promises.granted(range, epoch) else {
@@ -245,7 +247,7 @@ impl Acceptor {
         let mut purged = batch.purged;
         purged.retain(|(slot, _)| range.contains(slot.point()) && (is_complete || !slot.is_home()));
         if purged.iter().any(|(slot, _)| slot.is_home()) {
-            store.change_horizons(|it| it.on_purged(range, epoch));
+            store.change_horizons(|it| it.on_purged(range, epoch.get()));
         }
         for (slot, version) in purged {
             store.purge(slot, version);

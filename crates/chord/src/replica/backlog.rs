@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 use rs2p_base::{LinkId, NodeId, Time};
 
 use super::message::{Batch, Outbox, REPLICA, ReplicaMessage};
+use super::numbers::{Epoch, RoundNumber};
 use crate::context::{Cx, LARGE, Timer};
 use crate::ring::{Peers, Reach};
 use crate::space::Lease;
@@ -26,12 +27,12 @@ pub(super) struct Backlog {
     entries: VecDeque<Entry>,
     bytes: usize,
     /// The numbers of the first entry and of the first incomplete round.
-    first: u64,
-    incomplete: u64,
+    first: RoundNumber,
+    incomplete: RoundNumber,
     /// The number of the next round at the last two heartbeats, the earlier one first.
-    checkpoints: [Option<u64>; 2],
+    checkpoints: [Option<RoundNumber>; 2],
     /// See [`Batch::after`].
-    after: u64,
+    after: RoundNumber,
     replicas: Vec<Progress>,
     /// The replicas that receive a round at once. The others receive several rounds together.
     preferred: u8,
@@ -52,11 +53,11 @@ struct Progress {
     id: NodeId,
     link: Option<LinkId>,
     /// The first round that has not been sent on this link.
-    next: u64,
+    next: RoundNumber,
     /// The number of the unanswered poll, and `next` at its time.
-    poll: Option<(u64, u64)>,
+    poll: Option<(u64, RoundNumber)>,
     /// The first round that the replica lacks, and for how many ticks that has been so.
-    oldest: Option<u64>,
+    oldest: Option<RoundNumber>,
     waited: u32,
     /// Ticks since its last acknowledgement, while it lacks a round.
     silent: u32,
@@ -87,7 +88,7 @@ impl Backlog {
     }
 
     /// The number of the first incomplete round.
-    pub(super) fn incomplete(&self) -> u64 {
+    pub(super) fn incomplete(&self) -> RoundNumber {
         self.incomplete
     }
 
@@ -100,7 +101,7 @@ impl Backlog {
         self.entries.is_empty()
     }
 
-    pub(super) fn contains(&self, number: u64) -> bool {
+    pub(super) fn contains(&self, number: RoundNumber) -> bool {
         (self.first..self.end()).contains(&number)
     }
 
@@ -136,7 +137,7 @@ impl Backlog {
     pub(super) fn push(&mut self, now: Time, mut batch: Batch, bytes: usize) {
         batch.after = self.after;
         if !batch.is_empty() {
-            self.after = self.end() + 1;
+            self.after = self.end().next();
         }
         let bytes = bytes + ITEM_BYTES * (1 + batch.records.len() + batch.purged.len());
         let lacking = (0..self.replicas.len()).fold(0, |all, index| all | 1 << index);
@@ -166,7 +167,8 @@ impl Backlog {
                     if cx.queued(progress.id) >= MAX_QUEUED {
                         break;
                     }
-                    let (number, end, epoch) = (progress.next, lease.range.to, lease.epoch);
+                    let (number, end, epoch) =
+                        (progress.next, lease.range.to, Epoch::new(lease.epoch));
                     let batch = entry.batch.clone();
                     let message = ReplicaMessage::Replicate { number, end, epoch, batch };
                     if is_local {
@@ -177,13 +179,13 @@ impl Backlog {
                     is_due = true;
                     progress.is_renewed = true;
                 }
-                progress.next += 1;
+                progress.next = progress.next.next();
             }
         }
     }
 
     /// A replica has acknowledged a round. Unless it `has_stored` it, it needs the round again.
-    pub(super) fn on_ack(&mut self, index: usize, number: u64, has_stored: bool) {
+    pub(super) fn on_ack(&mut self, index: usize, number: RoundNumber, has_stored: bool) {
         if has_stored && let Some(entry) = self.entry(number) {
             entry.lacking &= !(1 << index);
         }
@@ -204,7 +206,7 @@ impl Backlog {
             // A renewal has served its purpose.
             entry.lacking &= !received & if entry.batch.is_empty() { sent } else { u8::MAX };
         }
-        self.incomplete += 1;
+        self.incomplete = self.incomplete.next();
         self.trim();
     }
 
@@ -218,7 +220,9 @@ impl Backlog {
         };
         let progress = &mut self.replicas[index];
         if let Some((_, next)) = progress.poll.take_if(|(poll, _)| *poll == number)
-            && (self.first..next).zip(&self.entries).any(|(_, it)| it.lacking & 1 << index != 0)
+            && (0..next.since(self.first).unwrap_or(0))
+                .zip(&self.entries)
+                .any(|(_, it)| it.lacking & 1 << index != 0)
         {
             progress.next = self.first;
         }
@@ -231,7 +235,7 @@ impl Backlog {
         cx: &mut Cx<'_>,
         peers: &mut Peers,
         out: &mut Outbox,
-        epoch: u64,
+        epoch: Epoch,
     ) -> Vec<NodeId> {
         let mut stalled = Vec::new();
         for (index, progress) in self.replicas.iter_mut().enumerate() {
@@ -278,7 +282,8 @@ impl Backlog {
 
     /// Makes the next round go to all replicas at once.
     pub(super) fn on_heartbeat(&mut self) {
-        self.checkpoints = [Some(self.checkpoints[1].unwrap_or(0)), Some(self.end())];
+        self.checkpoints =
+            [Some(self.checkpoints[1].unwrap_or(RoundNumber::FIRST)), Some(self.end())];
         for progress in &mut self.replicas {
             progress.is_renewed = false;
         }
@@ -293,12 +298,12 @@ impl Backlog {
                 .all(|progress| progress.last_ack.is_some() && !progress.is_behind)
     }
 
-    fn end(&self) -> u64 {
+    fn end(&self) -> RoundNumber {
         self.first + self.entries.len() as u64
     }
 
-    fn entry(&mut self, number: u64) -> Option<&mut Entry> {
-        self.entries.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
+    fn entry(&mut self, number: RoundNumber) -> Option<&mut Entry> {
+        self.entries.get_mut(usize::try_from(number.since(self.first)?).ok()?)
     }
 
     /// Drops the complete rounds that all replicas have, or that exceed the limit.
@@ -307,7 +312,7 @@ impl Backlog {
             && let Some(entry) =
                 self.entries.pop_front_if(|it| it.lacking == 0 || self.bytes > MAX_BYTES)
         {
-            self.first += 1;
+            self.first = self.first.next();
             self.bytes -= entry.bytes;
             for (index, progress) in self.replicas.iter_mut().enumerate() {
                 progress.is_behind |= entry.lacking & 1 << index != 0;
@@ -321,7 +326,7 @@ impl Progress {
         Self {
             id,
             link: None,
-            next: 0,
+            next: RoundNumber::FIRST,
             poll: None,
             oldest: None,
             waited: 0,
@@ -338,7 +343,7 @@ impl Progress {
         let link = cx.mesh.link_to(self.id);
         if link != self.link {
             self.link = link;
-            self.next = 0;
+            self.next = RoundNumber::FIRST;
             self.poll = None;
         }
         link.is_some()

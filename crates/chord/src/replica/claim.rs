@@ -16,6 +16,7 @@ use super::acceptor::Acceptor;
 use super::disk::Disk;
 use super::leases::ticks_left;
 use super::message::{Outbox, ReplicaMessage};
+use super::numbers::Epoch;
 use super::proposer::{Proposer, Quorum, Step};
 use super::quorum::Trust;
 use crate::config::Partition;
@@ -158,7 +159,7 @@ impl Claim {
         tracing::debug!(
             ?cause,
             step = ?self.step(),
-            epoch = self.proposer.group().epoch,
+            epoch = self.proposer.group().epoch.get(),
             awaited = short(self.proposer.awaited().map(|it| it.id)),
             "a claim has failed"
         );
@@ -334,8 +335,8 @@ impl Claim {
                 let closed =
                     self.proposer.reports().closed(range, self.proposer.group().epoch, partition);
                 store.change_horizons(|horizons| {
-                    for (range, span) in closed {
-                        horizons.close(range, span);
+                    for (range, (from, to)) in closed {
+                        horizons.close(range, (from.get(), to.get()));
                     }
                 });
                 if partition == Partition::Availability {
@@ -353,21 +354,22 @@ impl Claim {
         None
     }
 
-    fn next_epoch(&self, cx: &mut Cx<'_>, store: &Store) -> u64 {
-        let mut last = self.proposer.reports().highest_epoch().max(store.highest_epoch());
+    fn next_epoch(&self, cx: &mut Cx<'_>, store: &Store) -> Epoch {
+        let mut last =
+            self.proposer.reports().highest_epoch().max(Epoch::new(store.highest_epoch()));
         if self.is_forced() {
             // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
             let above = last.saturating_add(cx.rng.random_range(1..FORCED_EPOCHS) + FORCED_EPOCHS);
-            last = above.max(cx.mesh.network_time(cx.now).as_millis());
+            last = above.max(Epoch::new(cx.mesh.network_time(cx.now).as_millis()));
         }
-        last.min(ceiling(cx.now)) + 1
+        last.min(Epoch::new(ceiling(cx.now))).next()
     }
 
     fn on_step(&mut self) {
         self.wait = Wait::default();
         tracing::debug!(
             step = ?self.step(),
-            epoch = self.proposer.group().epoch,
+            epoch = self.proposer.group().epoch.get(),
             up_to = short([self.range().to]),
             quorum = ?self.proposer.quorum(),
             voters = short(self.proposer.voters()),

@@ -81,7 +81,10 @@ impl Claimant {
         is_promise: bool,
     ) {
         if report.promises.len() > Promises::MAX_SEGMENTS
-            || !report.promises.iter().all(|(_, it)| it.is_valid() && it.epoch <= ceiling(cx.now))
+            || !report
+                .promises
+                .iter()
+                .all(|(_, it)| it.is_valid() && it.epoch.get() <= ceiling(cx.now))
         {
             cx.counts.malformed += 1;
         } else if let Some(claim) = &mut self.claim

@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 
 use rs2p_base::NodeId;
 
+use super::numbers::{Epoch, RoundNumber};
 use crate::space::{Range, wire_struct};
 use crate::storage::Store;
 
@@ -19,14 +20,14 @@ pub(super) struct Copies(Vec<Replicated>);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checkpoint {
     range: Range,
-    epoch: u64,
-    round: u64,
+    epoch: Epoch,
+    round: RoundNumber,
 }
 
 #[derive(Debug)]
 struct Replicated {
     range: Range,
-    epoch: u64,
+    epoch: Epoch,
     /// Heartbeats since the last message of the owner.
     age: u32,
     /// Whether the owner has confirmed that it began to serve after this node was prepared.
@@ -38,11 +39,11 @@ struct Replicated {
 #[derive(Debug, Default)]
 struct Rounds {
     /// The first round that may be missing.
-    next: u64,
+    next: RoundNumber,
     /// Later spans of rounds that are stored, from their first round to their end.
-    ahead: BTreeMap<u64, u64>,
+    ahead: BTreeMap<RoundNumber, RoundNumber>,
     /// `(round, change)`: a node with the rounds before this one has the store's changes up to here.
-    marks: Vec<(u64, u64)>,
+    marks: Vec<(RoundNumber, u64)>,
     /// Whether the store has received a record outside the rounds. Later marks would hide it.
     is_mixed: bool,
 }
@@ -69,24 +70,27 @@ impl Copies {
     }
 
     /// Whether this node had all records of a range when an epoch began.
-    pub(super) fn has_begun(&self, range: Range, epoch: u64) -> bool {
+    pub(super) fn has_begun(&self, range: Range, epoch: Epoch) -> bool {
         let is_meant = |it: &Replicated| (it.range.from, it.epoch) == (range.from, epoch);
         self.0.iter().any(|it| is_meant(it) && it.rounds.is_some() && !range.exceeds(it.range))
     }
 
     /// This node is a replica in a new epoch. `head`: the change of its store with which it had all
     /// records of the owner.
-    pub(super) fn begin(&mut self, range: Range, epoch: u64, head: Option<u64>) {
+    pub(super) fn begin(&mut self, range: Range, epoch: Epoch, head: Option<u64>) {
         if self.get_mut(range.from, epoch).is_none() {
             self.0.retain(|copy| copy.range.from != range.from || copy.is_confirmed);
-            let rounds = head.map(|head| Rounds { marks: vec![(0, head)], ..Rounds::default() });
+            let rounds = head.map(|head| Rounds {
+                marks: vec![(RoundNumber::FIRST, head)],
+                ..Rounds::default()
+            });
             self.0.reserve_exact(1);
             self.0.push(Replicated { range, epoch, age: 0, is_confirmed: false, rounds });
         }
     }
 
     /// The owner has counted this node when it began to serve.
-    pub(super) fn confirm(&mut self, owner: NodeId, epoch: u64) {
+    pub(super) fn confirm(&mut self, owner: NodeId, epoch: Epoch) {
         if let Some(copy) = self.get_mut(owner, epoch) {
             copy.is_confirmed = true;
             self.0.retain(|copy| copy.range.from != owner || copy.epoch >= epoch);
@@ -98,9 +102,9 @@ impl Copies {
     pub(super) fn on_rounds(
         &mut self,
         range: Range,
-        epoch: u64,
-        stored: RangeInclusive<u64>,
-        (end, head): (u64, u64),
+        epoch: Epoch,
+        stored: RangeInclusive<RoundNumber>,
+        (end, head): (RoundNumber, u64),
     ) {
         self.begin(range, epoch, None);
         self.0.retain(|copy| copy.range.from != range.from || copy.epoch == epoch);
@@ -194,13 +198,13 @@ impl Copies {
         all.filter(|(copy, _)| copy.is_confirmed)
     }
 
-    fn get_mut(&mut self, owner: NodeId, epoch: u64) -> Option<&mut Replicated> {
+    fn get_mut(&mut self, owner: NodeId, epoch: Epoch) -> Option<&mut Replicated> {
         self.0.iter_mut().find(|copy| (copy.range.from, copy.epoch) == (owner, epoch))
     }
 }
 
 impl Rounds {
-    fn insert(&mut self, stored: RangeInclusive<u64>) {
+    fn insert(&mut self, stored: RangeInclusive<RoundNumber>) {
         let (first, end) = (*stored.start(), stored.end().saturating_add(1));
         if first <= self.next {
             self.next = self.next.max(end);
@@ -213,17 +217,16 @@ impl Rounds {
     }
 
     /// Old marks become sparse: an earlier one only makes a transfer list more.
-    fn mark(&mut self, round: u64, head: u64) {
+    fn mark(&mut self, round: RoundNumber, head: u64) {
         let Some(&(last, marked)) = self.marks.last() else { return };
         if self.is_mixed || head == marked && round <= last {
             return;
         }
         if self.marks.len() == MAX_MARKS {
-            let mut index = 0;
-            self.marks.retain(|_| {
-                index += 1;
-                index % 2 == 1 || index > MAX_MARKS / 2
-            });
+            // Every second mark of the older half.
+            for index in (1..MAX_MARKS / 2).step_by(2).rev() {
+                self.marks.remove(index);
+            }
         }
         // A round can be late, but the store has the later ones already.
         self.marks.push((round.max(last), head));
@@ -243,21 +246,26 @@ mod tests {
 
     use super::*;
 
+    fn round_numbers() -> impl Strategy<Value = RoundNumber> {
+        (0..200u64).prop_map(|it| RoundNumber::FIRST + it)
+    }
+
     proptest! {
         /// Each arrival stores one change.
         #[test]
         fn no_mark_hides_a_round_that_the_other_node_lacks(
-            arrivals in prop::collection::vec(0..200u64, 0..300),
-            lacked in 0..200u64,
+            arrivals in prop::collection::vec(round_numbers(), 0..300),
+            lacked in round_numbers(),
         ) {
-            let mut rounds = Rounds { marks: vec![(0, 0)], ..Rounds::default() };
+            let mut rounds = Rounds { marks: vec![(RoundNumber::FIRST, 0)], ..Rounds::default() };
             for (change, round) in (1..).zip(&arrivals) {
                 rounds.insert(*round..=*round);
-                rounds.mark(round + 1, change);
+                rounds.mark(round.next(), change);
             }
             let (_, head) = rounds.marks.iter().rfind(|(round, _)| *round <= lacked).unwrap();
             prop_assert!(arrivals[..*head as usize].iter().all(|round| *round < lacked));
-            prop_assert_eq!(Some(rounds.next), (0..).find(|round| !arrivals.contains(round)));
+            let mut all = (0..).map(|it| RoundNumber::FIRST + it);
+            prop_assert_eq!(Some(rounds.next), all.find(|round| !arrivals.contains(round)));
             prop_assert!(rounds.marks.len() <= MAX_MARKS);
         }
     }

@@ -6,6 +6,7 @@
 use rs2p_base::NodeId;
 
 use super::copies::Copies;
+use super::numbers::Epoch;
 use super::promises::Promises;
 use crate::config::Partition;
 use crate::context::Cx;
@@ -24,14 +25,14 @@ pub(super) struct Departure {
 #[derive(Debug)]
 struct Handover {
     claimed: Range,
-    epoch: u64,
+    epoch: Epoch,
     /// The ranges that this node replicated. Its other records may be outdated, which only an offer shows.
     copies: Vec<Range>,
     head: u64,
 }
 
 impl Departure {
-    pub(super) fn on_promise(&mut self, claimed: Range, epoch: u64, copies: &Copies, head: u64) {
+    pub(super) fn on_promise(&mut self, claimed: Range, epoch: Epoch, copies: &Copies, head: u64) {
         // The claimant uses the first reply.
         if self.promised.iter().chain(&self.committed).any(|it| it.is_of(claimed.from, epoch)) {
             return;
@@ -49,7 +50,7 @@ impl Departure {
         peers: &Peers,
         promises: &Promises,
         claimant: NodeId,
-        epoch: u64,
+        epoch: Epoch,
     ) {
         let group = promises.at(claimant).committed.as_ref().filter(|it| it.epoch == epoch);
         let index = self.promised.iter().position(|it| it.is_of(claimant, epoch));
@@ -64,7 +65,7 @@ impl Departure {
     }
 
     /// `granted`: the last epoch of the point, if a later claim may have made this node a replica again.
-    pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<u64>) -> bool {
+    pub(super) fn has_passed_on(&self, point: NodeId, change: u64, granted: Option<Epoch>) -> bool {
         let holds = |it: &&Handover| granted.is_none_or(|epoch| epoch == it.epoch);
         self.committed.iter().filter(holds).filter(|it| change <= it.head).any(|it| {
             it.claimed.contains(point) && it.copies.iter().any(|copy| copy.contains(point))
@@ -73,7 +74,7 @@ impl Departure {
 }
 
 impl Handover {
-    fn is_of(&self, claimant: NodeId, epoch: u64) -> bool {
+    fn is_of(&self, claimant: NodeId, epoch: Epoch) -> bool {
         (self.claimed.from, self.epoch) == (claimant, epoch)
     }
 }
@@ -95,9 +96,10 @@ mod tests {
     #[test]
     fn a_later_claim_ends_what_a_member_has_passed_on() {
         let (claimed, copies) = (Range::WHOLE, vec![Range::WHOLE]);
-        let committed = vec![Handover { claimed, epoch: 2, copies, head: 9 }];
+        let committed = vec![Handover { claimed, epoch: Epoch::new(2), copies, head: 9 }];
         let departure = Departure { committed, ..Departure::default() };
-        let passed = [Some(2), Some(3), None].map(|it| departure.has_passed_on(ZERO, 9, it));
+        let passed = [Some(Epoch::new(2)), Some(Epoch::new(3)), None]
+            .map(|it| departure.has_passed_on(ZERO, 9, it));
         assert_eq!(passed, [true, false, true]);
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use rs2p_base::NodeId;
 
 use super::message::{Ack, Outbox, ReplicaMessage};
+use super::numbers::Epoch;
 use super::promises::Incarnation;
 use crate::config::Partition;
 use crate::context::Cx;
@@ -63,12 +64,12 @@ pub(super) struct Label {
     /// `None` if the store can lack something that the node has sent.
     disk: Option<u64>,
     backup: u64,
-    forgotten: u64,
+    forgotten: Epoch,
 }
 
 impl Disk {
     /// Returns the highest epoch of which an earlier run has forgotten a promise.
-    pub(super) fn restore(&mut self, label: Label) -> u64 {
+    pub(super) fn restore(&mut self, label: Label) -> Epoch {
         self.loaded = Some(label);
         self.label = Some(label);
         self.taken = Some(label);
@@ -94,7 +95,7 @@ impl Disk {
     }
 
     /// Keeps the label in step with the promises.
-    pub(super) fn update(&mut self, cx: &mut Cx<'_>, store: &mut Store, forgotten: u64) {
+    pub(super) fn update(&mut self, cx: &mut Cx<'_>, store: &mut Store, forgotten: Epoch) {
         let disk = self.saved.map(|_| self.incarnation(cx).disk());
         let label = Label { disk, backup: self.backup, forgotten };
         if self.label.map_or(self.saved.is_some(), |it| it != label) {

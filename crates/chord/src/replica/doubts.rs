@@ -10,6 +10,7 @@
 
 use rs2p_base::NodeId;
 
+use super::numbers::Epoch;
 use crate::space::{Range, wire_struct};
 
 #[derive(Clone, Debug, Default)]
@@ -26,13 +27,13 @@ struct Unheard {
     /// `None` if it can be any node.
     holder: Option<Holder>,
     /// The epochs of the writes that it may have had alone.
-    first: u64,
-    last: u64,
+    first: Epoch,
+    last: Epoch,
     is_heard: bool,
 }
 
 impl Doubts {
-    pub(super) fn cover(&self, point: NodeId, epoch: u64) -> bool {
+    pub(super) fn cover(&self, point: NodeId, epoch: Epoch) -> bool {
         let mut here = self.replicas.iter().filter(|it| it.range.contains(point));
         here.clone().any(|it| (it.first..=it.last).contains(&epoch))
             && here.any(|it| !it.is_heard && it.last > epoch)
@@ -42,12 +43,12 @@ impl Doubts {
     pub(super) fn inherit(
         &mut self,
         range: Range,
-        (epoch, earlier): (u64, Option<&Self>),
+        (epoch, earlier): (Epoch, Option<&Self>),
         replicas: impl Iterator<Item = Holder>,
         is_heard: impl Fn(Holder) -> bool,
     ) {
         let new = |holder, first| Unheard { range, holder, first, last: epoch, is_heard: false };
-        let unknown = earlier.is_none().then(|| new(None, 1));
+        let unknown = earlier.is_none().then(|| new(None, Epoch::FIRST));
         let earlier = earlier.into_iter().flat_map(|it| &it.replicas);
         let missing = replicas.filter(|it| !is_heard(*it)).map(|it| new(Some(it), epoch));
         let all = earlier.filter(|it| it.range.overlaps(range)).cloned().chain(unknown);
@@ -78,7 +79,7 @@ impl Doubts {
             self.replicas.sort_by_key(|it| std::cmp::Reverse(it.last));
             let oldest = self.replicas.split_off(MAX_UNHEARD / 2);
             let (first, last) =
-                (oldest.iter().map(|it| it.first).min().unwrap_or(1), oldest[0].last);
+                (oldest.iter().map(|it| it.first).min().unwrap_or(Epoch::FIRST), oldest[0].last);
             self.replicas.push(Unheard {
                 range: claimed,
                 holder: None,
@@ -115,16 +116,20 @@ mod tests {
             let (mut doubts, mut records) = (Doubts::default(), [vec![1], vec![1], vec![1]]);
             for (epoch, (missing, writer)) in (2..).zip(epochs) {
                 let (earlier, replicas) = (std::mem::take(&mut doubts), (0..3).map(|it| (ZERO, it)));
-                doubts.inherit(Range::WHOLE, (epoch - 1, Some(&earlier)), replicas, |it| it.1 != missing as u64);
+                doubts.inherit(Range::WHOLE, (Epoch::new(epoch - 1), Some(&earlier)), replicas, |it| it.1 != missing as u64);
                 doubts.settle(Range::WHOLE);
                 prop_assert!(missing < 3 || doubts.replicas.is_empty());
 
                 let heard = || (0..3).filter(|it| *it != missing);
                 let shown = heard().map(|it| records[it].clone()).max_by_key(|it| it[it.len() - 1]).unwrap();
-                heard().for_each(|it| records[it].clone_from(&shown));
+                for it in heard() {
+                    records[it].clone_from(&shown);
+                }
                 let is_final = records.iter().all(|it| it.last() < shown.last() || it.starts_with(&shown));
-                prop_assert!(is_final || doubts.cover(ZERO, shown[shown.len() - 1]));
-                heard().filter(|it| *it == writer).for_each(|it| records[it].push(epoch));
+                prop_assert!(is_final || doubts.cover(ZERO, Epoch::new(shown[shown.len() - 1])));
+                if heard().any(|it| it == writer) {
+                    records[writer].push(epoch);
+                }
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use rs2p_base::NodeId;
 
+use super::numbers::Epoch;
 use crate::config::ChordConfig;
 use crate::space::{Range, wire_struct};
 
@@ -17,7 +18,7 @@ pub(crate) struct History {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Branch {
     /// The epoch of its last forced claim: see [`Stamp`](crate::space::Stamp).
-    pub(crate) epoch: u64,
+    pub(crate) epoch: Epoch,
     /// Whether all stores were away at a forced claim, and none has returned. A key without a record may have a value.
     pub(crate) is_unknown: bool,
     /// The majority that a forced claim has skipped, as far as it has not voted since. It may have any older value.
@@ -46,7 +47,8 @@ impl Branch {
 
 impl History {
     pub(crate) fn at(&self, point: NodeId) -> &Branch {
-        static TRUNK: Branch = Branch { epoch: 0, is_unknown: false, skipped: Vec::new() };
+        static TRUNK: Branch =
+            Branch { epoch: Epoch::NONE, is_unknown: false, skipped: Vec::new() };
         let found = self.branches.iter().find(|(range, _)| range.contains(point));
         found.map_or(&TRUNK, |(_, branch)| branch)
     }

@@ -77,7 +77,9 @@ impl Intake {
                 let written = |key| Notice::Written { home: slot, key, replaces_legacy };
                 self.notices.extend(record.key.clone().map(written));
             }
-            if let Some(all) = self.written.as_mut().filter(|_| slot.is_home()) {
+            if slot.is_home()
+                && let Some(all) = &mut self.written
+            {
                 all.push(Written {
                     slot,
                     record: record.clone(),

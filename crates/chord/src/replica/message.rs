@@ -3,6 +3,7 @@
 use rs2p_base::NodeId;
 
 use super::copies::Checkpoint;
+use super::numbers::{Epoch, RoundNumber};
 use super::promises::{Group, Incarnation, Promise};
 use crate::space::{
     Contact, HorizonList, Range, Rank, Record, Slot, Version, wire_enum, wire_struct,
@@ -32,7 +33,7 @@ pub(crate) enum ReplicaMessage {
     Prepare {
         number: u64,
         end: NodeId,
-        epoch: u64,
+        epoch: Epoch,
     },
     /// Grants a claim. If the sender had a lease for the range, that has ended.
     Promise {
@@ -55,28 +56,28 @@ pub(crate) enum ReplicaMessage {
     /// The proposal of this epoch replaces all earlier groups.
     Commit {
         end: NodeId,
-        epoch: u64,
+        epoch: Epoch,
     },
     /// Renews the lease, and carries writes.
     Replicate {
-        number: u64,
+        number: RoundNumber,
         end: NodeId,
-        epoch: u64,
+        epoch: Epoch,
         batch: Batch,
     },
     Replicated {
-        number: u64,
-        epoch: u64,
+        number: RoundNumber,
+        epoch: Epoch,
         ack: Ack,
     },
     /// Asks for a `Polled`, which follows the replies to all rounds that have arrived.
     Poll {
         number: u64,
-        epoch: u64,
+        epoch: Epoch,
     },
     Polled {
         number: u64,
-        epoch: u64,
+        epoch: Epoch,
     },
     /// Asks which records in a range have changed after the receiver's change `since`, other than
     /// those that the sender's checkpoints cover.
@@ -125,7 +126,7 @@ pub(crate) struct Report {
     pub(super) occupant: Option<Contact>,
     pub(super) promises: Vec<(Range, Promise)>,
     /// The highest epoch of which it has forgotten a promise, in any range.
-    pub(super) forgotten: u64,
+    pub(super) forgotten: Epoch,
     /// Whether it replicates a part of the range without having all records.
     pub(super) is_partial: bool,
     /// Whether it has left the ring on purpose.
@@ -140,7 +141,7 @@ pub(crate) struct Batch {
     /// Tombstones that have expired.
     pub(super) purged: Vec<(Slot, Version)>,
     /// All rounds from this one up to that of the batch are empty, and a replica may never receive them.
-    pub(super) after: u64,
+    pub(super) after: RoundNumber,
 }
 
 impl Batch {

@@ -8,6 +8,7 @@
 use rand::seq::SliceRandom as _;
 use rs2p_base::NodeId;
 
+use super::numbers::Epoch;
 use super::promises::{Group, Promises};
 use crate::context::Cx;
 use crate::ring::Peers;
@@ -43,14 +44,14 @@ impl Orphans<'_> {
     /// Sends a request for a point, if its group is orphaned.
     pub(super) fn report_at(&self, cx: &Cx<'_>, calls: &mut Calls, point: NodeId) {
         if let Some(group) = self.group_at(cx, point) {
-            let op = Op::Supersede { point, epoch: epoch_to_exceed(cx, group) };
+            let op = Op::Supersede { point, epoch: epoch_to_exceed(cx, group).get() };
             calls.start(cx, Caller::Replica, op, TICK * STUCK);
         }
     }
 
     /// The range in which an answer lets this node forget the group of an epoch. Whatever the answer
     /// says, it contains no point that this node serves.
-    pub(super) fn superseded(&self, cx: &Cx<'_>, call: &Completed) -> Option<(Range, u64)> {
+    pub(super) fn superseded(&self, cx: &Cx<'_>, call: &Completed) -> Option<(Range, Epoch)> {
         let (
             &Op::Supersede { point, epoch },
             &Ok(Reply { answer: Answer::Superseded { end }, .. }),
@@ -58,7 +59,8 @@ impl Orphans<'_> {
         else {
             return None;
         };
-        let group = self.group_at(cx, point).filter(|group| epoch_to_exceed(cx, group) == epoch)?;
+        let group =
+            self.group_at(cx, point).filter(|group| epoch_to_exceed(cx, group).get() == epoch)?;
         let mut starts = self.served.iter().map(|range| range.from);
         Some((starts.try_fold(Range { from: point, to: end }, Range::before)?, group.epoch))
     }
@@ -73,8 +75,8 @@ impl Orphans<'_> {
 
 /// The other voters of a group keep reporting it, so the owner needs a higher epoch. But a node that was
 /// isolated had none, and its return must not make every owner of the ring claim again.
-fn epoch_to_exceed(cx: &Cx<'_>, group: &Group) -> u64 {
-    if group.replicas.len() == 1 && cx.config.replicas() > 1 { 0 } else { group.epoch }
+fn epoch_to_exceed(cx: &Cx<'_>, group: &Group) -> Epoch {
+    if group.replicas.len() == 1 && cx.config.replicas() > 1 { Epoch::NONE } else { group.epoch }
 }
 
 /// Per heartbeat.

@@ -13,6 +13,7 @@ use rs2p_base::{NodeId, Time};
 
 use super::backlog::Backlog;
 use super::message::{Ack, Batch, Outbox};
+use super::numbers::{Epoch, RoundNumber};
 use super::promises::Group;
 use crate::config::Partition;
 use crate::context::{Cx, Timer};
@@ -45,7 +46,7 @@ pub(super) struct Owner {
     /// The requests whose answers wait in a round.
     pending: BTreeSet<(u64, Option<NodeId>)>,
     /// The round with the last write of each slot, until it is complete.
-    dirty: BTreeMap<Slot, u64>,
+    dirty: BTreeMap<Slot, RoundNumber>,
     /// Replicas that are full, one bit each.
     full: u8,
 }
@@ -122,9 +123,13 @@ impl Owner {
         self.lease.may_answer(point, cx.now, cx.config.partition)
     }
 
+    pub(super) fn epoch(&self) -> Epoch {
+        Epoch::new(self.lease.epoch)
+    }
+
     /// All changes of the store within the lease are in rounds before this one.
-    pub(super) fn next_round(&self) -> u64 {
-        if self.owed.is_empty() { self.end() } else { u64::MAX }
+    pub(super) fn next_round(&self) -> RoundNumber {
+        if self.owed.is_empty() { self.end() } else { RoundNumber::MAX }
     }
 
     /// Whether a replica is full, and those that have room and answer are no majority.
@@ -162,7 +167,7 @@ impl Owner {
     /// Adds a record to the next round.
     pub(super) fn replicate(&mut self, slot: Slot, record: Record) {
         self.open_round(record.size()).batch.records.push((slot, record));
-        self.dirty.insert(slot, self.end() - 1);
+        self.dirty.insert(slot, self.end().previous());
     }
 
     /// Adds the owed records to a round whose values are in memory, and requests the others.
@@ -214,7 +219,7 @@ impl Owner {
     /// if there is none.
     pub(super) fn join_round(&mut self, slot: Slot, waiting: Waiting) -> Option<Waiting> {
         let index =
-            self.dirty.get(&slot).map(|number| (number - self.backlog.incomplete()) as usize);
+            self.dirty.get(&slot).map(|number| (*number - self.backlog.incomplete()) as usize);
         match index.map(|index| &mut self.rounds[index]) {
             Some(round) if round.waiting.len() < 2 * MAX_ITEMS => {
                 self.pending.insert(request_of(&waiting.route));
@@ -260,7 +265,7 @@ impl Owner {
         cx: &Cx<'_>,
         answers: &mut Answers,
         from: NodeId,
-        number: u64,
+        number: RoundNumber,
         ack: Ack,
     ) -> bool {
         let Some(index) = self.group.ids().position(|id| id == from) else { return true };
@@ -274,7 +279,7 @@ impl Owner {
                 } else {
                     self.full &= !(1 << index);
                 }
-                let position = number.checked_sub(self.backlog.incomplete());
+                let position = number.since(self.backlog.incomplete());
                 if let Some(round) = position.map(|it| &mut self.rounds[it as usize]) {
                     round.stored |= 1 << index;
                     round.saved |= u8::from(is_saved) << index;
@@ -324,7 +329,7 @@ impl Owner {
         if self.pace >= Pace::Waiting(ROUND_TIMEOUT) {
             self.reject_waiting(answers);
         }
-        self.backlog.on_tick(cx, peers, out, self.lease.epoch)
+        self.backlog.on_tick(cx, peers, out, self.epoch())
     }
 
     /// Renews the lease with all replicas.
@@ -412,7 +417,7 @@ impl Owner {
     }
 
     /// The number of the next round to be opened.
-    fn end(&self) -> u64 {
+    fn end(&self) -> RoundNumber {
         self.backlog.incomplete() + self.rounds.len() as u64
     }
 

@@ -4,6 +4,7 @@ use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
 use super::intake::Intake;
+use super::numbers::Epoch;
 use super::owner::{Answers, Owner, Waiting};
 use crate::config::Partition;
 use crate::context::Cx;
@@ -43,12 +44,16 @@ impl Permit<'_> {
 
     /// With consistency: whether a write that no node here knows of may replace a record, without following it.
     pub(crate) fn doubts(&self, slot: Slot, version: Version) -> bool {
-        self.owner.group.doubts.as_ref().is_some_and(|it| it.cover(slot.point(), version.epoch))
+        self.owner
+            .group
+            .doubts
+            .as_ref()
+            .is_some_and(|it| it.cover(slot.point(), Epoch::new(version.epoch)))
     }
 
     /// The stamp of a write at this hybrid time; `None` with consistency.
     pub(crate) fn stamp(&self, cx: &Cx<'_>, time: u64) -> Option<Stamp> {
-        let branch = Some(self.owner.group.history.at(self.point).epoch);
+        let branch = Some(self.owner.group.history.at(self.point).epoch.get());
         (cx.config.partition == Partition::Availability).then_some(Stamp { time, branch })
     }
 

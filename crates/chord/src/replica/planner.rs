@@ -9,6 +9,7 @@ use rs2p_base::{NodeId, Time, VecMap};
 
 use super::claim::{Claim, Terms};
 use super::footing::Footing;
+use super::numbers::Epoch;
 use super::owner::Owner;
 use super::promises::Promises;
 use super::proposer::Quorum;
@@ -42,7 +43,7 @@ pub(super) struct Planner {
     /// The owners that the last pre-vote has found.
     owners: Vec<(Range, NodeId)>,
     /// The committed epochs that earlier pre-votes have found. Old disks can make a quorum of a group before them.
-    committed: Vec<(NodeId, u64)>,
+    committed: Vec<(NodeId, Epoch)>,
 }
 
 impl Planner {

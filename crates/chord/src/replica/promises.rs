@@ -8,13 +8,14 @@ use rs2p_wire::{Element, MessageWriter};
 
 use super::doubts::Doubts;
 use super::history::History;
+use super::numbers::Epoch;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};
 
 /// The replicas of a range during one epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Group {
-    pub(super) epoch: u64,
+    pub(super) epoch: Epoch,
     /// The owner first.
     pub(super) replicas: Vec<(Contact, Incarnation)>,
     /// `None` with availability, and where an earlier release has passed the group on.
@@ -39,7 +40,7 @@ pub(crate) struct Incarnation(u64);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Promise {
     /// Lower epochs are rejected.
-    pub(super) epoch: u64,
+    pub(super) epoch: Epoch,
     /// The latest group that is known to have replaced all earlier ones.
     pub(super) committed: Option<Group>,
     /// Later groups, which may or may not have accepted writes.
@@ -51,7 +52,7 @@ pub(super) struct Promises {
     segments: Segments<Segment>,
     has_changed: bool,
     /// The highest epoch of which this node has forgotten a promise or a group.
-    pub(super) forgotten: u64,
+    pub(super) forgotten: Epoch,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +63,7 @@ struct Segment {
 }
 
 impl Group {
-    pub(super) fn new(epoch: u64, replicas: Vec<(Contact, Incarnation)>) -> Self {
+    pub(super) fn new(epoch: Epoch, replicas: Vec<(Contact, Incarnation)>) -> Self {
         Self { epoch, replicas, doubts: None, history: History::default() }
     }
 
@@ -113,7 +114,7 @@ impl Promises {
 
     /// Whether the node has never been part of a ring.
     pub(super) fn is_empty(&self) -> bool {
-        self.segments.from(ZERO).all(|(_, segment)| segment.promise.epoch == 0)
+        self.segments.from(ZERO).all(|(_, segment)| segment.promise.epoch == Epoch::NONE)
     }
 
     /// Whether anything has changed since the last call.
@@ -136,7 +137,7 @@ impl Promises {
         let segments =
             self.segments.from(range.from).take(self.segments.overlapping(range).count() + 1);
         segments
-            .filter(|(_, it)| it.promise.epoch > 0)
+            .filter(|(_, it)| it.promise.epoch > Epoch::NONE)
             .map(|(range, it)| (range, it.promise.clone()))
             .collect()
     }
@@ -150,11 +151,11 @@ impl Promises {
 
     /// Remembers a committed group for the points of which nothing is known.
     pub(super) fn learn(&mut self, range: Range, group: &Group) {
-        if self.segments.overlapping(range).all(|(_, it)| it.promise.epoch > 0) {
+        if self.segments.overlapping(range).all(|(_, it)| it.promise.epoch > Epoch::NONE) {
             return;
         }
         self.update(range, |Segment { promise, .. }| {
-            if promise.epoch == 0 {
+            if promise.epoch == Epoch::NONE {
                 promise.epoch = group.epoch;
                 promise.committed = Some(group.clone());
             }
@@ -162,16 +163,19 @@ impl Promises {
     }
 
     /// Grants an epoch to the node at the beginning of a range, unless that would break a promise.
-    pub(super) fn grant(&mut self, range: Range, epoch: u64) -> bool {
+    pub(super) fn grant(&mut self, range: Range, epoch: Epoch) -> bool {
         let is_higher = self.segments.overlapping(range).all(|(_, it)| it.promise.epoch < epoch);
         if is_higher {
-            self.update(range, |it| (it.promise.epoch, it.granted_to) = (epoch, Some(range.from)));
+            self.update(range, |it| {
+                it.promise.epoch = epoch;
+                it.granted_to = Some(range.from);
+            });
         }
         self.granted(range, epoch) == Some(range)
     }
 
     /// The beginning of a range for which a grant still holds.
-    pub(super) fn granted(&self, range: Range, epoch: u64) -> Option<Range> {
+    pub(super) fn granted(&self, range: Range, epoch: Epoch) -> Option<Range> {
         let is_other =
             |it: &Segment| it.promise.epoch != epoch || it.granted_to != Some(range.from);
         match self.segments.overlapping(range).find(|(_, segment)| is_other(segment)) {
@@ -202,7 +206,7 @@ impl Promises {
     }
 
     /// Commits a proposal of the node at the beginning of a range. Returns whether that is new.
-    pub(super) fn commit(&mut self, range: Range, epoch: u64) -> bool {
+    pub(super) fn commit(&mut self, range: Range, epoch: Epoch) -> bool {
         let is_meant =
             |group: &&Group| group.epoch == epoch && group.ids().next() == Some(range.from);
         let Some(group) = self.at(range.from).proposed.iter().find(is_meant).cloned() else {
@@ -218,7 +222,7 @@ impl Promises {
     }
 
     /// Forgets a committed group, so that this node no longer counts in its quorum.
-    pub(super) fn forget(&mut self, range: Range, epoch: u64) {
+    pub(super) fn forget(&mut self, range: Range, epoch: Epoch) {
         self.forgotten = self.forgotten.max(epoch);
         self.update(range, |it| drop(it.promise.committed.take_if(|group| group.epoch == epoch)));
     }
@@ -227,7 +231,8 @@ impl Promises {
     /// this node. A replica that has forgotten a group no longer counts in its quorum.
     pub(super) fn trim(&mut self, me: NodeId) {
         while self.segments.len() > Self::MAX_SEGMENTS {
-            let known = self.segments.from(me).skip(1).filter(|(_, it)| it.promise.epoch > 0);
+            let known =
+                self.segments.from(me).skip(1).filter(|(_, it)| it.promise.epoch > Epoch::NONE);
             let dispensability = |(range, Segment { promise, .. }): &(Range, &Segment)| {
                 let is_of_others = promise
                     .committed
@@ -300,12 +305,15 @@ mod tests {
         fn segments_behave_like_one_promise_per_point(
             claims in prop::collection::vec((0..8usize, 0..8usize, 1..12u64), 0..30),
         ) {
-            let (mut promises, mut model) = (Promises::default(), [(0, 0); 8]);
+            let (mut promises, mut model) = (Promises::default(), [(Epoch::NONE, 0); 8]);
             for (from, to, epoch) in claims {
+                let epoch = Epoch::new(epoch);
                 let range = Range { from: point(from), to: point(to) };
                 let points = || (0..8).filter(|it| range.contains(point(*it)));
                 if points().all(|it| model[it].0 < epoch) {
-                    points().for_each(|it| model[it] = (epoch, from));
+                    for it in points() {
+                        model[it] = (epoch, from);
+                    }
                 }
                 prop_assert_eq!(promises.grant(range, epoch), points().all(|it| model[it] == (epoch, from)));
                 prop_assert!((0..8).all(|it| promises.at(point(it)).epoch == model[it].0));
@@ -317,11 +325,13 @@ mod tests {
     fn the_farthest_segments_make_room() {
         let mut promises = Promises::default();
         for number in 0..1_000 {
-            assert!(promises.grant(Range { from: point(number), to: point(number + 1) }, 1));
+            assert!(
+                promises.grant(Range { from: point(number), to: point(number + 1) }, Epoch::FIRST)
+            );
             promises.trim(point(0));
             assert!(promises.segments.len() <= Promises::MAX_SEGMENTS);
         }
-        assert_eq!([0, 100, 900].map(|it| promises.at(point(it)).epoch), [1, 1, 0]);
-        assert_eq!(promises.forgotten, 1);
+        assert_eq!([0, 100, 900].map(|it| promises.at(point(it)).epoch.get()), [1, 1, 0]);
+        assert_eq!(promises.forgotten, Epoch::FIRST);
     }
 }

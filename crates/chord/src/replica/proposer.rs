@@ -15,6 +15,7 @@
 use rs2p_base::{NodeId, VecMap};
 
 use super::message::{ReplicaMessage, Report};
+use super::numbers::Epoch;
 use super::promises::{Group, Incarnation};
 use super::quorum::{Reports, Trust};
 use crate::config::Partition;
@@ -73,7 +74,7 @@ impl Proposer {
     pub(super) fn new(range: Range, number: u64) -> Self {
         Self {
             range,
-            group: Group::new(0, Vec::new()),
+            group: Group::new(Epoch::NONE, Vec::new()),
             quorum: Quorum::Of(Trust::Runs),
             step: Step::PreVote,
             number,
@@ -272,8 +273,8 @@ impl Proposer {
     }
 
     /// Begins phase 1. Any epoch is safe, but voters grant only one above their promises.
-    pub(super) fn prepare(&mut self, epoch: u64) {
-        debug_assert!(self.step == Step::CatchUp && epoch > 0);
+    pub(super) fn prepare(&mut self, epoch: Epoch) {
+        debug_assert!(self.step == Step::CatchUp && epoch > Epoch::NONE);
         self.group.epoch = epoch;
         self.begin(Step::Prepare);
     }
@@ -308,7 +309,7 @@ impl Proposer {
     pub(super) fn propose(&mut self, head: u64, partition: Partition) {
         debug_assert!(self.has_completed(Step::Fetch));
         if partition == Partition::Consistency {
-            let unknown = (self.quorum == Quorum::Forced).then(|| self.group.epoch - 1);
+            let unknown = (self.quorum == Quorum::Forced).then(|| self.group.epoch.previous());
             self.group.doubts = Some(self.reports().doubts(self.range, unknown));
         }
         self.head = head;

@@ -13,6 +13,7 @@ use super::doubts::Doubts;
 use super::history::{Branch, History};
 use super::leases::{displaces, ticks_left};
 use super::message::Report;
+use super::numbers::Epoch;
 use super::promises::{Group, Incarnation, Promise};
 use crate::config::Partition;
 use crate::space::{Contact, FORCED_EPOCHS, Range, distance};
@@ -46,9 +47,9 @@ impl<'a> Reports<'a> {
         within.min_by_key(|(it, _)| distance(range.from, it.id))
     }
 
-    pub(super) fn highest_epoch(&self) -> u64 {
+    pub(super) fn highest_epoch(&self) -> Epoch {
         let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
-        promises.map(|(_, promise)| promise.epoch).max().unwrap_or(0)
+        promises.map(|(_, promise)| promise.epoch).max().unwrap_or(Epoch::NONE)
     }
 
     /// The parts of a range, clockwise.
@@ -89,7 +90,8 @@ impl<'a> Reports<'a> {
             let reports = group.replicas.iter().filter_map(|it| self.of(it, Trust::Runs));
             let is_known =
                 displaces(claimed, owner.0.id) && reports.clone().count() >= group.majority();
-            Some(ticks_left(reports.map(|it| it.quiet).min().filter(|_| is_known).unwrap_or(0)))
+            let quiet = if is_known { reports.map(|it| it.quiet).min().unwrap_or(0) } else { 0 };
+            Some(ticks_left(quiet))
         };
         self.parts(claimed).iter().flat_map(|it| &it.groups).filter_map(of_group).max().unwrap_or(0)
     }
@@ -105,22 +107,24 @@ impl<'a> Reports<'a> {
     pub(super) fn closed(
         &self,
         range: Range,
-        epoch: u64,
+        epoch: Epoch,
         partition: Partition,
-    ) -> Vec<(Range, (u64, u64))> {
+    ) -> Vec<(Range, (Epoch, Epoch))> {
         // Every majority has to include one of them. Of two replicas, one is enough.
         let has_disks = |group: &Group| {
             let others = group.replicas.iter().filter(|it| self.of(it, Trust::Disks).is_none());
             others.count() < group.majority()
         };
         let span = |group: &Group| match partition {
-            Partition::Consistency => (1, epoch),
+            Partition::Consistency => (Epoch::FIRST, epoch),
             // The other side of a partition can have any epoch that is further away.
-            Partition::Availability if group.epoch < FORCED_EPOCHS => {
-                (1, epoch.min(group.epoch + FORCED_EPOCHS))
+            Partition::Availability if group.epoch.get() < FORCED_EPOCHS => {
+                (Epoch::FIRST, epoch.min(group.epoch + FORCED_EPOCHS))
             }
             // Two sides that force their claims in the same second are close to each other.
-            Partition::Availability if epoch > group.epoch + NEAR => (group.epoch, group.epoch + 1),
+            Partition::Availability if epoch > group.epoch + NEAR => {
+                (group.epoch, group.epoch.next())
+            }
             Partition::Availability => (group.epoch, epoch),
         };
         let parts = self.parts(range).into_iter().filter(|part| part.all(has_disks));
@@ -130,7 +134,7 @@ impl<'a> Reports<'a> {
     }
 
     /// What the replicas that have not reported may hide. Any node may have writes up to an `unknown` epoch.
-    pub(super) fn doubts(&self, range: Range, unknown: Option<u64>) -> Doubts {
+    pub(super) fn doubts(&self, range: Range, unknown: Option<Epoch>) -> Doubts {
         let mut doubts = Doubts::default();
         let is_heard = |(id, disk)| self.get(id).is_some_and(|it| it.incarnation.disk() == disk);
         if let Some(epoch) = unknown {
@@ -152,7 +156,7 @@ impl<'a> Reports<'a> {
     }
 
     /// The history that a group of this epoch continues. Unless it `awaits_stores`, what the voters lack counts as lost.
-    pub(super) fn history(&self, range: Range, epoch: u64, awaits_stores: bool) -> History {
+    pub(super) fn history(&self, range: Range, epoch: Epoch, awaits_stores: bool) -> History {
         let promises = self.0.iter().flat_map(|(_, report)| &report.promises);
         let earlier =
             Vec::from_iter(promises.flat_map(|(_, it)| it.groups()).map(|it| &it.history));
@@ -166,7 +170,7 @@ impl<'a> Reports<'a> {
         history
     }
 
-    fn branch(&self, part: &Part<'_>, epoch: u64, awaits_stores: bool) -> Branch {
+    fn branch(&self, part: &Part<'_>, epoch: Epoch, awaits_stores: bool) -> Branch {
         let (point, mut branch) = (part.range.from, Branch::default());
         for group in &part.groups {
             branch.unite(group.history.at(point));
@@ -195,7 +199,7 @@ impl<'a> Reports<'a> {
     }
 
     /// The epoch of the latest committed group of a point.
-    pub(super) fn committed(&self, point: NodeId) -> Option<u64> {
+    pub(super) fn committed(&self, point: NodeId) -> Option<Epoch> {
         self.promises_at(point).filter_map(|(_, it)| Some(it.committed.as_ref()?.epoch)).max()
     }
 
@@ -285,7 +289,7 @@ mod tests {
     fn group(epoch: u64, nodes: [u64; 3]) -> Group {
         let contact = |node| Contact { id: id(node), address: "[::1]:1".parse().unwrap() };
         Group {
-            epoch,
+            epoch: Epoch::new(epoch),
             replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into(),
             doubts: None,
             history: History::default(),
@@ -309,8 +313,11 @@ mod tests {
     /// Whether 10..20 is obtainable if only runs are trusted, and if disks are.
     fn obtainable(proposed: &[Group], nodes: &[(u64, Fate)]) -> [bool; 2] {
         let range = Range { from: id(10), to: id(20) };
-        let promise =
-            Promise { epoch: 9, committed: Some(group(5, [1, 2, 3])), proposed: proposed.into() };
+        let promise = Promise {
+            epoch: Epoch::new(9),
+            committed: Some(group(5, [1, 2, 3])),
+            proposed: proposed.into(),
+        };
         let report = |fate| Report {
             incarnation: Incarnation::new(
                 matches!(fate, NewDisk).into(),
@@ -320,10 +327,10 @@ mod tests {
             occupant: None,
             promises: match fate {
                 Absent | Forgot => Vec::new(),
-                Orphaned => vec![(range, Promise { epoch: 9, ..Promise::default() })],
+                Orphaned => vec![(range, Promise { epoch: Epoch::new(9), ..Promise::default() })],
                 _ => vec![(range, promise.clone())],
             },
-            forgotten: if matches!(fate, Forgot | Orphaned) { 5 } else { 4 },
+            forgotten: Epoch::new(if matches!(fate, Forgot | Orphaned) { 5 } else { 4 }),
             is_partial: false,
             has_left: false,
             quiet: 0,
@@ -346,8 +353,11 @@ mod tests {
                 incarnation: Incarnation::new(0, 0),
                 head: 0,
                 occupant: None,
-                promises: vec![(range, Promise { epoch: 6, committed, proposed: Vec::new() })],
-                forgotten: 0,
+                promises: vec![(
+                    range,
+                    Promise { epoch: Epoch::new(6), committed, proposed: Vec::new() },
+                )],
+                forgotten: Epoch::NONE,
                 is_partial: false,
                 has_left: false,
                 quiet: 0,
@@ -356,7 +366,7 @@ mod tests {
         let (new, old) = (report(Some(Doubts::default())), report(None));
         for (second, is_in_doubt) in [(&new, false), (&old, true)] {
             let reports = Reports(vec![(id(1), &new), (id(2), second), (id(3), &new)]);
-            assert_eq!(reports.doubts(range, None).cover(id(10), 4), is_in_doubt);
+            assert_eq!(reports.doubts(range, None).cover(id(10), Epoch::new(4)), is_in_doubt);
         }
     }
 

@@ -291,14 +291,28 @@ fn has(store: &Store, slot: Slot, rank: Rank) -> bool {
     store.get(slot).is_some_and(|held| held.rank() >= rank)
 }
 
-/// Answers `ListChanges`, with or without [spare](crate::space::Record::is_spare) records.
+/// Whether a list of changes includes [spare](crate::space::Record::is_spare) records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Spares {
+    Listed,
+    Omitted,
+}
+
+/// Whether the receiver of a list of changes understands horizons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum HorizonSupport {
+    Present,
+    Absent,
+}
+
+/// Answers `ListChanges`.
 pub(super) fn list_changes(
     store: &Store,
     number: u64,
     range: Range,
     since: u64,
-    has_spares: bool,
-    knows_horizons: bool,
+    spares: Spares,
+    support: HorizonSupport,
     limit: usize,
 ) -> ReplicaMessage {
     let (mut changes, mut until, mut is_last) = (Vec::new(), store.head(), true);
@@ -308,11 +322,14 @@ pub(super) fn list_changes(
             is_last = false;
             break;
         }
-        if range.contains(held.slot().point()) && (has_spares || !held.is_spare()) {
+        if range.contains(held.slot().point()) && (spares == Spares::Listed || !held.is_spare()) {
             changes.push((held.slot(), held.rank()));
         }
     }
-    let horizons = knows_horizons.then(|| store.horizons().list(range));
+    let horizons = match support {
+        HorizonSupport::Present => Some(store.horizons().list(range)),
+        HorizonSupport::Absent => None,
+    };
     let horizons = horizons.filter(|list| list.iter().any(|(_, it)| *it != Default::default()));
     ReplicaMessage::Changes { number, changes, until, is_last, horizons }
 }

@@ -20,7 +20,7 @@ type Set = u64;
 /// A claim of the range from its first replica up to `end`.
 #[derive(Clone, Copy)]
 struct Plan {
-    epoch: u64,
+    epoch: Epoch,
     replicas: &'static [usize],
     end: usize,
 }
@@ -113,9 +113,12 @@ impl World {
             let replicas = attempt.plan.replicas.iter().copied();
             match &attempt.phase {
                 Phase::Idle => {
-                    let behind = replicas.skip(1).filter(|_| self.has_successor(claim)).map(Some);
-                    actions
-                        .extend(behind.chain([None]).map(|behind| Action::Begin { claim, behind }));
+                    if self.has_successor(claim) {
+                        for replica in replicas.skip(1) {
+                            actions.push(Action::Begin { claim, behind: Some(replica) });
+                        }
+                    }
+                    actions.push(Action::Begin { claim, behind: None });
                 }
                 Phase::Proposing(proposer) => {
                     let done = set(proposer.voters().filter(|id| proposer.is_done(*id)));
@@ -336,7 +339,9 @@ impl Hash for World {
                 (to, std::mem::discriminant(&**request)).hash(state);
                 if let ReplicaMessage::Accept { head, proposal: Some(group), .. } = &**request {
                     head.hash(state);
-                    group.replicas.iter().for_each(|(_, incarnation)| incarnation.hash(state));
+                    for (_, incarnation) in &group.replicas {
+                        incarnation.hash(state);
+                    }
                 }
             }
             match &attempt.phase {
@@ -416,7 +421,7 @@ fn contact(index: usize) -> Contact {
 const OLD_WRITE: Set = 1 << 8;
 
 const fn plan(epoch: u64, replicas: &'static [usize], end: usize) -> Plan {
-    Plan { epoch, replicas, end }
+    Plan { epoch: Epoch::new(epoch), replicas, end }
 }
 
 /// Node 0 owns the whole ring.

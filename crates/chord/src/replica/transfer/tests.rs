@@ -137,9 +137,15 @@ impl<'a, 'b> World<'a, 'b> {
             }
             Action::Answer => {
                 self.reply = Some(match self.request.as_ref().unwrap() {
-                    ReplicaMessage::ListChanges { number, range, since, .. } => {
-                        list_changes(&self.sender, *number, *range, *since, true, true, 1)
-                    }
+                    ReplicaMessage::ListChanges { number, range, since, .. } => list_changes(
+                        &self.sender,
+                        *number,
+                        *range,
+                        *since,
+                        Spares::Listed,
+                        HorizonSupport::Present,
+                        1,
+                    ),
                     ReplicaMessage::FetchRecords { number, slots } => {
                         fetch_records(&self.sender, *number, slots)
                     }
@@ -215,7 +221,9 @@ impl Model for World<'_, '_> {
         }
         let step = |action| {
             let mut next = Self::new(self.setup);
-            self.history.iter().chain([&action]).for_each(|it| next.apply(*it));
+            for it in self.history.iter().chain([&action]) {
+                next.apply(*it);
+            }
             (action, next)
         };
         actions.into_iter().map(step).collect()

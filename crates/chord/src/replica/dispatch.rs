@@ -1,0 +1,196 @@
+//! Passes each [`ReplicaMessage`] to the roles that it concerns.
+
+use rs2p_base::NodeId;
+
+use super::acceptor::AcceptRequest;
+use super::message::{Ack, ReplicaMessage};
+use super::numbers::{Epoch, RoundNumber};
+use super::transfer::{self, HorizonSupport, MAX_LISTED, Page, Spares};
+use super::{Recovered, Replica};
+use crate::config::Partition;
+use crate::context::Cx;
+use crate::marks::Mark;
+use crate::ring::Peers;
+use crate::space::Range;
+use crate::storage::Store;
+
+impl Replica {
+    pub(crate) fn on_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        peers: &mut Peers,
+        from: NodeId,
+        message: ReplicaMessage,
+    ) {
+        let Self { store, claimant, owner, acceptor, intake, outbox: out, .. } = self;
+        let (up_to, is_member) = (|to| Range { from, to }, self.assigned.is_some());
+        match message {
+            // The claimant would count on a vote that this node cannot save.
+            ReplicaMessage::PreVote { .. } if from != cx.id && acceptor.disk.cannot_vote(cx) => {}
+            ReplicaMessage::PreVote { number, end } => {
+                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                out.push_back((from, ReplicaMessage::Report { number, report }));
+            }
+            ReplicaMessage::Prepare { number, end, epoch } => {
+                let report = acceptor.report(cx, peers, store, is_member, up_to(end));
+                if report.occupant.is_some() || !acceptor.grant(cx, up_to(end), epoch) {
+                    return out.push_back((from, ReplicaMessage::Report { number, report }));
+                }
+                store.touch();
+                if acceptor.has_left || cx.config.partition == Partition::Consistency {
+                    self.departure.on_promise(up_to(end), epoch, &acceptor.copies, report.head);
+                }
+                let reply = ReplicaMessage::Promise { number, report };
+                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
+                claimant.on_granted(cx.id, up_to(end));
+                self.hand_over(up_to(end));
+            }
+            ReplicaMessage::Report { number, report } => {
+                claimant.on_report(cx, from, number, report, false)
+            }
+            ReplicaMessage::Promise { number, report } => {
+                claimant.on_report(cx, from, number, report, true)
+            }
+            ReplicaMessage::Accept { number, end, head, proposal } => {
+                acceptor
+                    .on_accept(out, AcceptRequest { number, range: up_to(end), head, proposal });
+                acceptor.accept(cx, out, store, from);
+            }
+            ReplicaMessage::Accepted { number, is_done } => {
+                if let Some(claim) = &mut claimant.claim {
+                    claim.on_accepted(from, number, is_done);
+                }
+                claimant.is_due = true;
+            }
+            ReplicaMessage::Commit { end, epoch } => {
+                acceptor.on_commit(cx, store, up_to(end), epoch);
+                acceptor.copies.confirm(from, epoch);
+                acceptor.transfers.on_commit(from);
+                self.departure.on_commit(cx, peers, &acceptor.promises, from, epoch);
+                self.has_regrouped = true;
+            }
+            ReplicaMessage::Replicate { number, end, epoch, batch } => {
+                let is_renewal = batch.records.is_empty();
+                for (_, record) in &batch.records {
+                    intake.results.note(record);
+                }
+                // The store of the owner also has the rounds that it has not sent yet.
+                let own = match owner {
+                    Some(owner) if from == cx.id => owner.next_round(),
+                    _ => RoundNumber::FIRST,
+                };
+                let rounds = (number, own.max(number.saturating_add(1)));
+                let Some(ack) = acceptor.on_replicate(cx, store, up_to(end), epoch, rounds, batch)
+                else {
+                    return;
+                };
+                let reply = ReplicaMessage::Replicated { number, epoch, ack };
+                if is_renewal {
+                    out.push_back((from, reply));
+                } else {
+                    acceptor.disk.reply_when_saved(cx, out, store, from, reply);
+                }
+            }
+            ReplicaMessage::Replicated { number, epoch, ack } => {
+                self.on_ack(cx, from, number, epoch, ack)
+            }
+            ReplicaMessage::Poll { number, epoch } => {
+                let reply = ReplicaMessage::Polled { number, epoch };
+                acceptor.disk.reply_when_saved(cx, out, store, from, reply);
+            }
+            ReplicaMessage::Polled { number, epoch } => {
+                if let Some(owner) = owner.as_mut().filter(|it| it.epoch() == epoch) {
+                    owner.on_polled(from, number);
+                }
+            }
+            // The request is repeated, and may be a repetition itself.
+            ReplicaMessage::FetchRecords { .. } if !cx.has_room(from) => cx.counts.dropped += 1,
+            ReplicaMessage::ListChanges { number, range, since, mut checkpoints } => {
+                // Legacy peers turn single copies into records that the replicas lack.
+                if intake.has_legacy_peers {
+                    checkpoints.clear();
+                }
+                let since =
+                    since.max(acceptor.copies.shared_head(cx.id, store, range, &checkpoints));
+                // Single copies move to a new owner, but not to its replicas.
+                let spares = if from == range.from || intake.has_legacy_peers {
+                    Spares::Listed
+                } else {
+                    Spares::Omitted
+                };
+                let support = if peers.knows_horizons(from) {
+                    HorizonSupport::Present
+                } else {
+                    HorizonSupport::Absent
+                };
+                let changes = transfer::list_changes(
+                    store, number, range, since, spares, support, MAX_LISTED,
+                );
+                out.push_back((from, changes));
+                if from == range.from {
+                    self.on_working(peers, from);
+                }
+            }
+            ReplicaMessage::FetchRecords { number, slots } => {
+                acceptor.send_records(cx, out, store, (from, number), &slots);
+                self.on_working(peers, from);
+            }
+            ReplicaMessage::Working => {
+                // A request for records proves no progress, because it is repeated until they arrive.
+                self.departure.has_progressed |= peers.is_live_member(from);
+                self.on_working(peers, from);
+            }
+            ReplicaMessage::Recover { number, members, forced, emptied } => {
+                if is_member && (from == cx.id || !peers.is_gone(from)) {
+                    claimant.recovery.on_turn(
+                        cx.now,
+                        number,
+                        Recovered { members, forced, emptied: emptied.unwrap_or(0) },
+                    );
+                    claimant.on_recovery();
+                }
+            }
+            ReplicaMessage::Changes { number, changes, until, is_last, horizons } => {
+                // Horizons can remove records.
+                let is_trusted = peers.is_live_member(from) || claimant.claim.is_some();
+                let horizons = if is_trusted { horizons } else { None };
+                let page = Page { changes, until, is_last, horizons };
+                if acceptor.transfers.on_changes(store, (from, number), page) {
+                    self.on_transferred(cx, from);
+                }
+            }
+            ReplicaMessage::Records { number, records, count } => {
+                for (slot, record) in &records {
+                    store.repair(*slot, record);
+                }
+                let Some(range) = acceptor.transfers.requested_range((from, number)) else {
+                    return;
+                };
+                cx.counts.transferred += records.len() as u64;
+                if (records.len() as u64) < count {
+                    cx.counts.marks.hit(Mark::Vanished);
+                }
+                acceptor.copies.on_mixed(range);
+                let absorb = |store: &mut Store, slot, it| {
+                    intake.absorb(cx, store, owner.as_mut(), slot, it).is_ok()
+                };
+                if acceptor.transfers.on_records(store, (from, number), records, count, absorb) {
+                    self.on_transferred(cx, from);
+                }
+            }
+        }
+    }
+
+    fn on_ack(&mut self, cx: &Cx<'_>, from: NodeId, number: RoundNumber, epoch: Epoch, ack: Ack) {
+        let Some(owner) = self.owner.as_mut().filter(|it| it.epoch() == epoch) else { return };
+        let before = owner.lease.range;
+        if owner.on_ack(cx, &mut self.answers, from, number, ack) {
+            self.claimant.is_due |= owner.is_outdated
+                || owner.lease.range != before
+                || owner.behind().any(|id| id == from);
+        } else {
+            self.resign();
+            self.claimant.is_due = true;
+        }
+    }
+}
