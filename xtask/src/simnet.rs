@@ -30,6 +30,8 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<ExitCode, Box<dy
     // with --json, standard output is for outcomes only. Cargo shows its progress on standard error.
     let status = Command::new("cargo")
         .args(["run", "--release", "-p", "rs2p-scenarios", "--bin", "simnet"])
+        // The ring asserts its local invariants.
+        .args(["--config", "profile.release.package.rs2p-chord.debug-assertions=true"])
         .arg("--manifest-path")
         .arg(workspace.root.join("Cargo.toml"))
         .arg("--")

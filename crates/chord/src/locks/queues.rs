@@ -83,3 +83,17 @@ impl Queues {
 
 const MAX_PER_LOCK: usize = 1_024;
 const MAX_WAITERS: usize = 16_384;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::space::Table;
+
+    #[test]
+    fn two_waiters_with_one_turn_do_not_wait_for_each_other() {
+        let (mut queues, slot) = (Queues::default(), Slot::of(Table::HOME, b"lock"));
+        let ticket = Ticket { client: 1, number: 1 };
+        queues.insert(slot, Waiter { ticket, turn: 7, route: None, until: Time::default() });
+        assert_eq!([7, 8].map(|turn| queues.is_first(slot, turn)), [true, false]);
+    }
+}

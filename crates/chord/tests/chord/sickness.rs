@@ -1,7 +1,7 @@
 //! A member that is half broken does no more harm than a dead one.
 
 use rs2p_chord::{ChordConfig, LockState, NotServing};
-use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
+use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::disks::ring;
 use crate::chord::network::{Net, SECOND, both_modes};
@@ -183,4 +183,68 @@ fn the_lock_of_a_dead_holder_ends_although_a_member_keeps_restarting() {
         assert!(net.sim.elapsed() - begin >= 19 * SECOND);
         assert!(matches!(net.chord(ring[1]).lock_state(second), LockState::Held { .. }));
     }
+}
+
+/// Nothing that one of these nodes sends reaches one of the others.
+fn block(net: &mut Net, from: &[NodeIndex], to: &[NodeIndex]) {
+    let [from, to] = [from, to].map(|nodes| NodeSet::from_iter(nodes.iter().copied()));
+    net.sim.add_rule(Rule { from, to, effect: Effect::Block });
+}
+
+#[test]
+fn a_sound_majority_serves_beside_a_failed_disk_and_a_member_that_hardly_hears_it() {
+    for (config, deaf) in both_modes().into_iter().flat_map(|it| [(it.clone(), 1), (it, 4)]) {
+        let (mut net, members) = ring(5, 1, &ChordConfig { replicas: 5, ..config });
+        net.disks.get_mut(&members[0]).unwrap().is_full = true;
+        block(&mut net, &[members[0], members[3], members[5 - deaf]], &[members[deaf]]);
+        net.write_all(members[2], 40, 0);
+        net.run_for(10 * SECOND);
+        net.read_all(&members[2..4], 40, 0);
+        assert!(net.marks("withdrawn") >= 2);
+        assert!(net.sim.all(|chord| chord.status().counts.forced == 0));
+    }
+}
+
+#[test]
+fn a_sick_member_withdraws_from_a_ring_with_fewer_members_than_replicas() {
+    for config in both_modes() {
+        let (mut net, members) = ring(3, 1, &ChordConfig { replicas: 5, ..config });
+        net.disks.get_mut(&members[0]).unwrap().is_full = true;
+        net.sim.partition_between(&members[..1], &members[2..]);
+        net.write_all(members[1], 40, 0);
+        net.run_for(3 * SECOND);
+        assert_eq!(net.chord(members[0]).ring(), None);
+    }
+}
+
+#[test]
+fn a_write_that_has_waited_in_a_link_during_a_cut_replaces_no_later_one() {
+    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    let cut = net.sim.partition(&ring[..1]);
+    net.set(ring[1], "key", "earlier").unwrap();
+    net.set(ring[1], "key", "later").unwrap();
+    net.run_for(20 * SECOND);
+    net.sim.heal(cut);
+    net.run_for(30 * SECOND);
+    assert_eq!(net.marks("belated"), 1);
+    assert_eq!(net.get(ring[0], "key"), Ok(Some("later".into())));
+}
+
+#[test]
+fn a_member_is_not_ready_while_its_merge_turns_clients_away() {
+    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let ring = net.ring_from("key");
+    let cut = net.sim.partition(&ring[..1]);
+    net.run_for(20 * SECOND);
+    assert_eq!(net.chord(ring[0]).serves(), Ok(()));
+    let (from, to) = (NodeSet::from_iter([ring[0]]), NodeSet::all());
+    net.sim.add_rule(Rule { from, to, effect: Effect::Delay(SECOND) });
+    net.sim.heal(cut);
+    let has_met = (0..200).any(|_| {
+        net.run_for(SECOND / 20);
+        net.chord(ring[0]).status().storing_peers > 0
+    });
+    assert!(has_met && net.chord(ring[0]).lease().is_some());
+    assert_eq!(net.chord(ring[0]).serves(), Err(NotServing::Syncing));
 }

@@ -76,6 +76,7 @@ pub struct ChordLayer {
     /// The share of nodes that are limited to the old messages.
     old: f64,
     focus: Option<Focus>,
+    is_cache: bool,
     declares_restores: bool,
     checks_ring: bool,
     /// Whether the later write must win a partition. In chaos, both sides can execute the same write.
@@ -210,6 +211,7 @@ impl Trial for ChordLayer {
 
     const SCENARIOS: &'static [&'static str] = scenarios![
         "chord/swarm",
+        "chord/changes",
         "chord/path",
         "chord/paper",
         "chord/scale",
@@ -244,6 +246,7 @@ impl Trial for ChordLayer {
             read_delay: options.read_delay(seed),
             old: options.old.clamp(0.0, 1.0),
             focus: options.focus.then(Focus::default),
+            is_cache: options.cache,
             declares_restores: !options.undeclared_restores,
             checks_order: true,
             checks_ring: !options.false_suspicions,
@@ -330,7 +333,9 @@ impl Trial for ChordLayer {
         if let Err(error) = chord.restore(saved.records) {
             unreachable!("a node can read what it has written: {error}");
         }
-        chord.acknowledge_saved();
+        if !self.is_cache {
+            chord.acknowledge_saved();
+        }
         let mut chord = ChordNode::new(mesh_init, chord);
         chord.with_mesh(now, |mesh| mesh.remember(now, saved.known_peers));
         Node::new(chord, reads, now)

@@ -18,6 +18,8 @@ pub struct Options {
     pub(super) false_suspicions: bool,
     /// Whether nodes start from old disks without `ChordOptions::restored`.
     pub(super) undeclared_restores: bool,
+    /// Whether the ring is a cache: no reply waits for a disk, and keys without any replica count as absent.
+    pub(super) cache: bool,
     /// The share of nodes that are limited to the old messages.
     pub(super) old: f64,
     replicas: Option<Spread<u64>>,
