@@ -15,7 +15,7 @@ use crate::space::Contact;
 use crate::status::NotServing;
 use crate::timeouts::{
     FIRST_HOLD, GRACE, HEALED, INDIRECT_PROBE_LIFETIME, LATE, LONGEST_HOLD, LONGEST_OUTAGE,
-    PROBE_EVERY, RELAPSE, STUCK, TICK,
+    PROBE_EVERY, RELAPSE, STUCK, SUSPECT, TICK,
 };
 
 /// Numbers are in ticks.
@@ -224,7 +224,9 @@ impl Standing {
         };
         let Some(cause) = self.cause(peers, replica, &groups).filter(suffice) else { return false };
         let has_relapsed = self.returned.is_some_and(|at| cx.now.since(at) < RELAPSE);
-        self.hold = if has_relapsed { (2 * self.hold).min(LONGEST_HOLD) } else { FIRST_HOLD };
+        // A node that was only cut off is sound, and the others may need it now.
+        let first = if cause == Cause::CutOff { SUSPECT } else { FIRST_HOLD };
+        self.hold = if has_relapsed { (2 * self.hold).clamp(first, LONGEST_HOLD) } else { first };
         self.withdrawn = Some((cause, 0));
         self.stuck = 0;
         self.blocked = 0;

@@ -210,7 +210,7 @@ fn a_sick_member_withdraws_from_a_ring_with_fewer_members_than_replicas() {
     for config in both_modes() {
         let (mut net, members) = ring(3, 1, &ChordConfig { replicas: 5, ..config });
         net.disks.get_mut(&members[0]).unwrap().is_full = true;
-        net.sim.partition_between(&members[..1], &members[2..]);
+        let _cut = net.sim.partition_between(&members[..1], &members[2..]);
         net.write_all(members[1], 40, 0);
         net.run_for(3 * SECOND);
         assert_eq!(net.chord(members[0]).ring(), None);
