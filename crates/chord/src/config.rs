@@ -81,7 +81,8 @@ pub struct ChordConfig {
     pub stabilise: Duration,
     /// Additional connections to owners that lookups have found. Default 16.
     pub shortcuts: usize,
-    /// How long a deletion keeps its record, unless there are many. Default one day.
+    /// How long a deletion keeps its record, unless there are many. After a takeover without a majority, it also
+    /// waits for the missing stores. Default one day.
     pub tombstone_age: Duration,
     /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
     /// replicas has room, so a node holds up to twice as many. Each replica and each
@@ -144,7 +145,8 @@ impl Default for ChordOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Partition {
     /// After a few seconds, the remaining nodes take over the range. Both sides of a partition
-    /// accept writes. When it heals, the write with the higher epoch wins for each key.
+    /// accept writes. When it heals, the later write of each key wins, if clocks agree. While all stores
+    /// of a key are [away](crate::Unavailable::StoresAway), reads of it fail.
     #[default]
     Availability,
     /// The range is not ready until enough replicas return. Each key is linearizable, whatever the

@@ -52,6 +52,7 @@ struct Attempt {
 }
 
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a box would slow down each copy of a state")]
 enum Phase {
     Idle,
     Proposing(Proposer),

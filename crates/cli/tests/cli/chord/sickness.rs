@@ -93,3 +93,35 @@ fn members_with_a_key_find_each_other_by_their_host_names() {
     assert_eq!(others[0].ask("set colour green")["reply"], "set");
     assert_eq!(others[2].ask("get colour")["value"], "green");
 }
+
+#[test]
+fn keys_whose_only_store_is_away_are_unknown_until_an_operator_gives_it_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |name: &str, more: &[&str]| {
+        let store = folder.path().join(name);
+        let options = ["--store", store.to_str().unwrap(), "--replicas", "1", "--no-mirrors"];
+        let mut node = Node::start_chord(&[&options, more].concat());
+        node.ask_until("health", |it| it["ready"] == true);
+        node
+    };
+    let mut first = start("first", &[]);
+    let connect = ["--connect", &first.address.clone()];
+    let [mut second, mut lost] = ["second", "lost"].map(|name| start(name, &connect));
+    let mut keys = Vec::new();
+    while lost.ask("status")["chord"]["records"] == 0 {
+        assert!(keys.len() < 10_000);
+        keys.push(format!("key{}", keys.len()));
+        assert_eq!(first.ask(&format!("set {} 1", keys.last().unwrap()))["reply"], "set");
+    }
+    let unknown = keys.pop().unwrap();
+    lost.kill();
+    first.ask_until(&format!("get {unknown}"), |it| it["kind"] == "incomplete");
+    for command in [&format!("del {unknown}"), "ls", "len", "export_page"] {
+        assert_eq!(second.ask(command)["kind"], "incomplete", "{command}");
+    }
+    assert_eq!(second.ask("export_page --force")["reply"], "export_page");
+    let warnings = [&mut first, &mut second].map(|it| it.ask("health")["warnings"].to_string());
+    assert!(warnings.concat().contains("recover"), "{warnings:?}");
+    assert_eq!(first.ask("recover --accept-loss")["emptied"], 1);
+    assert_eq!(second.ask("len")["len"], keys.len());
+}
