@@ -8,7 +8,7 @@ use rs2p_store::{Omitted, Salvage};
 use rs2p_wire::{RawValue, Value};
 
 use super::format::{self, Decoded};
-use crate::space::{Expiry, Rank, Record};
+use crate::space::{Expiry, Rank, Record, Stamp};
 
 /// A record in one of the positions of its key.
 struct Candidate {
@@ -96,7 +96,11 @@ impl Found {
         }
         let new = Candidate { record, large, is_confirmed, is_home: slot.is_home() };
         let order = |it: &Candidate| (it.record.rank(), it.is_confirmed, it.is_home);
-        if self.highest.get(&key).is_none_or(|old| order(old) < order(&new)) {
+        let is_earlier = |old: &Candidate| {
+            let by_time = Stamp::compare(old.record.stamp, new.record.stamp);
+            by_time.then(order(old).cmp(&order(&new))).is_lt()
+        };
+        if self.highest.get(&key).is_none_or(is_earlier) {
             self.highest.insert(key, new);
         }
     }

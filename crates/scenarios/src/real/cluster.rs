@@ -8,7 +8,7 @@ use std::{env, thread};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rs2p_simnet::faults::Partition;
+use rs2p_simnet::faults::{Narrow, Partition};
 use rs2p_simnet::{Fault, Latency, Network, PlannedFault, Target};
 use tempfile::TempDir;
 
@@ -79,6 +79,13 @@ impl Cluster {
         let (target, fault) = (Target::Count(1), Fault::Partition(Partition { one_way: false }));
         let split = PlannedFault { number: 0, chaos: None, at: 0, until: None, target, fault };
         self.netns.disturb(&split, side).unwrap();
+    }
+
+    /// Limits what a member sends to 256 kbit/s.
+    pub(crate) fn narrow(&mut self, member: usize) {
+        let (target, fault) = (Target::Count(1), Fault::Narrow(Narrow { bandwidth: 32_000 }));
+        let narrow = PlannedFault { number: 0, chaos: None, at: 0, until: None, target, fault };
+        self.netns.disturb(&narrow, &[member]).unwrap();
     }
 
     pub(crate) fn heal(&mut self) {

@@ -12,11 +12,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal::{self, SIGCONT, SIGKILL, SIGSTOP, SIGTERM};
+use rand::RngExt as _;
+use rand::distr::{Alphanumeric, SampleString as _};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom as _;
 use rs2p_simnet::stream;
 
-use self::Fault::{Bounce, Isolate, Kill, Pause, PowerCut, Split, Stop};
+use self::Fault::{Bounce, Isolate, Kill, Narrow, Pause, PowerCut, Split, Stop};
 use self::clients::{Client, Journal};
 use super::Call;
 use crate::chord::truth::Key;
@@ -25,7 +27,7 @@ use crate::real::Cluster;
 #[test]
 #[ignore = "slow: cargo xtask ci long runs it"]
 fn three_processes_stay_linearizable_under_faults() {
-    run(3, &[Pause, Kill, Isolate, Bounce, PowerCut, Stop]);
+    run(3, &[Pause, Kill, Isolate, Narrow, Bounce, PowerCut, Stop]);
 }
 
 #[test]
@@ -43,6 +45,8 @@ enum Fault {
     Stop,
     /// One member is cut off.
     Isolate,
+    /// The line of one member is too thin for large values.
+    Narrow,
     /// The largest minority is cut off. It can have most replicas of a range.
     Split,
     /// All members fail at once, and all but one return.
@@ -120,6 +124,23 @@ impl Test {
                 self.cluster.split(&[victim]);
                 self.await_service(others);
                 self.await_failures(CLIENTS);
+                self.cluster.heal();
+            }
+            Narrow => {
+                self.cluster.narrow(victim);
+                let (mut writer, mut sick) = (self.client(others[0]), self.client(victim));
+                let mut rng = self.rng.clone();
+                self.wait("the withdrawal", || {
+                    let key = format!("large {}", rng.random_range(0..32));
+                    writer.ask(&[
+                        "set".into(),
+                        key,
+                        Alphanumeric.sample_string(&mut rng, 100_000),
+                    ])?;
+                    let health = sick.ask(&["health".into()])?.to_string();
+                    health.contains("far slower").then_some(()).ok_or(health)
+                });
+                self.await_service(others);
                 self.cluster.heal();
             }
             Split => {
