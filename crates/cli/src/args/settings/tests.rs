@@ -10,7 +10,9 @@ use crate::args::Command;
 
 /// Parses `rs2p COMMAND`, with this configuration file if it is not empty.
 fn parsed(line: &str, variables: &[(&str, &str)], file: &[u8]) -> Result<Command, String> {
-    let mut config = NamedTempFile::new().unwrap();
+    // A relative path depends on the files beside the configuration.
+    let folder = tempfile::tempdir().unwrap();
+    let mut config = NamedTempFile::new_in(&folder).unwrap();
     config.write_all(file).unwrap();
     let path = config.path().to_str().unwrap();
     let words = ["rs2p"].into_iter().chain(line.split(' ')).map(OsString::from);
