@@ -177,7 +177,7 @@ impl Mirrors {
         let is_sending = self.scan.is_due() || !self.offers.is_idle();
         self.filling.take_if(|filling| filling.has_ended(cx.now, is_sending));
         if let Some(lease) = replica.lease().filter(|_| !self.has_legacy_peers) {
-            self.sweep.extend(lease, replica.store().head());
+            self.sweep.extend(lease, replica);
             sweep::drop_expired(cx, replica);
         }
     }

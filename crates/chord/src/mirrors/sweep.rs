@@ -8,6 +8,8 @@
 //! tombstone is dropped 15 s after its expiry. Without an expiry, it stays until the key is written
 //! again, and the home's horizon rejects it.
 
+use std::collections::BTreeSet;
+
 use rs2p_base::Time;
 
 use super::offers::Offers;
@@ -18,8 +20,8 @@ use crate::space::{Lease, Range, Slot};
 
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
-    /// The range and the epoch of this node's lease when the checks began.
-    lease: Option<(Range, u64)>,
+    /// The epoch of this node's lease, and the ranges that it kept, when the checks began.
+    basis: (u64, BTreeSet<Range>),
     /// The changes of the store up to the cursor are checked, and the others up to `until` are due.
     cursor: u64,
     until: u64,
@@ -39,12 +41,14 @@ impl Sweep {
         self.has_dropped
     }
 
-    /// Checks the changes up to `head` as well, and all earlier ones again if the lease is new.
-    pub(super) fn extend(&mut self, Lease { range, epoch, .. }: Lease, head: u64) {
-        if self.lease.replace((range, epoch)) != Some((range, epoch)) {
+    /// Checks the latest changes as well, and all earlier ones again if the lease or a kept range is new.
+    pub(super) fn extend(&mut self, lease: Lease, replica: &Replica) {
+        let basis = (lease.epoch, BTreeSet::from_iter(replica.kept()));
+        if self.basis != basis {
+            self.basis = basis;
             self.cursor = 0;
         }
-        self.until = head;
+        self.until = replica.store().head();
     }
 
     /// Does the work of one tick.

@@ -198,7 +198,11 @@ impl Claimant {
                     epoch: claim.proposer.group().epoch,
                 };
                 out.extend(claim.proposer.voters().map(|id| (id, commit.clone())));
-                self.planner.on_obtained(claim.proposer.group().replicas.len(), claim.is_forced());
+                self.planner.on_obtained(
+                    cx,
+                    claim.proposer.group().replicas.len(),
+                    claim.is_forced(),
+                );
                 self.end_merge(cx, peers);
                 // The next claim would wait for them as well.
                 self.planner.avoid(cx, &claim.late, AVOID_LATE);

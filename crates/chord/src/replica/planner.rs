@@ -87,8 +87,11 @@ impl Planner {
     }
 
     /// An attempt has obtained a lease with so many replicas.
-    pub(super) fn on_obtained(&mut self, replicas: usize, is_forced: bool) {
-        self.footing.on_obtained(replicas, is_forced);
+    pub(super) fn on_obtained(&mut self, cx: &Cx<'_>, replicas: usize, is_forced: bool) {
+        // With a single replica, every takeover is forced, and every owner is alone.
+        if cx.config.replicas() > 1 || !self.footing.has_quorum() {
+            self.footing.on_obtained(replicas, is_forced);
+        }
         self.committed.clear();
     }
 

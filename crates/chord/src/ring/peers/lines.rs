@@ -14,7 +14,7 @@ use rand::Rng as _;
 use rand::seq::IteratorRandom as _;
 use rs2p_base::{LinkId, NodeId, Time};
 
-use super::{Peer, Peers, Reach};
+use super::{Peer, Peers};
 use crate::context::{Cx, Timer};
 use crate::marks::Mark;
 use crate::ring::message::{RING, RingMessage};
@@ -190,14 +190,14 @@ impl Peers {
             && self.peers.values().filter(|it| it.is_member()).count() > 1
     }
 
-    /// The news that a member is too slow can be lost with its link.
+    /// The news that a member is too slow can be lost with its link. One that has read it announces that it is failing.
     pub(crate) fn repeat_slow(&mut self, cx: &mut Cx<'_>) {
         let Some((id, link, at)) = self.trials.told else { return };
-        if self.reach(id) == Reach::Live && self.is_admitted(id) {
+        if self.is_failing(id) || cx.now.since(at) >= RELAPSE {
             self.trials.told = None;
-            if cx.mesh.link_to(id) != link && cx.now.since(at) < RELAPSE {
-                self.on_slow(cx, id);
-            }
+        } else if self.is_admitted(id) && cx.mesh.link_to(id) != link {
+            self.trials.told = Some((id, cx.mesh.link_to(id), at));
+            cx.send(id, RING, &RingMessage::Slow { id });
         }
     }
 
