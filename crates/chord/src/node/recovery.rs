@@ -25,6 +25,7 @@ impl Chord {
         }
         self.enter(cx, |node, cx| {
             let is_needed = cx.config.partition == Partition::Consistency
+                || node.member.ring().is_none() && node.peers.members().next().is_none()
                 || node.client.has_met_unknown
                 || node.replica.lacks_records()
                 || node.replica.awaits_stores();

@@ -340,7 +340,8 @@ impl Claim {
                     }
                 });
                 if partition == Partition::Availability {
-                    let awaits_stores = disk.exists() && !self.terms.ends_recovery;
+                    let has_stores = disk.exists() || self.proposer.reports().await_stores(range);
+                    let awaits_stores = has_stores && !self.terms.ends_recovery;
                     self.proposer.continue_history(store.highest_token(), awaits_stores);
                 }
                 self.proposer.propose(store.head_of(range), partition);

@@ -155,6 +155,16 @@ impl<'a> Reports<'a> {
         doubts
     }
 
+    /// Whether a group of a range waits for stores that are away.
+    pub(super) fn await_stores(&self, range: Range) -> bool {
+        self.parts(range).iter().any(|part| {
+            part.groups
+                .iter()
+                .flat_map(|it| it.history.within(part.range))
+                .any(Branch::awaits_stores)
+        })
+    }
+
     /// The history that a group of this epoch continues. Unless it `awaits_stores`, what the voters lack counts as lost.
     pub(super) fn history(&self, range: Range, epoch: Epoch, awaits_stores: bool) -> History {
         let promises = self.0.iter().flat_map(|(_, report)| &report.promises);

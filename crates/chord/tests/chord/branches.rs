@@ -190,6 +190,30 @@ fn an_operator_gives_up_the_missing_stores_on_any_member() {
 }
 
 #[test]
+fn a_member_without_a_store_passes_on_that_keys_are_unknown() {
+    let (mut net, _, left) = without_stores(6);
+    net.paged = None;
+    let home = rs2p_chord::Table::HOME.position(b"key 0").point();
+    let visitor = net.join_through(Some(left[0].address()), &forgetful(), Some(home));
+    net.run_for(20 * SECOND);
+    assert!(net.chord(visitor).status().has_unknown_keys);
+    crash(&mut net, &[visitor]);
+    assert!(is_unknown(&net.get(left[0], "key 0")));
+}
+
+#[test]
+fn an_operator_lets_a_member_serve_that_has_restarted_alone() {
+    let config = ChordConfig::default();
+    let (mut net, members) = ring(3, 1, &config);
+    net.write_all(members[0], 10, 0);
+    crash(&mut net, &members);
+    restart(&mut net, &members[..1], &config);
+    net.call(members[0], Chord::recover).unwrap().unwrap();
+    net.run_for(20 * SECOND);
+    net.read_all(&members[..1], 10, 0);
+}
+
+#[test]
 fn a_cache_without_stores_keeps_answering() {
     let mut net = Net::settled(5, 1, &ChordConfig::default());
     let ring = net.ring_from("key");

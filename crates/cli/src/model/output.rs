@@ -221,7 +221,7 @@ impl Output {
             || match self.get("reply").and_then(Json::as_str) {
                 Some("share" | "fetch") => true,
                 Some("unshare") => self.lines.len() > 1,
-                Some("recover") => !is_zero("forced"),
+                Some("recover") => !is_zero("forced") || self.get("emptied").is_some(),
                 Some("put") => is_zero("stored") && is_zero("had"),
                 _ => false,
             }
