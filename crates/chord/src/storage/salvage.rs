@@ -37,8 +37,9 @@ pub fn salvage<E>(
         }
         decoded.into_iter().for_each(|it| found.add(it, store.is_confirmed(name)));
     }
-    let mut omitted =
-        Omitted { unreadable: found.unreadable, withheld: found.withheld.len() as u64 };
+    let mut omitted = Omitted::default();
+    omitted.unreadable = found.unreadable;
+    omitted.withheld = found.withheld.len() as u64;
     for (key, Candidate { record, large, is_confirmed, is_home }) in found.highest {
         let expiry = record.expiry();
         let is_withheld = found.withheld.get(&key).is_some_and(|rank| *rank >= record.rank());

@@ -46,7 +46,7 @@ pub(crate) fn run(path: &Path) -> Result<(), Error> {
         let expiry = expiry.map(|time| Time::from_secs(time.as_millis().div_ceil(1_000)));
         put(Line::Record(Record { key, value, expiry }))
     };
-    let Omitted { unreadable, withheld } = match is_ring {
+    let Omitted { unreadable, withheld, .. } = match is_ring {
         true => rs2p_chord::salvage(&store, now, emit)?,
         false => rs2p_sync::salvage(&store, now, emit)?,
     };

@@ -34,6 +34,7 @@ pub struct Salvage {
 
 /// The records that a layer has found in a [`Salvage`], and has not exported.
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct Omitted {
     /// Their values are lost, or cannot be decoded.
     pub unreadable: u64,
