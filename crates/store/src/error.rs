@@ -19,7 +19,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The file is not a store. Nothing was changed.
-    #[error("{} is not an rs2p store: choose another file, or move this one away", path.display())]
+    #[error("{} is not an rs2p store, and is unchanged: check the path", path.display())]
     NotAStore {
         /// The path of the file.
         path: PathBuf,
@@ -102,7 +102,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// A backup never replaces a file. Nothing was changed.
-    #[error("{} exists already: move it away, or choose another name", path.display())]
+    #[error("{} exists already: choose another name", path.display())]
     AlreadyExists {
         /// The path of the file.
         path: PathBuf,
