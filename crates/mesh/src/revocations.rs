@@ -86,6 +86,38 @@ impl Revocations {
         Some(lists)
     }
 
+    /// Enforces a list on a running node, and sends it to the peers. Returns whether its nodes are excluded
+    /// now: a list of another signer, or one beyond [`MAX_LISTS`](Self::MAX_LISTS), changes nothing.
+    pub fn adopt(&mut self, cx: &mut Context<'_, Self>, list: RevocationList) -> bool {
+        self.adopt_from(cx, list, None)
+    }
+
+    fn adopt_from(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        list: RevocationList,
+        sender: Option<NodeId>,
+    ) -> bool {
+        if !self.is_news(&list) {
+            return true;
+        }
+        if self.admin.is_none() || list.signer() != self.admin {
+            return false;
+        }
+        if self.lists.iter().filter(|known| !replaces(&list, known)).count() >= Self::MAX_LISTS {
+            let now = cx.now();
+            cx.mesh().on_too_many_lists(now, Self::MAX_LISTS);
+            return false;
+        }
+        cx.emit(list.clone());
+        self.add(list);
+        self.enforce(cx);
+        for peer in cx.peers().filter(|peer| Some(peer.id) != sender) {
+            self.unsent.entry(peer.id).or_insert(self.lists.len() - 1);
+        }
+        true
+    }
+
     /// Whether it revokes another node, or is the latest: nodes that keep only one list need that one.
     fn is_news(&self, list: &RevocationList) -> bool {
         self.list().is_none_or(|latest| list.number() > latest.number())
@@ -139,21 +171,8 @@ impl Protocol for Revocations {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, message: &Received) {
         let packets = message.packets();
         let Some(Value::Binary(bytes)) = packets.first() else { return };
-        let Some(list) = RevocationList::from_bytes(bytes).filter(|list| self.is_news(list)) else {
-            return;
-        };
-        if self.admin.is_none() || list.signer() != self.admin {
-            return;
-        }
-        if self.lists.iter().filter(|known| !replaces(&list, known)).count() >= Self::MAX_LISTS {
-            let now = cx.now();
-            return cx.mesh().on_too_many_lists(now, Self::MAX_LISTS);
-        }
-        cx.emit(list.clone());
-        self.add(list);
-        self.enforce(cx);
-        for peer in cx.peers().filter(|peer| peer.id != message.neighbour()) {
-            self.unsent.entry(peer.id).or_insert(self.lists.len() - 1);
+        if let Some(list) = RevocationList::from_bytes(bytes) {
+            self.adopt_from(cx, list, Some(message.neighbour()));
         }
     }
 
