@@ -171,6 +171,7 @@ fn spawn_tasks(
         let receive = receive::receive(driver.clone(), socket);
         driver.spawn(receive.instrument(span.clone()));
     }
+    driver.spawn(receive::watch_relay(driver.clone()).instrument(span.clone()));
     driver.spawn(driver.clone().run_timer().instrument(span));
 }
 

@@ -54,6 +54,10 @@ impl Transport for Noise {
         self.transport.advertised()
     }
 
+    async fn watch_relay(&self, report: &(dyn Fn(Option<String>) + Sync)) {
+        self.transport.watch_relay(report).await;
+    }
+
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
         let listener = self.transport.listen(address).await?;
         Ok(Box::new(NoiseListener { listener, secrets: self.secrets.clone() }))

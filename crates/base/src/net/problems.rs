@@ -41,11 +41,13 @@ pub enum NetFault {
     /// A WebSocket has refused a web page within the last 15 minutes, because its origin is not
     /// allowed. The error names the latest one.
     ForeignOrigin,
+    /// The transport cannot use its relay, through which other nodes find this one.
+    Relay,
 }
 
 impl NetFault {
-    /// The machine-readable name: `no_descriptors`, `no_route`, `socket`, `name` or
-    /// `foreign_origin`.
+    /// The machine-readable name: `no_descriptors`, `no_route`, `socket`, `name`,
+    /// `foreign_origin` or `relay`.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
@@ -54,6 +56,7 @@ impl NetFault {
             Self::Socket => "socket",
             Self::Name(_) => "name",
             Self::ForeignOrigin => "foreign_origin",
+            Self::Relay => "relay",
         }
     }
 
@@ -116,6 +119,7 @@ impl fmt::Display for NetFault {
             Self::Socket => f.write_str("a socket fails"),
             Self::Name(name) => write!(f, "the host name {name} cannot be resolved"),
             Self::ForeignOrigin => f.write_str("a web page was refused"),
+            Self::Relay => f.write_str("the relay is unusable"),
         }
     }
 }
@@ -196,6 +200,27 @@ impl Problems {
         current.push(Current { problem, failed, works: false, is_reported });
         self.publish(&current);
         true
+    }
+
+    /// Starts, updates or ends a problem whose source knows when it is over.
+    pub(super) fn set(&self, fault: NetFault, error: Option<String>) {
+        let mut current = self.lock();
+        let before = current.extract_if(.., |known| known.problem.fault == fault).next();
+        if let Some(error) = error {
+            let problem = NetProblem { fault, error: error.into() };
+            if before.is_none_or(|before| before.problem != problem) {
+                warn!("{problem}");
+            }
+            current.push(Current {
+                problem,
+                failed: Instant::now(),
+                works: false,
+                is_reported: true,
+            });
+        } else if before.is_some() {
+            info!("solved: {fault}");
+        }
+        self.publish(&current);
     }
 
     /// Notes a success that none of these faults would have allowed.

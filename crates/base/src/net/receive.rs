@@ -39,6 +39,12 @@ pub(super) async fn accept(driver: Arc<Driver>, mut listener: Box<dyn Listener>)
     }
 }
 
+/// Lists a problem while peers cannot arrive through the transport's relay.
+pub(super) async fn watch_relay(driver: Arc<Driver>) {
+    let report = |error| driver.problems.set(NetFault::Relay, error);
+    driver.stop.run_until_cancelled(driver.transport.watch_relay(&report)).await;
+}
+
 /// Makes a peer's stream a link, once it is open.
 pub(super) fn open(driver: &Arc<Driver>, incoming: Incoming) {
     let slot = match driver.admit(incoming.remote) {

@@ -50,6 +50,12 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Reports why the transport's relay is unusable, or `None` when it works, while the node runs.
+    #[doc(hidden)]
+    async fn watch_relay(&self, report: &(dyn Fn(Option<String>) + Sync)) {
+        let _ = report;
+    }
+
     /// Listens for peers. Port 0 picks a free one.
     ///
     /// # Errors
@@ -91,6 +97,10 @@ impl Transport for Arc<dyn Transport> {
 
     fn advertised(&self) -> Option<Endpoint> {
         (**self).advertised()
+    }
+
+    async fn watch_relay(&self, report: &(dyn Fn(Option<String>) + Sync)) {
+        (**self).watch_relay(report).await;
     }
 
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
