@@ -185,7 +185,7 @@ impl NodeBuilder {
     #[cfg(feature = "sync")]
     #[must_use]
     pub fn sync(self, config: SyncConfig) -> Self {
-        self.protocol(Replica::new(config))
+        self.protocol(Replica::new(config.fit_memory()))
     }
 
     /// Hosts a ring.
@@ -208,7 +208,9 @@ impl NodeBuilder {
     #[cfg(feature = "chord")]
     fn host_chord(self) -> Self {
         let (config, options) = self.chord.clone();
-        self.protocol(Chord::with_options(config.unwrap_or_default(), options.unwrap_or_default()))
+        let (mut config, mut options) = (config.unwrap_or_default(), options.unwrap_or_default());
+        config.fit_memory(&mut options);
+        self.protocol(Chord::with_options(config, options))
     }
 
     /// Hosts private file sharing, which needs a [`key`](Self::key).

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// | key (`max_key`), value (`max_value`) | 1 KiB, 1 MiB | a record fits into one message | own writes fail (`KeyTooLong`, `WriteError::Value`); those of others are refused | `refused`, for records |
 /// | value in a reply | `max_value`, or `Limits::items` bytes if that is more | decoding multiplies its size | the operation fails | |
 /// | operations of this node | see `max_operations` | each holds its value | the call fails (`TooManyOperations`) | |
-/// | records (`max_records`), their keys and values (`max_bytes`) | one for each 600 bytes of memory, or 2,000,000 where that is unknown; 512 MiB, or with a store 40 % of its file and the free disk together (`follows_disk`) | the index is in memory; twice the limit fits on the disk | a range in which no majority has room refuses new locks, and writes that add or enlarge a record (`Refusal::Full`) | `refused` |
+/// | records (`max_records`), their keys and values (`max_bytes`) | what fits into the memory (`docs/limits.md`), or 2,000,000 where that is unknown; up to 512 MiB, or with a store 40 % of its file and the free disk together (`follows_disk`) | the index is in memory; twice the limit fits on the disk | a range in which no majority has room refuses new locks, and writes that add or enlarge a record (`Refusal::Full`) | `refused` |
 /// | keys, and values below 256 bytes | 256 bytes for each of `max_records`, or `ChordConfig::max_bytes` if that is more | they are in the index | as above | `refused` |
 /// | cache of larger values | see `cache_bytes` | the system caches the file, too | the value that was used longest ago is dropped | `disk_reads` |
 /// | unsaved large values | 16 MiB | they are in memory | writes and transfers wait; if the disk fails, writes are refused (`Refusal::Full`) | |
@@ -87,9 +87,10 @@ pub struct ChordConfig {
     /// Records from which the node is full; deletions do not count. A range rejects new keys if no majority of its
     /// replicas has room, so a node holds up to twice as many. Each replica and each
     /// [mirror](ChordOptions::mirrors) of a key is a record.
-    /// Default 2,000,000; on Linux, a socket replaces that with one for each 600 bytes of memory.
+    /// Default 2,000,000; on Linux, a socket or a `Node` replaces that with as many as fit into the memory, and at most
+    /// one for each 600 bytes of it.
     pub max_records: usize,
-    /// The same for the bytes of all keys and values. Default 512 MiB; with a store, it
+    /// The same for the bytes of all keys and values. Default 512 MiB, or less on a small machine; with a store, it
     /// [follows the free disk](ChordOptions::follows_disk).
     pub max_bytes: usize,
     /// The longest key, in bytes. Default 1,024.
@@ -115,7 +116,7 @@ pub struct ChordOptions {
     /// [`ChordConfig::max_bytes`] has its default. Default `true`.
     pub follows_disk: bool,
     /// The memory in which a node with a store keeps the values that it has used last, in bytes. It reads other values
-    /// of 256 bytes or more from its file. Any size works, also 0. Default 32 MiB.
+    /// of 256 bytes or more from its file. Any size works, also 0. Default 32 MiB, and at most a 32nd of the memory.
     pub cache_bytes: usize,
     /// Addresses that the application connects to itself, but that count as seeds for the
     /// [creation](ChordConfig::creates) of a ring. Default none.
@@ -123,6 +124,10 @@ pub struct ChordOptions {
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up. A file that `backup` has written declares this itself. Default `false`.
     pub restored: bool,
+    /// The memory from which records count as too many, unless the user has chosen `max_records`.
+    pub(crate) record_memory: Option<usize>,
+    /// Bounds `max_bytes` of a node without a store, unless the user has chosen that.
+    pub(crate) value_memory: Option<usize>,
 }
 
 impl Default for ChordOptions {
@@ -133,6 +138,8 @@ impl Default for ChordOptions {
             cache_bytes: 32 << 20,
             extra_seeds: Vec::new(),
             restored: false,
+            record_memory: None,
+            value_memory: None,
         }
     }
 }

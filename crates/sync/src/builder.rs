@@ -25,6 +25,8 @@ pub struct SyncBuilder {
     sync: SyncConfig,
     leasing: Option<bool>,
     lease: Option<Duration>,
+    max_keys: Option<usize>,
+    max_bytes: Option<usize>,
 }
 
 impl SyncBuilder {
@@ -35,6 +37,8 @@ impl SyncBuilder {
             sync: SyncConfig::default(),
             leasing: None,
             lease: None,
+            max_keys: None,
+            max_bytes: None,
         }
     }
 
@@ -59,6 +63,20 @@ impl SyncBuilder {
     #[must_use]
     pub fn lease(mut self, lease: Duration) -> Self {
         self.lease = Some(lease);
+        self
+    }
+
+    /// The most keys, whatever the machine's memory: see [`SyncConfig::max_keys`].
+    #[must_use]
+    pub fn max_keys(mut self, keys: usize) -> Self {
+        self.max_keys = Some(keys);
+        self
+    }
+
+    /// The most bytes of keys and values, whatever the machine's memory: see [`SyncConfig::max_bytes`].
+    #[must_use]
+    pub fn max_bytes(mut self, bytes: usize) -> Self {
+        self.max_bytes = Some(bytes);
         self
     }
 
@@ -100,6 +118,9 @@ impl SyncBuilder {
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
     fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, SyncStartError>> + Send>> {
+        self.sync = self.sync.fit_memory();
+        self.sync.max_keys = self.max_keys.unwrap_or(self.sync.max_keys);
+        self.sync.max_bytes = self.max_bytes.unwrap_or(self.sync.max_bytes);
         self.sync.leasing = self.leasing.unwrap_or(self.sync.leasing);
         self.sync.lease = self.lease.unwrap_or(self.sync.lease);
         Box::pin(async move {

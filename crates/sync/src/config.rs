@@ -49,14 +49,16 @@ pub struct SyncConfig {
     /// Bytes of the deletions to remember. Values that have expired are remembered within limits of their own, which
     /// are equal. Default 16 MiB.
     pub max_tombstone_bytes: usize,
-    /// Keys at most, without deleted ones. Default 1,000,000.
+    /// Keys at most, without deleted ones. Default 1,000,000; on Linux, a socket or a `Node` lowers that to one for
+    /// each 2 KiB of memory.
     pub max_keys: usize,
     /// The longest key in bytes. Default 1,024.
     pub max_key: usize,
     /// The largest value in bytes, as MessagePack. It also has to fit into a frame, with 512 bytes to spare:
     /// see [`Limits::frame`](rs2p_wire::Limits). Default 1 MiB.
     pub max_value: usize,
-    /// Bytes of all keys and values together, as MessagePack. Default 256 MiB.
+    /// Bytes of all keys and values together, as MessagePack. Default 256 MiB; on Linux, a socket or a `Node`
+    /// lowers that to an eighth of the memory.
     ///
     /// A node with a store also counts 128 bytes per key for its own writes, or 224 with signatures, beyond a
     /// 32nd of the limit. The limit then bounds its file within a quarter.
@@ -72,6 +74,24 @@ pub struct SyncConfig {
 impl SyncConfig {
     /// The longest lease that other nodes respect: one day.
     pub const LONGEST_LEASE: Duration = Duration::from_secs(stamp::LONGEST_LEASE as u64);
+
+    /// Lowers the limits that have their default to what fits into the machine's memory.
+    #[cfg(feature = "plain")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fit_memory(mut self) -> Self {
+        let Some(memory) = rs2p_base::net::machine_memory() else { return self };
+        // Machines of one size report slightly different amounts, and should have equal limits.
+        let memory = memory.checked_next_multiple_of(32 << 20).unwrap_or(memory);
+        let default = Self::default();
+        if self.max_keys == default.max_keys {
+            self.max_keys = self.max_keys.min(memory / 2_048);
+        }
+        if self.max_bytes == default.max_bytes {
+            self.max_bytes = self.max_bytes.min(memory / 8);
+        }
+        self
+    }
 }
 
 impl Default for SyncConfig {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use rs2p_wire::Limits;
 
+use super::machine_memory::fit_memory;
+
 /// Limits and timeouts of the tokio driver.
 ///
 /// In the column *counter*, `limit` is the label of `rs2p_limit_exceeded_total`, and `reason` that
@@ -106,7 +108,8 @@ pub struct NetConfig {
     /// 256.
     pub max_links_without_handshake: usize,
     /// Memory in bytes for incomplete frames of more than 16 KiB, on all links together. Further
-    /// frames wait for memory; meanwhile, the node closes links whose frames stall. Default 32 MiB.
+    /// frames wait for memory; meanwhile, the node closes links whose frames stall. Default 32 MiB,
+    /// and at most a 16th of the machine's memory.
     pub receive_memory: usize,
     /// Maximum size of one link's send queue, in bytes before compression. A link that exceeds it
     /// is closed as [`SlowReader`](crate::CloseReason::SlowReader). Set it to a multiple of
@@ -115,7 +118,8 @@ pub struct NetConfig {
     pub hard_send_limit: usize,
     /// Memory in bytes for queued messages that go to a single peer, such as responses, on all
     /// links together. A link that needs more than the free remainder is closed as
-    /// [`SlowReader`](crate::CloseReason::SlowReader). Default 64 MiB.
+    /// [`SlowReader`](crate::CloseReason::SlowReader). Default 64 MiB, and at most a quarter of the
+    /// machine's memory.
     pub send_memory: usize,
     /// How long a dial can take, including the resolution of a name. All addresses of the name are
     /// tried within it. Default 10 s.
@@ -153,9 +157,9 @@ impl Default for NetConfig {
             max_links: 1_024,
             max_links_per_address: 16,
             max_links_without_handshake: 256,
-            receive_memory: 32 << 20,
+            receive_memory: fit_memory(32 << 20, 16),
             hard_send_limit: 16 << 20,
-            send_memory: 64 << 20,
+            send_memory: fit_memory(64 << 20, 4),
             dial_timeout: Duration::from_secs(10),
             frame_timeout: Duration::from_secs(60),
             flush_timeout: Duration::from_secs(5),

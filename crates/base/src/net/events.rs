@@ -13,6 +13,7 @@ use futures_core::Stream;
 use thiserror::Error;
 use tokio::sync::Notify;
 
+use super::machine_memory::fit_memory;
 use super::stop::Stopped;
 
 /// The capacity of an event stream, and its behaviour when full.
@@ -21,7 +22,7 @@ pub struct StreamConfig {
     /// Maximum number of queued events. Default 1,024.
     pub events: usize,
     /// Maximum total size of the queued events, in bytes as the subscriber counts them. A single
-    /// event is queued regardless of its size. Default 64 MiB.
+    /// event is queued regardless of its size. Default 64 MiB, and at most a 16th of the machine's memory.
     pub bytes: usize,
     /// Whether the node delays its links and timers while the stream is full, so that peers wait and
     /// no event is lost. The node stops waiting for a reader that takes no event for
@@ -32,7 +33,7 @@ pub struct StreamConfig {
 
 impl Default for StreamConfig {
     fn default() -> Self {
-        Self { events: 1_024, bytes: 64 << 20, backpressure: false }
+        Self { events: 1_024, bytes: fit_memory(64 << 20, 16), backpressure: false }
     }
 }
 

@@ -41,6 +41,7 @@ mod limits;
 mod link_slots;
 mod listen;
 mod machine_lock;
+mod machine_memory;
 mod memory;
 mod node;
 #[cfg(feature = "noise")]
@@ -68,6 +69,8 @@ mod write_link;
 pub use config::NetConfig;
 pub use events::{EventStream, RecvError, StreamConfig};
 pub use listen::ListenError;
+#[doc(hidden)]
+pub use machine_memory::{fit_memory, machine_memory};
 pub use memory::Memory;
 pub use node::{Completion, Node, NodeBuilder, WeakNode};
 #[cfg(feature = "noise")]

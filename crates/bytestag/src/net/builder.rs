@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 #[cfg(feature = "net")]
 use rs2p_base::Time;
-use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp};
+use rs2p_base::net::{ListenError, NodeBuilder, Stopped, Tcp, fit_memory};
 use rs2p_base::{Endpoint, EndpointError, IntoEndpoint};
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
@@ -120,7 +120,8 @@ impl DhtNodeBuilder {
 
     /// Sets the number of bytes available for other nodes' values.
     ///
-    /// Default: 256 MiB in memory. With a [store](Self::store), the default is a tenth of the free
+    /// Default: 256 MiB in memory, and at most a quarter of the machine's.
+    /// With a [store](Self::store), the default is a tenth of the free
     /// disk space. It never uses the last GiB, or the last tenth of a disk smaller than 10 GiB.
     #[must_use]
     pub fn capacity(mut self, bytes: u64) -> Self {
@@ -176,7 +177,7 @@ impl DhtNodeBuilder {
             let Self { listen, invalid, id, seeds, is_client, capacity, config, .. } = self;
             #[cfg(feature = "net")]
             let has_capacity = capacity.is_some() || config.is_some();
-            let mut config = config.unwrap_or_default();
+            let mut config = config.unwrap_or_else(fitting_config);
             config.seeds.extend(seeds);
             config.is_client |= is_client;
             config.capacity = capacity.unwrap_or(config.capacity);
@@ -363,4 +364,12 @@ pub enum DhtStartError {
     /// The node stopped during startup.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+/// The defaults, within the memory of this machine.
+fn fitting_config() -> DhtConfig {
+    let mut config = DhtConfig::default();
+    config.capacity = config.capacity.min(fit_memory(usize::MAX, 4) as u64);
+    config.max_values = fit_memory(config.max_values, 2_048);
+    config
 }

@@ -75,7 +75,8 @@ impl Gateway {
         if bytes > cx.config.max_value {
             return cx.refuse(&limits::SIZE, None);
         }
-        if self.jobs >= MAX_JOBS || self.bytes >= MAX_BYTES {
+        let max_bytes = cx.options.record_memory.map_or(MAX_BYTES, |it| MAX_BYTES.min(it / 2));
+        if self.jobs >= MAX_JOBS || self.bytes >= max_bytes {
             return cx.refuse(&limits::LEGACY_WRITES, None);
         }
         let op = match change {

@@ -112,22 +112,22 @@ impl ChordBuilder {
     }
 
     /// The bytes of keys and values from which this member is full: see [`ChordConfig::max_bytes`]. Default: 40 % of
-    /// the room on its disk, or 512 MiB without a store.
+    /// the room on its disk, or without a store what fits into the memory, up to 512 MiB.
     #[must_use]
     pub fn max_bytes(mut self, bytes: usize) -> Self {
         self.max_bytes = Some(bytes);
         self
     }
 
-    /// The records from which this member is full: see [`ChordConfig::max_records`]. By default, one for each 600 bytes
-    /// of the memory of the machine or its container; 2,000,000 on other systems than Linux.
+    /// The records from which this member is full: see [`ChordConfig::max_records`]. By default, as many as fit
+    /// into the memory of the machine or its container; 2,000,000 on other systems than Linux.
     #[must_use]
     pub fn max_records(mut self, records: usize) -> Self {
         self.max_records = Some(records);
         self
     }
 
-    /// The memory for values that are in the store: see [`ChordOptions::cache_bytes`]. Default 32 MiB.
+    /// The memory for values that are in the store: see [`ChordOptions::cache_bytes`]. Default: up to 32 MiB.
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
         self.cache_bytes = Some(bytes);
@@ -193,11 +193,13 @@ impl ChordBuilder {
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);
         self.chord.timeout = self.timeout.unwrap_or(self.chord.timeout);
-        self.chord.max_bytes = self.max_bytes.unwrap_or(self.chord.max_bytes);
-        let is_default = self.chord.max_records == ChordConfig::default().max_records;
-        let fitting = || is_default.then(super::memory::max_records)?;
-        self.chord.max_records =
-            self.max_records.or_else(fitting).unwrap_or(self.chord.max_records);
+        self.chord.fit_memory(&mut self.options);
+        if let Some(bytes) = self.max_bytes {
+            (self.chord.max_bytes, self.options.value_memory) = (bytes, None);
+        }
+        if let Some(records) = self.max_records {
+            (self.chord.max_records, self.options.record_memory) = (records, None);
+        }
         self.options.follows_disk &= self.max_bytes.is_none();
         self.options.cache_bytes = self.cache_bytes.unwrap_or(self.options.cache_bytes);
         self.options.mirrors = self.mirrors.unwrap_or(self.options.mirrors);

@@ -128,7 +128,7 @@ impl Chord {
             withheld: replica.store().withheld().len(),
             bytes: replica.store().bytes(),
             max_bytes: replica.store().max_bytes(&self.config, &self.options),
-            max_records: self.config.max_records,
+            max_records: replica.store().max_records(&self.config, &self.options),
             fill: replica.store().fill(&self.config, &self.options),
             is_full: replica.is_full(&self.config, &self.options),
             cached_bytes: replica.store().cached_bytes(),

@@ -1,7 +1,7 @@
 //! Which records a node accepts.
 
 use super::held::Held;
-use super::store::Store;
+use super::store::{Dead, Store};
 use crate::config::{ChordConfig, ChordOptions};
 use crate::context::Cx;
 use crate::error::Refusal;
@@ -10,13 +10,11 @@ use crate::space::{Record, Signed, Slot, ceiling};
 impl Store {
     /// The used share of the limit that is nearest. From 1 on, the store is full.
     pub(crate) fn fill(&self, config: &ChordConfig, options: &ChordOptions) -> f64 {
-        // Tombstones are soon purged, so only a flood of them counts.
-        let dead = self.dead();
-        let (free, free_bytes) = (dead.records.min(MAX_DEAD), dead.bytes.min(MAX_DEAD_BYTES));
+        let Dead { records: free, bytes: free_bytes } = self.uncounted(options);
         // A limit that follows the disk does not bound the keys and small values in memory.
         let max_own_bytes = config.max_records.saturating_mul(OWN_BYTES).max(config.max_bytes);
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
-        share(self.len() - free, config.max_records.min(MAX_RECORDS))
+        share(self.len() - free, self.max_records(config, options).min(MAX_RECORDS))
             .max(share(self.bytes() - free_bytes, self.max_bytes(config, options)))
             .max(share(self.own_bytes() - free_bytes, max_own_bytes))
     }
@@ -36,8 +34,34 @@ impl Store {
         self.get(slot).is_none_or(|held| held.size() < record.size() || revives(held))
     }
 
+    /// The records from which the store is full, if further ones have the average size.
+    pub(crate) fn max_records(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
+        let Some(memory) = options.record_memory else { return config.max_records };
+        let free = self.uncounted(options);
+        let records = self.len() - free.records;
+        let large = match (&self.disk, options.value_memory) {
+            (Some(_), _) => self.values.count() * AROUND_STORED_VALUE,
+            (None, Some(_)) => self.values.count() * AROUND_VALUE + self.values.bytes(),
+            (None, None) => self.values.count() * AROUND_VALUE,
+        };
+        let content = self.own_bytes() - free.bytes + large;
+        config.max_records.min(memory / (AROUND_RECORD + content / records.max(1)))
+    }
+
+    /// Tombstones are soon purged, so only a flood of them counts.
+    fn uncounted(&self, options: &ChordOptions) -> Dead {
+        let (dead, memory) = (self.dead(), options.record_memory.unwrap_or(usize::MAX));
+        Dead {
+            records: dead.records.min(MAX_DEAD).min(memory / 2 / AROUND_RECORD),
+            bytes: dead.bytes.min(MAX_DEAD_BYTES).min(memory / 2),
+        }
+    }
+
     /// The bytes of keys and values from which the store is full.
     pub(crate) fn max_bytes(&self, config: &ChordConfig, options: &ChordOptions) -> usize {
+        if let (None, Some(memory)) = (&self.disk, options.value_memory) {
+            return config.max_bytes.min(memory);
+        }
         let follows_disk =
             options.follows_disk && config.max_bytes == ChordConfig::default().max_bytes;
         // Twice the limit then still fits, with a quarter on top for the file's overhead.
@@ -68,6 +92,10 @@ impl Store {
 const MAX_RECORDS: usize = 1 << 30;
 /// Bytes of keys and small values for each of `max_records`.
 const OWN_BYTES: usize = 256;
+/// The memory of a record besides its key and value, and what a large value adds with and without a store.
+const AROUND_RECORD: usize = 180;
+const AROUND_STORED_VALUE: usize = 150;
+const AROUND_VALUE: usize = 300;
 /// Tombstones that do not count, and the bytes of their keys.
 const MAX_DEAD: usize = 1 << 20;
 const MAX_DEAD_BYTES: usize = 128 << 20;

@@ -47,6 +47,10 @@ impl Values {
         self.bytes
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
+    }
+
     pub(super) fn pinned_bytes(&self) -> usize {
         self.pinned_bytes
     }
