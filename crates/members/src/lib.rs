@@ -22,8 +22,9 @@
 
 mod members;
 mod net;
+mod ring;
 mod survey;
 
-pub use members::{Member, MemberInfo, MemberRange, MemberRole, Members};
-pub use net::{answer, list};
+pub use members::{AbsentMember, Member, MemberInfo, MemberRange, MemberRole, Members};
+pub use net::{answer, forget_absent, introduce, list};
 pub use survey::{Survey, SurveyEvent};

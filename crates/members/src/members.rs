@@ -15,6 +15,9 @@ pub struct Members {
     pub links: Vec<[usize; 2]>,
     /// Whether the search has ended at a limit.
     pub is_truncated: bool,
+    /// [Expected](MemberInfo::is_expected) nodes that were seen within a day, and that the search has not found. They
+    /// are down, or cut off from all `members`. It is empty if the search is truncated.
+    pub absent: Vec<AbsentMember>,
 }
 
 impl Members {
@@ -36,6 +39,18 @@ pub struct Member {
     pub is_peer: bool,
     /// Its answer, or else what its peers have reported.
     pub description: MemberInfo,
+}
+
+/// A node that has been part of the network.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct AbsentMember {
+    /// Its id, as text.
+    pub id: String,
+    /// Its last address.
+    pub addr: Option<String>,
+    /// The name that its operator has given it.
+    pub name: Option<String>,
 }
 
 /// How a node describes itself. Nodes send it as JSON of up to 4 KiB: see `docs/protocol/mesh.md`.
@@ -68,6 +83,18 @@ pub struct MemberInfo {
     /// Members that it needs, and that do not answer it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<String>,
+    /// How many more replicas of its range can fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spare_replicas: Option<usize>,
+    /// Whether it keeps its data on a disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_store: Option<bool>,
+    /// Whether other nodes should list it as [absent](Members::absent) when it stops.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_expected: bool,
+    /// Whether its range has keys whose stores are all away.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unknown_keys: bool,
 }
 
 /// What a node does for its network.

@@ -55,6 +55,25 @@ pub async fn answer(mesh: &MeshSocket, describe: impl Fn() -> MemberInfo) -> Res
     }
 }
 
+/// Sends a description to all peers. Call it when [`MemberInfo::is_expected`] changes.
+///
+/// # Errors
+/// As [`list`].
+pub fn introduce(mesh: &MeshSocket, own: &MemberInfo) -> Result<(), Stopped> {
+    with_survey(mesh, |_, cx| {
+        let peers: Vec<_> = cx.peers().map(|peer| peer.id).collect();
+        Survey::introduce(cx, peers, own);
+    })
+}
+
+/// Removes the [absent](Members::absent) nodes of a listing from later ones, on all nodes, unless they return.
+///
+/// # Errors
+/// As [`list`].
+pub fn forget_absent(mesh: &MeshSocket, listing: &Members) -> Result<(), Stopped> {
+    with_survey(mesh, |survey, cx| survey.forget_absent(cx.now(), listing))
+}
+
 /// A `Handle` would keep the node running when its owner closes it.
 fn with_survey<R>(
     socket: &MeshSocket,

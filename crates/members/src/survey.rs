@@ -4,17 +4,20 @@
 //! the same way. So a survey opens no link, relays keep no state, and a question causes one answer.
 //! `docs/protocol/mesh.md` describes the messages.
 
+mod roster;
 mod search;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::{Capability, Endpoint, NodeId, ProtocolVersion};
-use rs2p_mesh::{Context, MeshInit, PeerKind, Protocol, Received};
+use rs2p_base::{Capability, Endpoint, NodeId, ProtocolVersion, Time};
+use rs2p_mesh::{Context, MeshInit, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, Value};
 
+use self::roster::Roster;
 use self::search::{Kind, Neighbour, Search};
 use crate::members::{MemberInfo, Members};
 
@@ -29,13 +32,16 @@ pub struct Survey {
     result: Option<(u64, Arc<Members>)>,
     /// Questions that wait for this node's description: their numbers and routes.
     questions: Vec<(u64, Vec<NodeId>)>,
+    /// New peers, which wait for it too.
+    newcomers: BTreeSet<NodeId>,
+    roster: Roster,
 }
 
 /// The events of a [`Survey`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SurveyEvent {
-    /// Questions wait for this node's description.
+    /// Questions or new peers wait for this node's description.
     Asked,
     /// A survey has its result.
     Ended,
@@ -61,16 +67,41 @@ impl Survey {
 
     /// Answers all questions that wait.
     pub(crate) fn answer(&mut self, cx: &mut Cx<'_>, own: &MemberInfo) {
+        let newcomers = std::mem::take(&mut self.newcomers);
+        // Only the loss of records is worth a message on every connection.
+        if own.records.is_some() {
+            Self::introduce(cx, newcomers, own);
+        }
         if self.questions.is_empty() {
             return;
         }
-        // Its keys are text, so it can always be written.
-        let description = Value::from(serde_json::to_string(own).unwrap_or_default());
+        let (description, now, mesh) = (write_json(own), cx.now(), &*cx.mesh());
+        let gone = write_json(&self.roster.sightings(now, |id| mesh.link_to(id).is_some()));
         let peers = Value::Array(neighbours(cx).iter().map(write_neighbour).collect());
         for (number, route) in std::mem::take(&mut self.questions) {
             let head = [ANSWER.into(), number.into(), write_route(&route)];
-            let packets = head.into_iter().chain([description.clone(), peers.clone()]);
+            let packets =
+                head.into_iter().chain([description.clone(), peers.clone(), gone.clone()]);
             send(cx, route.iter().nth_back(1), packets.collect());
+        }
+    }
+
+    pub(crate) fn introduce(
+        cx: &mut Cx<'_>,
+        peers: impl IntoIterator<Item = NodeId>,
+        own: &MemberInfo,
+    ) {
+        let (addr, name, is_expected) = (own.addr.clone(), own.name.clone(), own.is_expected);
+        let description =
+            write_json(&MemberInfo { addr, name, is_expected, ..MemberInfo::default() });
+        for peer in peers {
+            send(cx, Some(&peer), vec![INTRODUCTION.into(), description.clone()]);
+        }
+    }
+
+    pub(crate) fn forget_absent(&mut self, now: Time, listing: &Members) {
+        for member in &listing.absent {
+            self.roster.give_up(now, &member.id);
         }
     }
 
@@ -80,7 +111,16 @@ impl Survey {
             send(cx, route.get(1), vec![QUESTION.into(), self.number.into(), write_route(&route)]);
         }
         if let Some(search) = self.search.take_if(|search| search.has_ended(cx.now())) {
-            self.result = Some((self.number, Arc::new(search.into_listing())));
+            let (mut listing, now, mesh) = (search.into_listing(), cx.now(), &*cx.mesh());
+            self.roster.complete(now, &mut listing, |id| mesh.is_revoked(id));
+            // Unlike the roster, these outlast a restart.
+            for known in mesh.known_peers() {
+                let id = known.id.to_string();
+                if let Some(member) = listing.members.iter_mut().find(|it| it.id == id) {
+                    member.description.addr.get_or_insert_with(|| known.address.to_string());
+                }
+            }
+            self.result = Some((self.number, Arc::new(listing)));
             cx.cancel_timer(());
             cx.emit(SurveyEvent::Ended);
         } else if cx.timer(()).is_none() {
@@ -94,6 +134,16 @@ impl Survey {
             return None;
         }
         let packets = message.packets();
+        if let [kind, description, ..] = &packets[..]
+            && kind.as_u64() == Some(INTRODUCTION)
+        {
+            self.roster.note(
+                cx.now(),
+                message.neighbour(),
+                &read_json(description, MAX_DESCRIPTION)?,
+            );
+            return Some(());
+        }
         let [kind, number, route, rest @ ..] = &packets[..] else { return None };
         let (kind, number, route) = (kind.as_u64()?, number.as_u64()?, read_route(route)?);
         // Only the first occurrence counts, so no message can circle.
@@ -110,11 +160,14 @@ impl Survey {
         match (kind, rest) {
             _ if to.is_some() => send(cx, to, packets),
             (QUESTION, _) => self.on_question(cx, number, route),
-            (_, [description, peers, ..]) if number == self.number => {
+            (_, [description, peers, more @ ..]) if number == self.number => {
                 let search = self.search.as_mut()?;
-                let text = description.as_str().filter(|it| it.len() <= MAX_DESCRIPTION)?;
+                let description = read_json(description, MAX_DESCRIPTION)?;
                 let peers = peers.as_array()?.iter().take(MAX_PEERS + 1).filter_map(read_neighbour);
-                search.on_answer(&route, serde_json::from_str(text).ok()?, peers.collect());
+                let gone = more.first().and_then(|it| read_json(it, MAX_FORMER_PEERS));
+                self.roster.merge(cx.now(), gone.unwrap_or_default());
+                self.roster.note(cx.now(), *route.last()?, &description);
+                search.on_answer(&route, description, peers.collect());
                 self.advance(cx);
             }
             _ => return None,
@@ -153,6 +206,17 @@ impl Protocol for Survey {
         let _ = self.receive(cx, message);
     }
 
+    fn on_connected(&mut self, cx: &mut Cx<'_>, peer: &PeerInfo) {
+        if takes_part(cx, peer.id) && self.newcomers.insert(peer.id) && self.newcomers.len() == 1 {
+            cx.emit(SurveyEvent::Asked);
+        }
+    }
+
+    fn on_disconnected(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        self.newcomers.remove(&peer);
+        self.roster.touch(cx.now(), peer);
+    }
+
     fn on_timer(&mut self, cx: &mut Cx<'_>, (): ()) {
         self.advance(cx);
     }
@@ -184,6 +248,15 @@ fn neighbours(cx: &mut Cx<'_>) -> Vec<Neighbour> {
         Neighbour { id: peer.id, address: Some(peer.address), kind }
     });
     neighbours.collect()
+}
+
+fn write_json(value: &impl serde::Serialize) -> Value {
+    // All keys are text, so it can always be written.
+    Value::from(serde_json::to_string(value).unwrap_or_default())
+}
+
+fn read_json<T: serde::de::DeserializeOwned>(value: &Value, limit: usize) -> Option<T> {
+    serde_json::from_str(value.as_str().filter(|it| it.len() <= limit)?).ok()
 }
 
 fn write_id(id: NodeId) -> Value {
@@ -221,6 +294,7 @@ fn read_neighbour(value: &Value) -> Option<Neighbour> {
 const CAPABILITY: Capability = Capability::new(4);
 const QUESTION: u64 = 0;
 const ANSWER: u64 = 1;
+const INTRODUCTION: u64 = 2;
 
 const TICK: Duration = Duration::from_millis(100);
 /// Nodes on a route, with both ends.
@@ -230,5 +304,6 @@ const MAX_PEERS: usize = 512;
 /// Bytes of an answer whose peers all have the longest host names.
 const MAX_MESSAGE: usize = 192 << 10;
 const MAX_DESCRIPTION: usize = 4 << 10;
+const MAX_FORMER_PEERS: usize = 20 << 10;
 const MAX_QUESTIONS: usize = 64;
 const MAX_QUESTIONS_OF_PEER: usize = 16;
