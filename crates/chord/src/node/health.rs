@@ -6,6 +6,7 @@ use rs2p_mesh::Context;
 use super::Node;
 use super::chord::Chord;
 use super::standing::Groups;
+use crate::config::Partition;
 use crate::ring::Reach;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
@@ -21,6 +22,20 @@ impl Chord {
     /// The reason why it cannot.
     pub fn serves(&self) -> Result<(), NotServing> {
         self.node.serves()
+    }
+
+    /// How many more replicas of this node's range can fail at once: with consistency before it loses its majority, and
+    /// with availability before it loses its last complete copy. `None` without a lease.
+    #[must_use]
+    pub fn spare_replicas(&self) -> Option<usize> {
+        let node = &self.node;
+        node.confirmed_lease()?;
+        let needed = match self.ring_settings().partition {
+            Partition::Consistency => node.replica.group().len() / 2 + 1,
+            Partition::Availability => 1,
+        };
+        let sound = node.replica.replicas().into_iter().filter(|id| node.stores(*id));
+        Some(sound.count().saturating_sub(needed))
     }
 
     /// Asks the replicas of this node's range for a sign of life. Those that give none within 1.5 s are suspect.
