@@ -128,7 +128,7 @@ pub struct TooManyOperations {
 #[non_exhaustive]
 pub enum Unavailable {
     /// This node has no connection to a member that is nearer to the key.
-    #[error("no storing node is reachable: connect to one, or start one without seeds")]
+    #[error("no storing node is reachable: start a member of the ring, or connect to one")]
     NoRoute,
     /// This node is the first of a consistent ring, which it creates five seconds after its start.
     #[error("this node listens for an existing ring before it creates one: wait until it is ready")]
@@ -181,11 +181,11 @@ pub enum Refusal {
     /// [`max_bytes`](crate::ChordConfig::max_bytes), or their disks are full.
     #[error(
         "a replica of the key is full: add members, make room on its disk, or raise --max-bytes and \
-         --max-records (in Rust: max_bytes and max_records)"
+         --max-records"
     )]
     Full,
     /// The key or the resulting value exceeds a limit of the owner.
-    #[error("the key or the value exceeds max_key or max_value of its owner")]
+    #[error("the key or the value exceeds the size that its owner accepts")]
     TooLarge,
     /// The record is invalid, such as a [signed](crate::Signed) one with an old sequence number, or a value among the
     /// records of locks.

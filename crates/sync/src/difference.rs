@@ -82,10 +82,7 @@ impl DifferenceCause {
                 "on the node that withholds them, `rs2p withheld` lists them; `rs2p withheld drop` \
                  deletes them there, and `rs2p withheld offer` sends them to all nodes"
             }
-            (None, _) => {
-                "read the peer's log, and use the same version and limits on all nodes (in Rust \
-                 also `SyncConfig::max_tombstones`)"
-            }
+            (None, _) => "read the peer's log, and use the same version and limits on all nodes",
         }
     }
 

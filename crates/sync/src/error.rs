@@ -36,7 +36,7 @@ pub enum WriteError {
         key: Bytes,
     },
     /// The key is too long.
-    #[error("the key is {length} bytes long, the limit is {limit}: shorten it, or raise max_key")]
+    #[error("the key is {length} bytes long, the limit is {limit}: shorten it")]
     KeyTooLong {
         /// How long it is.
         length: usize,
@@ -45,8 +45,8 @@ pub enum WriteError {
     },
     /// The value is too large.
     #[error(
-        "the value takes {length} bytes, the limit is {limit}: split it, or raise max_value and, if \
-         that is not it, the limit of frames on all nodes"
+        "the value takes {length} bytes, the limit is {limit}: split it, or raise --max-value on all \
+         nodes, at most to the size of a frame"
     )]
     ValueTooLarge {
         /// How many bytes it takes.
@@ -64,7 +64,7 @@ pub enum WriteError {
         limit: u32,
     },
     /// There are as many keys as are allowed.
-    #[error("there are {limit} keys already: delete some, or raise max_keys on all nodes")]
+    #[error("there are {limit} keys already: delete some, or raise --max-keys on all nodes")]
     TooManyKeys {
         /// How many there may be.
         limit: usize,
@@ -72,7 +72,7 @@ pub enum WriteError {
     /// All keys and values together would be too large.
     #[error(
         "the dictionary would take {length} bytes, the limit is {limit}: delete some, or raise \
-         max_bytes on all nodes"
+         --max-bytes on all nodes"
     )]
     Full {
         /// How many bytes they would take.

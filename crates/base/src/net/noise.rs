@@ -105,6 +105,11 @@ async fn initiate(mut connection: Connection, secrets: &Secrets) -> io::Result<C
 async fn respond(mut connection: Connection, secrets: &Secrets) -> io::Result<Connection> {
     let mut first = [0; MESSAGE];
     let length = read_up_to(&mut connection, &mut first).await?;
+    if length == 0 {
+        // A node that dials sends first, whatever its key is.
+        let text = "the peer closed the connection before its handshake";
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
+    }
     let accepted = noise::accept(&secrets.key, &first);
     let (session, answer) = accepted.map_err(|_| rejected("peer", &first[..length]))?;
     send(&mut connection, &answer).await?;
@@ -139,6 +144,10 @@ fn rejected(who: &str, message: &[u8]) -> io::Error {
     let text = match transport::recognize(message) {
         Some(transport::PLAIN) => format!("the {who} has no network key"),
         Some(spoken) => format!("the {who} uses another transport: it speaks {spoken}"),
+        None if message.is_empty() => format!(
+            "the {who} closed the connection without an answer: it has just stopped, or has another network \
+             key, or none"
+        ),
         None => format!("the {who} has another network key, or none"),
     };
     io::Error::new(io::ErrorKind::InvalidData, text)

@@ -44,7 +44,7 @@ pub struct OtherRing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "the store belongs to {stored}, but the node is started with {configured}: start it with \
-     --partition {} --replicas {} (in Rust: `ChordConfig::partition`, `ChordConfig::replicas`). To \
+     --partition {} --replicas {}. To \
      change these settings, export the data and import it into a new ring with empty stores",
     .stored.mode(), .stored.replicas
 )]
@@ -102,8 +102,8 @@ impl OtherRing {
             "consistent rings never merge. Export what you need from the wrong ring, stop its members, \
              and start them with empty stores and without --create. Restart its clients"
         } else {
-            "use the same --partition and --replicas on all nodes (in Rust: `ChordConfig::partition`, \
-             `ChordConfig::replicas`). A member with the wrong ones needs an empty store"
+            "use the same --partition and --replicas on all nodes. A member with the wrong ones needs an \
+             empty store, so export its data first"
         }
     }
 }

@@ -15,9 +15,7 @@ use crate::endpoint::Endpoint;
 
 /// Why a listener has refused a web page, and the remedy. It is the cause of an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "{0}. If the page is yours, allow it with --allow-origin (in Rust: `WebSocket::allow_origins`)"
-)]
+#[error("{0}. If the page is yours, allow it with --allow-origin")]
 pub(in crate::net) struct RefusedPage(ForeignOrigin);
 
 /// Asks the node at `to` for a WebSocket. Returns the stream of its frames.
