@@ -57,6 +57,9 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
     let result = converse(&mut node, &mut inputs, &printer, is_terminal).await;
     // The node is not held up by a slow reader, so all output is waited for.
     let written = printer.finish(None).await;
+    if target.json && !target.quiet && !io::stdin().is_terminal() {
+        printer.warn_of_failure();
+    }
     let is_script = !target.json && !io::stdin().is_terminal();
     result.and(written).and(printer.failure().filter(|_| is_script).map_or(Ok(()), Err))
 }

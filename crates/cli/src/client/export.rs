@@ -11,7 +11,7 @@ use super::verbs::Target;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Line;
 use crate::model::names::{EXPORT_PAGE, FORCE};
-use crate::model::output::{Output, printable};
+use crate::model::output::{Output, printable_json};
 use crate::model::replies::ExportPage;
 use crate::node::dictionary::{count_of_keys, remark};
 use crate::term::signals::Signals;
@@ -73,7 +73,7 @@ impl Export {
         let (mut out, is_for_terminal) = (BufWriter::new(out), self.is_for_terminal);
         let mut put = |line: &str| {
             let written = match is_for_terminal {
-                true => writeln!(out, "{}", printable(line)),
+                true => writeln!(out, "{}", printable_json(line)),
                 false => writeln!(out, "{line}"),
             };
             written.map_err(|error| unwritable(name, &error))

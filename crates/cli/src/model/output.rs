@@ -314,18 +314,34 @@ pub(crate) fn printable(text: &str) -> String {
     shown
 }
 
-/// Much of the output comes from the network: nothing in it may steer the terminal, break the line
-/// or turn the direction of writing.
+/// The same JSON, as it can be shown. Its strings contain no control characters below U+0020.
+pub(crate) fn printable_json(json: &str) -> String {
+    let mut shown = String::with_capacity(json.len());
+    for character in json.chars() {
+        if character >= ' ' && steers(character) {
+            shown += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            shown.push(character);
+        }
+    }
+    shown
+}
+
 fn push_printable(text: &mut String, span: &str) {
     for character in span.chars() {
-        let steers = character.is_control()
-            || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if steers {
+        if steers(character) {
             text.extend(character.escape_default());
         } else {
             text.push(character);
         }
     }
+}
+
+/// Much of the output comes from the network: nothing in it may steer the terminal, break the line
+/// or turn the direction of writing.
+fn steers(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 const KIND: &str = "kind";

@@ -1,6 +1,7 @@
 //! Lines of standard input.
 
 use std::io::{self, IsTerminal as _};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as blocking;
 
 use tokio::sync::mpsc;
@@ -47,6 +48,14 @@ pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
+/// Whether the last line of standard input came together with the one before, as in a script. A program
+/// that reads each answer sends them apart.
+pub(crate) fn is_batch() -> bool {
+    IS_BATCH.load(Ordering::Relaxed)
+}
+
+static IS_BATCH: AtomicBool = AtomicBool::new(false);
+
 /// Reads standard input in a thread of its own, which ends with the program.
 pub(crate) fn read_input() -> Inputs {
     read_input_then(|| Input::End)
@@ -58,6 +67,7 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
     std::thread::spawn(move || {
         let mut lines = Lines::of_script(io::stdin().lock(), MAX_LINE);
         loop {
+            let has_arrived = !lines.is_drained();
             let (input, goes_on) = match lines.next() {
                 Ok(Some(line)) => (Input::Line(line), true),
                 Ok(None) => (last(), false),
@@ -73,6 +83,9 @@ pub(crate) fn read_input_then(last: fn() -> Input) -> Inputs {
                 }
                 Err(error) => (Input::Wrong(error.to_string()), true),
             };
+            if goes_on {
+                IS_BATCH.store(has_arrived, Ordering::Relaxed);
+            }
             if !pass_on(&queue, input) || !goes_on {
                 return;
             }

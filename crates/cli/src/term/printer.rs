@@ -211,6 +211,16 @@ impl Printer {
         self.failure.get().cloned()
     }
 
+    /// For a script with `--json`, whose exit status does not show a [failure](Self::failure).
+    pub(crate) fn warn_of_failure(&self) {
+        if self.failure.get().is_some() {
+            super::stdout::warn(
+                "a command has failed, or events were dropped. With --json, only the output shows \
+                 that, and not the exit status",
+            );
+        }
+    }
+
     /// Queues progress for programs, or drops it when too much waits.
     pub(crate) fn try_print(&self, output: &Output) {
         if matches!(self.format, Format::Json | Format::Records)
@@ -304,7 +314,7 @@ impl Printer {
 }
 
 fn write(out: &mut impl Write, data: &[u8], is_last: bool) -> io::Result<()> {
-    out.write_all(data)?;
+    out.write_all(&super::stdout::shown(data))?;
     if is_last { out.flush() } else { Ok(()) }
 }
 

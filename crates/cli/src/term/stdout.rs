@@ -1,8 +1,11 @@
 //! Standard output of commands that run no node. Output that is lost is a failure.
 
-use std::io::{self, Write as _};
+use std::borrow::Cow;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::sync::LazyLock;
 
 use crate::model::error::{Error, ErrorKind};
+use crate::model::output::{printable, printable_json};
 
 /// Writes and flushes.
 pub(crate) fn write(data: impl AsRef<[u8]>) -> Result<(), Error> {
@@ -19,7 +22,21 @@ pub(crate) fn stream(data: impl AsRef<[u8]>) -> Result<bool, Error> {
 
 fn flushed(data: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    out.write_all(data).and_then(|()| out.flush())
+    out.write_all(&shown(data)).and_then(|()| out.flush())
+}
+
+/// At a terminal, escapes the characters that JSON leaves as they are. Text for people has none of them.
+pub(super) fn shown(data: &[u8]) -> Cow<'_, [u8]> {
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+    match *IS_TERMINAL {
+        true => printable_json(&String::from_utf8_lossy(data)).into_bytes().into(),
+        false => data.into(),
+    }
+}
+
+/// Prints a warning on standard error, which nobody may read.
+pub(crate) fn warn(text: &str) {
+    let _ = writeln!(io::stderr(), "warning: {}", printable(text));
 }
 
 /// The failure after a write to standard output has failed.

@@ -1,18 +1,23 @@
 //! Reads text files, as editors and shells of all systems save them: UTF-8 or UTF-16,
 //! with or without a byte order mark, with LF, CRLF or CR, with or without a last line ending.
 
+mod decoded;
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use thiserror::Error;
 
+pub(crate) use decoded::Decoded;
+
 /// A whole text of at most `limit` bytes, with its line endings. U+FFFD replaces what is not text.
 pub(crate) fn read(input: impl Read, limit: usize) -> io::Result<Text> {
     let mut bytes = Vec::new();
     input.take(limit as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > limit {
-        return Err(io::Error::other(format!("it is larger than {} MiB", limit >> 20)));
+        let text = format!("it is larger than {} MiB", limit >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
     let (text, valid) = Encoding::of(&bytes).decode(bytes);
     let invalid_line = valid.map(|valid| text[..valid].matches('\n').count() + 1);
@@ -22,6 +27,12 @@ pub(crate) fn read(input: impl Read, limit: usize) -> io::Result<Text> {
 /// As [`read`], from a file.
 pub(crate) fn read_file(path: &Path, limit: usize) -> io::Result<Text> {
     read(File::open(path)?, limit)
+}
+
+/// The lines of a whole text, without the spaces around them, and the byte order marks of concatenated files.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    lines.map(|line| line.trim_start_matches('\u{feff}').trim())
 }
 
 /// The contents of a file.

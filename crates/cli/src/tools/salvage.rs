@@ -6,17 +6,22 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use rs2p_base::Time;
-use rs2p_store::{Omitted, Salvage};
+use rs2p_store::{Omitted, Salvage, StoreError};
 
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::{Line, Record};
 use crate::model::key;
-use crate::model::output::printable;
+use crate::model::output::{printable, printable_json};
 use crate::node::dictionary::count_of_keys;
 use crate::term::stdout;
 
 pub(crate) fn run(path: &Path) -> Result<(), Error> {
-    let store = Salvage::open(path).map_err(Error::failed)?;
+    let store = Salvage::open(path).map_err(|error| match error {
+        StoreError::NotAStore { .. } => Error::failed(format!(
+            "{error}. A node names its damaged store when it refuses to start"
+        )),
+        error => Error::failed(error),
+    })?;
     let now = Time::from_millis(UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis() as u64));
     let is_ring = match store.kind() {
         Some(kind) if kind.starts_with("rs2p-chord ") => true,
@@ -30,7 +35,7 @@ pub(crate) fn run(path: &Path) -> Result<(), Error> {
     };
     let (mut out, is_for_terminal) = (BufWriter::new(io::stdout()), io::stdout().is_terminal());
     let mut put = |line: Line| {
-        let text = if is_for_terminal { printable(&line.to_text()) } else { line.to_text() };
+        let text = if is_for_terminal { printable_json(&line.to_text()) } else { line.to_text() };
         writeln!(out, "{text}").map_err(|error| stdout::lost(&error))
     };
     put(Line::Begin)?;
