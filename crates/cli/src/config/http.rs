@@ -40,8 +40,9 @@ pub(crate) struct HttpOptions {
     #[arg(long, env = "RS2P_HTTP_INSECURE", help_heading = HEADING)]
     pub(crate) http_insecure: bool,
 
-    /// Accept requests for this host name, besides IP addresses and localhost; separate several by
-    /// commas; `*.example.org` stands for all names in a domain, and `*` for all names
+    /// Accept requests for this host name, besides IP addresses, localhost and the names in
+    /// --http-cert; separate several by commas;
+    /// `*.example.org` stands for all names in a domain, and `*` for all names
     #[arg(
         long,
         env = "RS2P_HTTP_HOST",

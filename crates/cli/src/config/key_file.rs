@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rs2p_base::{Identity, NetworkKey, NetworkKeyError};
 
+use crate::config::secret::{MAX_BYTES, Role, parse_admin};
 use crate::model::error::Error;
 use crate::model::words;
 use crate::term::text;
@@ -69,6 +70,9 @@ fn read(path: &Path) -> Result<(NetworkKey, String), Error> {
         };
         failed(&error, advice)
     })?;
+    Role::NetworkKey
+        .check(path, &text)
+        .map_err(|other| failed(&other, "Name the FILE of `rs2p network new FILE`"))?;
     let key: NetworkKey = text.parse().map_err(|error| match error {
         NetworkKeyError::Format(_) => failed(&error, "The file is unchanged"),
         _ => failed(&error, COPY),
@@ -84,10 +88,8 @@ pub(crate) fn admin_path(key: &Path) -> PathBuf {
 /// Reads the key of the administrator, or says why it cannot.
 pub(crate) fn read_admin(path: &Path) -> Result<Identity, String> {
     let text = read_text(path).map_err(|error| error.to_string())?;
-    let lines = text.split(['\n', '\r']).map(str::trim);
-    let digits: String = lines.filter(|line| !line.starts_with('#')).collect();
-    let secret = hex::decode(digits).ok().and_then(|secret| secret.try_into().ok());
-    let admin = Identity::from_secret(secret.ok_or("it contains no secret key")?);
+    Role::Admin.check(path, &text)?;
+    let admin = parse_admin(&text).ok_or("it contains no secret key")?;
     if let Some(Exposure { problem, remedy }) = exposure(path) {
         eprintln!("warning: {problem}: {remedy}");
     }
@@ -183,7 +185,7 @@ fn keep_owner(_: &Path, _: &File, _: bool) -> io::Result<()> {
 }
 
 /// Bytes of other encodings can only be in comments.
-fn read_text(path: &Path) -> io::Result<String> {
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     Ok(text::read_file(path, MAX_BYTES)?.text)
 }
 
@@ -197,6 +199,3 @@ fn beside(key: &Path, suffix: &str) -> PathBuf {
     name.push(suffix);
     name.into()
 }
-
-/// Far more than the longest list of revocations takes.
-const MAX_BYTES: usize = 16 << 20;

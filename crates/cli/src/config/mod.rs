@@ -6,4 +6,5 @@ pub(crate) mod http;
 pub(crate) mod key_file;
 pub(crate) mod network;
 pub(crate) mod options;
+pub(crate) mod secret;
 pub(crate) mod url;

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::guard::Access;
 use super::token::Token;
 
 /// The socket of a connection, which its requests share with the server.
@@ -40,6 +41,23 @@ impl Caller {
             if ready.is_some_and(|it| !it.is_ok_and(|it| !it.is_read_closed())) {
                 return;
             }
+        }
+    }
+
+    /// What its token permits now.
+    pub(super) fn access(&self) -> Access {
+        self.tokens.access(&self.token).unwrap_or(Access::Public)
+    }
+
+    /// Names the client for the log, without its secret.
+    pub(super) fn describe(&self) -> String {
+        let address = self.socket.with(|it| it.peer_addr());
+        let address = address.map_or_else(|_| "a client".to_owned(), |it| it.to_string());
+        match self.tokens.find(&self.token) {
+            Some((_, line)) => {
+                format!("{address} (token in line {line} of {})", self.tokens.file.display())
+            }
+            None => address,
         }
     }
 

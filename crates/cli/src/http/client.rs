@@ -186,7 +186,7 @@ impl Url {
 
 fn read_token(access: &Access) -> Result<String, Error> {
     if let Some(path) = &access.token_file {
-        return Ok(token::read(path)?.swap_remove(0).0);
+        return Ok(token::read(path)?.swap_remove(0).secret);
     }
     let token = std::env::var(TOKEN).unwrap_or_default().trim().to_owned();
     if token.is_empty() {
@@ -204,7 +204,8 @@ fn connector(authorities: Option<&Path>) -> Result<TlsConnector, Error> {
         let wrong = |reason: &dyn std::fmt::Display| {
             Error::usage(format!("cannot use --ca {}: {reason}", path.display()))
         };
-        for certificate in CertificateDer::pem_file_iter(path).map_err(|it| wrong(&it))? {
+        let pem = super::tls::read_pem(path).map_err(|it| wrong(&it))?;
+        for certificate in CertificateDer::pem_slice_iter(&pem) {
             let certificate = certificate.map_err(|it| wrong(&it))?;
             given.push(certificate.clone());
             roots.add(certificate).map_err(|it| wrong(&it))?;

@@ -178,7 +178,6 @@ impl Service {
                     tokens: self.guard.token.clone(),
                     token,
                 });
-                request.extensions_mut().insert(access);
                 place.authorize().and_then(|()| self.api.begin_request().map(Some))
             }
         });

@@ -9,12 +9,15 @@ use axum::http::{HeaderMap, Request};
 
 use super::limit::Limit;
 use super::reply::Problem;
+use super::tls::Certificate;
 use super::token::Token;
 
 pub(super) struct Guard {
     pub(super) token: Arc<Token>,
     /// Accepted names besides `localhost`, in lower case. A leading `*` stands for any text.
     pub(super) hosts: Vec<String>,
+    /// Its names are accepted, too.
+    pub(super) certificate: Option<Arc<Certificate>>,
     /// Whether only this machine can connect.
     pub(super) is_loopback: bool,
     /// Whether `/v1` is served: on loopback, with TLS, or by the operator's choice.
@@ -41,6 +44,7 @@ impl Guard {
         // Prometheus and load balancers reach a public listener under names of their own.
         if let Some(host) = host.filter(|_| is_data || self.is_loopback)
             && !is_accepted(host, &self.hosts)
+            && !self.is_certified(host)
         {
             let text = format!("this node does not serve the host `{host:.256}`: see --http-host");
             return Err(Limit::HOST.refuse(text));
@@ -74,6 +78,12 @@ impl Guard {
                  of the token",
             )),
         }
+    }
+
+    fn is_certified(&self, host: &str) -> bool {
+        let Ok(authority) = host.parse::<Authority>() else { return false };
+        let name = authority.host().trim_end_matches('.');
+        self.certificate.as_ref().is_some_and(|it| it.has_name(name))
     }
 }
 

@@ -59,7 +59,7 @@ impl Listener {
         Ok(Some(Self {
             socket,
             url: format!("{}://{address}", if tls.is_some() { "https" } else { "http" }),
-            guard: Guard { token, hosts, is_loopback, serves_data },
+            guard: Guard { token, hosts, certificate: tls.clone(), is_loopback, serves_data },
             tls,
             max_connections: options.http_max_connections.get(),
             timeout: options.http_timeout,

@@ -29,6 +29,7 @@ mod tls;
 mod token;
 mod trust;
 mod tunnel;
+mod x509;
 
 use api::Api;
 use routes::Routes;

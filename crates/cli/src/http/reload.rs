@@ -1,7 +1,9 @@
 //! Follows the files of the tokens and of the certificate, and reports what is wrong with them.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
+
+use tokio_rustls::rustls::pki_types::UnixTime;
 
 use super::tls::Certificate;
 use super::token::Token;
@@ -13,17 +15,17 @@ pub(super) async fn run(host: Arc<Host>, token: Arc<Token>, tls: Option<Arc<Cert
         EXPIRY,
         "When the certificate expires, in seconds since 1970; 0 without one."
     );
+    metrics::gauge!(EXPIRY).set(0);
+    if tls.is_some() {
+        metrics::describe_gauge!(LIFETIME, "Time from the start to the end of the certificate.");
+    }
     loop {
-        let expiry = tls.as_ref().and_then(|it| it.expiry());
-        metrics::gauge!(EXPIRY).set(expiry.unwrap_or(0) as f64);
         let (token, tls) = (token.clone(), tls.clone());
-        let reload = move || [token.reload().err(), tls.and_then(|it| it.reload().err())];
-        let errors = tokio::task::spawn_blocking(reload).await.unwrap_or_default();
-        let warnings = errors
-            .iter()
-            .flatten()
-            .map(|it| format!("{}. The node keeps what it has read before", it.text));
-        let warnings: Vec<_> = warnings.chain(expiry.and_then(warn_of_expiry)).collect();
+        let reload = move || {
+            let of_certificate = tls.as_deref().map(reload_certificate).unwrap_or_default();
+            Vec::from_iter([token.reload().err()].into_iter().chain(of_certificate).flatten())
+        };
+        let warnings = tokio::task::spawn_blocking(reload).await.unwrap_or_default();
         let before = host.http_warnings.send_replace(warnings.clone());
         for warning in warnings.iter().filter(|it| !before.contains(it)) {
             tracing::warn!("{warning}");
@@ -32,14 +34,19 @@ pub(super) async fn run(host: Arc<Host>, token: Arc<Token>, tls: Option<Arc<Cert
     }
 }
 
-fn warn_of_expiry(seconds: u64) -> Option<String> {
-    let end = Duration::from_secs(seconds);
-    (end < UNIX_EPOCH.elapsed().ok()? + NOTICE).then(|| {
-        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + end);
-        format!("the certificate of --http-cert expires at {time}: replace its files")
-    })
+/// Returns the warnings about its files, and about the certificate in use.
+fn reload_certificate(tls: &Certificate) -> [Option<String>; 2] {
+    let error = tls.reload().err();
+    let validity = tls.validity();
+    metrics::gauge!(LIFETIME).set(validity.lifetime() as f64);
+    metrics::gauge!(EXPIRY).set(validity.end as f64);
+    let warning = validity.warning(UnixTime::now().as_secs());
+    [
+        error.map(|it| format!("{}. The node keeps what it has read before", it.text)),
+        warning.map(|it| format!("the certificate of --http-cert {it}: replace its files")),
+    ]
 }
 
 const EVERY: Duration = Duration::from_secs(2);
-const NOTICE: Duration = Duration::from_secs(7 * 86_400);
+const LIFETIME: &str = "rs2p_http_certificate_lifetime_seconds";
 const EXPIRY: &str = "rs2p_http_certificate_expiry_seconds";

@@ -3,22 +3,21 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::CertificateError::ExpiredContext;
-use tokio_rustls::rustls::Error::InvalidCertificate;
-use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
+use super::x509::{self, Validity};
 use crate::config::http::HttpOptions;
-use crate::config::key_file::{Exposure, exposure};
+use crate::config::key_file::{Exposure, exposure, read_text};
+use crate::config::secret::Role;
 use crate::model::error::Error;
+use crate::term::text;
 
 pub(super) struct Certificate {
     files: [PathBuf; 2],
@@ -27,6 +26,7 @@ pub(super) struct Certificate {
 
 struct Loaded {
     chain: Vec<CertificateDer<'static>>,
+    validity: Validity,
     acceptor: TlsAcceptor,
 }
 
@@ -39,7 +39,7 @@ impl Certificate {
             (Some(cert), Some(key)) => (cert, key),
             _ => return Err(Error::usage("TLS needs both --http-cert and --http-key")),
         };
-        let current = watch::Sender::new(load(read_chain(cert)?, key)?);
+        let current = watch::Sender::new(load(read_chain(cert)?, cert, key)?);
         if let Some(Exposure { problem, remedy }) = exposure(key) {
             tracing::warn!("{problem}: {remedy}");
         }
@@ -53,46 +53,61 @@ impl Certificate {
     pub(super) fn reload(&self) -> Result<(), Error> {
         let [cert, key] = &self.files;
         let chain = read_chain(cert)?;
-        if chain != self.current.borrow().chain {
-            self.current.send_replace(load(chain, key)?);
+        if chain == self.current.borrow().chain {
+            return Ok(());
         }
+        let (new, now) = (load(chain, cert, key)?, UnixTime::now().as_secs());
+        if let Some(fault) = new.validity.fault(now)
+            && self.validity().fault(now).is_none()
+        {
+            let expected = "a certificate that is valid by this machine's clock";
+            return Err(unusable("--http-cert", cert, format!("it {fault}"), expected));
+        }
+        self.current.send_replace(new);
         Ok(())
     }
 
-    /// The end of its validity, in seconds since 1970. rustls names it only in the error for a later time.
-    pub(super) fn expiry(&self) -> Option<u64> {
-        let current = self.current.borrow();
-        let parsed = ParsedCertificate::try_from(current.chain.first()?).ok()?;
-        let never = UnixTime::since_unix_epoch(Duration::MAX);
-        match verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &RootCertStore::empty(),
-            &[],
-            never,
-            &[],
-        ) {
-            Err(InvalidCertificate(ExpiredContext { not_after, .. })) => Some(not_after.as_secs()),
-            _ => None,
-        }
+    pub(super) fn validity(&self) -> Validity {
+        self.current.borrow().validity
+    }
+
+    pub(super) fn has_name(&self, host: &str) -> bool {
+        self.current.borrow().chain.first().is_some_and(|it| x509::has_name(it, host))
     }
 }
 
-fn read_chain(cert: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    CertificateDer::pem_file_iter(cert)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .and_then(|chain| if chain.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(chain) })
-        .map_err(|error| unusable("--http-cert", cert, error, "a certificate chain in PEM"))
+/// A PEM file as any editor has saved it, in the form that rustls reads.
+pub(super) fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
+    let text = read_text(path).map_err(|error| error.to_string())?;
+    Role::Pem.check(path, &text)?;
+    Ok(text::lines(&text).flat_map(|line| [line, "\n"]).collect::<String>().into())
 }
 
-fn load(chain: Vec<CertificateDer<'static>>, key: &Path) -> Result<Loaded, Error> {
-    let secret = PrivateKeyDer::from_pem_file(key)
+/// It has at least one certificate.
+fn read_chain(cert: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let failed = |error| unusable("--http-cert", cert, error, "a certificate chain in PEM");
+    CertificateDer::pem_slice_iter(&read_pem(cert).map_err(failed)?)
+        .collect::<Result<Vec<_>, _>>()
+        .and_then(|chain| if chain.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(chain) })
+        .map_err(|error| failed(error.to_string()))
+}
+
+fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<Loaded, Error> {
+    let parsed = ParsedCertificate::try_from(&chain[0]).map_err(|error| {
+        let expected = "a certificate of X.509 version 3: give `openssl x509 -req` an -extfile \
+                        with subjectAltName=DNS:NAME";
+        unusable("--http-cert", cert, error, expected)
+    })?;
+    let validity = Validity::of(&parsed);
+    let secret = read_pem(key)
+        .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).map_err(|error| error.to_string()))
         .map_err(|error| unusable("--http-key", key, error, "an unencrypted private key in PEM"))?;
 
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain.clone(), secret))
         .map_err(|error| unusable("--http-key", key, error, "the key of the first certificate"))?;
-    Ok(Loaded { chain, acceptor: Arc::new(config).into() })
+    Ok(Loaded { chain, validity, acceptor: Arc::new(config).into() })
 }
 
 #[expect(deprecated, reason = "links use ring as well, and aws-lc-rs takes long to build")]

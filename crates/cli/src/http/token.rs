@@ -1,8 +1,11 @@
 //! The bearer tokens of `/v1`: read from a file, or created by the node.
 
+mod list;
+
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use subtle::ConstantTimeEq as _;
 use tokio::sync::watch;
@@ -10,15 +13,19 @@ use tokio::sync::watch;
 use super::guard::Access;
 use crate::config::home::Home;
 use crate::config::key_file::{Exposure, exposure};
+use crate::config::secret::{TOKEN_FILE as FILE, TOKEN_LABEL};
 use crate::model::error::Error;
-use crate::term::text;
+use list::{Entry, List};
+
+pub(super) use list::read;
 
 /// The tokens of a running node.
 pub(super) struct Token {
-    secrets: watch::Sender<Vec<(String, Access)>>,
+    secrets: watch::Sender<Vec<Entry>>,
     pub(super) file: PathBuf,
     /// Whether the file ends with the node.
     is_temporary: bool,
+    is_reloaded: bool,
 }
 
 impl Token {
@@ -44,14 +51,22 @@ impl Token {
         if let Some(Exposure { problem, remedy }) = exposure(&file) {
             tracing::warn!("{problem}: {remedy}");
         }
-        Ok(Self { secrets, file: std::path::absolute(&file).unwrap_or(file), is_temporary })
+        // The system may clean up the directory of a temporary file, and a pipe is empty once it is read.
+        let is_reloaded = !is_temporary && file.is_file();
+        let file = std::path::absolute(&file).unwrap_or(file);
+        Ok(Self { secrets, file, is_temporary, is_reloaded })
     }
 
-    /// Takes the same time wherever a candidate differs. A token that is listed twice has the lesser rights.
     pub(super) fn access(&self, candidate: &[u8]) -> Option<Access> {
+        self.find(candidate).map(|(access, _)| access)
+    }
+
+    /// The rights of a token and its line. Takes the same time wherever a candidate differs. A token that is
+    /// listed twice has the lesser rights.
+    pub(super) fn find(&self, candidate: &[u8]) -> Option<(Access, usize)> {
         let secrets = self.secrets.borrow();
-        let listed = secrets.iter().filter(|it| it.0.as_bytes().ct_eq(candidate).into());
-        listed.map(|it| it.1).min()
+        let listed = secrets.iter().filter(|it| it.secret.as_bytes().ct_eq(candidate).into());
+        listed.map(|it| (it.access, it.line)).min()
     }
 
     pub(super) async fn revoked(self: Arc<Self>, token: Vec<u8>) {
@@ -59,13 +74,52 @@ impl Token {
         while self.access(&token).is_some() && secrets.changed().await.is_ok() {}
     }
 
-    pub(super) fn reload(&self) -> Result<(), Error> {
-        // The system may clean up the directory of a temporary file.
-        if !self.is_temporary {
-            let new = read(&self.file)?;
-            self.secrets.send_if_modified(|old| std::mem::replace(old, new) != *old);
+    /// Reads the file again, which blocks. The error is a warning for the operator.
+    pub(super) fn reload(&self) -> Result<(), String> {
+        if !self.is_reloaded {
+            return Ok(());
         }
-        Ok(())
+        let mut list = self.reread()?;
+        if list.entries != *self.secrets.borrow() {
+            // An editor may have truncated the file, and not written it yet.
+            std::thread::sleep(SETTLING);
+            list = self.reread()?;
+            self.secrets.send_replace(list.entries.clone());
+        }
+        let file = self.file.display();
+        match (list.problem, &list.entries[..]) {
+            (Some(problem), []) => {
+                Err(format!("the token file {file} admits no client: {problem}"))
+            }
+            (Some(problem), _) => {
+                Err(format!("the token file {file} grants no new rights: {problem}"))
+            }
+            (None, [only]) if only.secret.starts_with('#') => Err(format!(
+                "the only line of the token file {file} counts as a token: replace it, or put a \
+                 space after its `#` for a comment"
+            )),
+            (None, _) => Ok(()),
+        }
+    }
+
+    fn reread(&self) -> Result<List, String> {
+        let is_in_use = |token: &str| self.access(token.as_bytes()).is_some();
+        let mut list = List::read(&self.file, is_in_use).map_err(|error| {
+            format!(
+                "cannot read the token file {}: {error}. The node keeps its tokens; an empty file \
+                 withdraws them",
+                self.file.display()
+            )
+        })?;
+        if list.problem.is_some() {
+            // It may be another file altogether, whose lines are no secrets.
+            let limit = |entry: Entry| {
+                let access = self.access(entry.secret.as_bytes())?.min(entry.access);
+                Some(Entry { access, ..entry })
+            };
+            list.entries = list.entries.into_iter().filter_map(limit).collect();
+        }
+        Ok(list)
     }
 }
 
@@ -78,43 +132,11 @@ impl Drop for Token {
     }
 }
 
-/// Reads the tokens in a file, of which there is at least one.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, Access)>, Error> {
-    let failed = |reason: String| {
-        Error::usage(format!("cannot use the token file {}: {reason}", path.display()))
-    };
-    let text = text::read_file(path, 1 << 20).map_err(|error| failed(error.to_string()))?.text;
-    let token = |line: &str| {
-        let (token, access) = match line.rsplit_once(' ') {
-            Some((token, "read-only")) => (token.trim_end(), Access::Read),
-            Some((token, "no-backup")) => (token.trim_end(), Access::Write),
-            _ => (line, Access::Backup),
-        };
-        let is_valid = (SHORTEST..=LONGEST).contains(&token.len())
-            && token.bytes().all(|it| it.is_ascii_graphic());
-        is_valid.then(|| (token.to_owned(), access))
-    };
-    let lines: Vec<_> = text.lines().map(str::trim).filter(|it| !it.is_empty()).collect();
-    // A file of one line has no comments, so that any token works.
-    let tokens: Option<Vec<_>> = lines
-        .iter()
-        .copied()
-        .filter(|it| lines.len() == 1 || !it.starts_with('#'))
-        .map(token)
-        .collect();
-    tokens.filter(|all| !all.is_empty()).ok_or_else(|| {
-        failed(format!(
-            "a token is one line of {SHORTEST} to {LONGEST} visible ASCII characters, such as the \
-             output of `openssl rand -hex 32`, which ` read-only` or ` no-backup` may follow"
-        ))
-    })
-}
-
 /// A new random token.
 pub(crate) fn generate() -> io::Result<String> {
     let mut secret = [0; 32];
     getrandom::fill(&mut secret)?;
-    Ok(hex::encode(secret))
+    Ok(format!("{TOKEN_LABEL}{}", hex::encode(secret)))
 }
 
 /// Writes a new token in one step. Only its user can read a temporary file.
@@ -126,6 +148,4 @@ fn create(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-const FILE: &str = "http-token";
-const SHORTEST: usize = 16;
-const LONGEST: usize = 4_096;
+const SETTLING: Duration = Duration::from_millis(200);

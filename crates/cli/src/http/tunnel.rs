@@ -39,12 +39,12 @@ pub(super) const PROTOCOL: &str = "rs2p-control";
 pub(super) fn routes() -> Routes {
     let places = Arc::new(Semaphore::new(MAX_TUNNELS));
     let open = |State(api): State<Api>, Extension(caller), request: Request| async move {
-        open(api, &caller, places, request)
+        open(api, caller, places, request)
     };
     vec![(PATH, get(open))]
 }
 
-fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> Response {
+fn open(api: Api, caller: Caller, places: Arc<Semaphore>, request: Request) -> Response {
     let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|it| it != PROTOCOL) {
         let text = format!("this path needs `Upgrade: {PROTOCOL}`, which a proxy has to pass on");
@@ -55,7 +55,6 @@ fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> 
         let text = format!("the node already runs {MAX_TUNNELS} commands by URL: try again later");
         return Limit::CONNECTIONS.refuse(text).into_response();
     };
-    let access = request.extensions().get().copied().unwrap_or(Access::Read);
     let revoked = caller.revoked();
     tokio::spawn(async move {
         let Ok(stream) = hyper::upgrade::on(request).await else { return };
@@ -65,7 +64,7 @@ fn open(api: Api, caller: &Caller, places: Arc<Semaphore>, request: Request) -> 
         let (queue, admitted) = mpsc::channel(1);
         let mut lines = read_lines(reader);
         let pass_on = async {
-            let line = admit(&mut lines, &queue, access).await;
+            let line = admit(&mut lines, &queue, caller).await;
             // A node that stops waits for a command, as for a request.
             let _running = (line == Some(Line::Command)).then(|| api.begin_request());
             if line == Some(Line::Watch) {
@@ -93,12 +92,14 @@ enum Line {
 }
 
 /// Passes on lines up to the command, or the reason against one. Returns the last, if it was admitted.
-async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, access: Access) -> Option<Line> {
+async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, caller: Caller) -> Option<Line> {
     let mut is_first = true;
     loop {
         let mut typed = timeout(LONGEST_LINE, lines.recv()).await.ok()?;
         let mut line = None;
         if let Input::Line(text) = &typed.input {
+            // The file may have changed since the upgrade.
+            let access = caller.access();
             let mut refusal = None;
             line = match words::of_line(text, false, &[]).as_deref() {
                 Ok([name, ..]) if name == RECORDS && is_first => Some(Line::Records),
@@ -114,6 +115,13 @@ async fn admit(lines: &mut Inputs, queue: &mpsc::Sender<Typed>, access: Access) 
                     Some((_, BACKUP_STREAM, _)) if access < Access::Backup => {
                         refusal = Some(NO_BACKUP.to_owned());
                         None
+                    }
+                    Some((_, BACKUP_STREAM, _)) => {
+                        tracing::warn!(
+                            "{} downloads a backup, which contains this node's secret identity",
+                            caller.describe()
+                        );
+                        Some(Line::Command)
                     }
                     found => found.map(|_| Line::Command),
                 },

@@ -12,7 +12,7 @@ use crate::model::error::{Error, ErrorKind};
 use crate::model::export::{Line, Record};
 use crate::model::key;
 use crate::model::names::{EXPORT_PAGE, FORCE, IMPORT_LINES};
-use crate::model::output::{Answer, Output};
+use crate::model::output::{Answer, Output, printable};
 use crate::model::replies::{ExportPage, ImportCounts};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::{self, Dictionary, remark};
@@ -82,6 +82,7 @@ pub(super) async fn backup(node: &dyn Transfer, path: &Path) -> Answer {
     let path = std::path::absolute(path)?;
     let size = node.backup(&path).await?;
     let text = format!("copied the store to {} ({})", path.display(), dictionary::bytes(size));
+    tracing::info!("backup: {}", printable(&text));
     let output = Output::reply("backup").field("path", path.to_string_lossy()).field("size", size);
     Ok(output.line([remark(text)]))
 }

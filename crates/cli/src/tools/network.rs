@@ -9,6 +9,7 @@ use clap::Subcommand;
 use rs2p_base::{Identity, NetworkKey, NodeId};
 
 use crate::config::key_file::{KeyFile, admin_path, create, read_admin};
+use crate::config::secret::{admin_text, key_text};
 use crate::model::error::Error;
 use crate::model::words;
 
@@ -38,7 +39,7 @@ Example:
     Rotate(rotate::RotateArgs),
     /// Exclude nodes, such as those on a lost machine.
     ///
-    /// Writes the list into the key file. Restart one node with this file: it tells all others.
+    /// Writes the list into the key file. A node that runs with this file reads it, and sends the list to all others.
     Revoke {
         /// The key of the network. The file with `.admin` at the end of its name has to lie beside it.
         file: PathBuf,
@@ -62,10 +63,9 @@ fn new_network(file: &Path, signs: bool) -> Result<String, Error> {
     let (key, admin) = (key.map_err(Error::failed)?, admin.map_err(Error::failed)?);
     let admin_file = admin_path(file);
     let key = key.with_signatures(signs).with_admin(admin.id());
-    let created = create(file, &key.to_text()).map_err(|error| (file, error));
+    let created = create(file, &key_text(&key)).map_err(|error| (file, error));
     let created = created.and_then(|_| {
-        let text = hex::encode(admin.to_secret()) + "\n";
-        create(&admin_file, &text).map_err(|error| {
+        create(&admin_file, &admin_text(&admin)).map_err(|error| {
             // Nobody could exclude nodes from a network with this key.
             let _ = fs::remove_file(file);
             (&*admin_file, error)
@@ -115,7 +115,8 @@ fn revoke(path: &Path, nodes: &[NodeId]) -> Result<String, Error> {
     let count = file.key.revoked().map_or(0, |list| list.nodes().count());
     let name = path.display().to_string();
     Ok(format!(
-        "{name} now excludes {count} {}. Restart a node with this file: it tells all others.\nWhoever has \
+        "{name} now excludes {count} {}. A node that runs with this file sends the list to all others: \
+         check `revoked` in `rs2p status`. Restart a node of 0.1.1, or one with a credential of systemd.\nWhoever has \
          the key can still join as a new node: replace the key soon, with `rs2p network rotate {}`.\n",
         if count == 1 { "node" } else { "nodes" },
         words::quote(&name)

@@ -248,9 +248,9 @@ fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
         assert_fails(&mut at(&directory, url(&node), line), 2, "read-only");
     }
     assert_eq!(run(&mut at(&directory, url(&node), "items")).1, b"a\t1\n");
-    fs::write(token_file(&node), "short").unwrap();
-    node.ask_until("health", |it| it["warnings"].to_string().contains("token file"));
-    assert_eq!(old.get("/v1/kv/a").status, 200);
+    fs::write(token_file(&node), format!("{}\nshort", old.token)).unwrap();
+    node.ask_until("health", |it| it["warnings"].to_string().contains("line 2 is invalid"));
+    assert_eq!([&old, &reader].map(|it| it.get("/v1/kv/a").status), [200, 401]);
     let watch =
         Process::start(at(&directory, url(&node), "watch --current").env("RS2P_TOKEN", &old.token));
     assert!(watch.line().contains('a'));
@@ -261,7 +261,7 @@ fn tokens_follow_their_file_and_a_read_only_one_changes_nothing() {
 
 #[test]
 fn a_token_that_is_marked_no_backup_writes_and_gets_no_copy_of_the_store() {
-    let (node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
+    let (mut node, directory) = (Node::start_sync(&HTTP), TempDir::new().unwrap());
     let full = Http::of(&node);
     let writer = full.clone().with_token(TOKEN);
     fs::write(token_file(&node), format!("{}\n{TOKEN}\n{TOKEN} no-backup\n", full.token)).unwrap();
@@ -274,6 +274,13 @@ fn a_token_that_is_marked_no_backup_writes_and_gets_no_copy_of_the_store() {
     assert!(!directory.path().join("copy").exists());
     assert!(
         command("backup copy").env("RS2P_TOKEN", &full.token).output().unwrap().status.success()
+    );
+    node.say("quit");
+    let (_, log) = node.end();
+    assert_eq!(log.matches("downloads a backup").count(), 1, "{log}");
+    assert!(
+        log.contains("127.0.0.1:") && log.contains("line 1") && !log.contains(&full.token),
+        "{log}"
     );
 }
 

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::process::{DIRECTORY, Process};
 use super::{Kind, Options};
+use crate::config::secret::key_text;
 use crate::model::error::Error;
 use crate::model::output::Answer;
 use crate::model::replies::Status;
@@ -49,7 +50,7 @@ impl<'a> Cluster<'a> {
         let token = crate::http::new_token().map_err(Error::failed)?;
         let new = Self { nodes, options, token, front: 0, directory };
         let key = NetworkKey::generate().map_err(Error::failed)?;
-        create_private(&new.key_file(), &key.to_text()).map_err(failed)?;
+        create_private(&new.key_file(), &key_text(&key)).map_err(failed)?;
         create_private(&new.token_file(), &format!("{}\n", new.token)).map_err(failed)?;
         Ok(new)
     }

@@ -140,8 +140,17 @@ fn certificate(directory: &TempDir, name: &str) -> (CertificateDer<'static>, [St
     (pair.cert.der().clone(), [cert, key])
 }
 
-#[expect(deprecated, reason = "the program is built with ring")]
 fn status_by_tls(client: &Http, certificate: CertificateDer<'static>) -> Response {
+    by_tls(client, certificate, "GET /v1/status", &[])
+}
+
+#[expect(deprecated, reason = "the program is built with ring")]
+fn by_tls(
+    client: &Http,
+    certificate: CertificateDer<'static>,
+    request: &str,
+    headers: &[&str],
+) -> Response {
     let mut roots = RootCertStore::empty();
     roots.add(certificate).unwrap();
     let config =
@@ -152,7 +161,7 @@ fn status_by_tls(client: &Http, certificate: CertificateDer<'static>) -> Respons
             .with_no_client_auth();
     let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
     let mut stream = StreamOwned::new(tls, client.connect());
-    stream.write_all(&client.request("GET /v1/status", &[], b"")).unwrap();
+    stream.write_all(&client.request(request, headers, b"")).unwrap();
     Response::read(&mut BufReader::new(stream)).unwrap()
 }
 
@@ -162,4 +171,91 @@ fn the_dashboard_gets_the_refusals_and_the_names_of_the_members() {
     assert_eq!(client.send("GET /v1/kv", &["Origin: http://other.test"], b"").status, 403);
     assert_eq!(client.get("/v1/status").json()["http_refusals"]["origin"], 1);
     assert_eq!(client.get("/v1/members").json()["members"][0]["name"], "north");
+}
+
+#[test]
+fn a_token_file_that_can_be_read_grants_no_more_than_it_lists() {
+    const TOKEN: &str = "a-token-of-an-application";
+    let (commented, rule) = (format!("#{TOKEN}"), "#".repeat(20));
+    let texts =
+        ["", &commented, &rule, &format!("{TOKEN} readonly"), "a text\nwith-a-long-word-in-it"];
+    let nodes = texts.map(|text| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, TOKEN).unwrap();
+        let (node, client) = start("mesh", &["--http-token", file.path().to_str().unwrap()]);
+        assert_eq!(client.get("/v1/status").status, 200);
+        fs::write(&file, text).unwrap();
+        (node, client, text, file)
+    });
+    for (mut node, client, text, _file) in nodes {
+        node.ask_until("health", |it| it["warnings"].to_string().contains("admits no client"));
+        for token in text.lines().chain([TOKEN]) {
+            assert_eq!(client.clone().with_token(token).get("/v1/status").status, 401, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_secret_is_refused_in_each_other_role() {
+    let (node, client) = start("mesh", &[]);
+    let path = |name: &str| node.directory().join(name);
+    assert!(node.command(&["network", "new", "key"]).output().unwrap().status.success());
+    fs::write(path("token"), &client.token).unwrap();
+    fs::rename(path("key.admin"), path("boss")).unwrap();
+    // The files of 0.1.1.
+    let admin = fs::read_to_string(path("boss")).unwrap();
+    fs::write(path("key.admin"), admin.rsplit(' ').next().unwrap()).unwrap();
+    fs::write(path("http-token"), "1f".repeat(32)).unwrap();
+    for (file, own, cause) in [
+        ("key", "--key", "contains a network key"),
+        ("boss", "", "administrator"),
+        ("key.admin", "", "administrator"),
+        ("token", "--http-token", "contains an HTTP token"),
+        ("http-token", "--http-token", "contains an HTTP token"),
+    ] {
+        for role in ["--key", "--http-token", "--http-key=x --http-cert"] {
+            if role != own {
+                let line = format!("mesh --memory --end-with-input --http=0 {role} {file}");
+                let done =
+                    rs2p_testkit::feed(&mut node.command(&Vec::from_iter(line.split(' '))), "");
+                let error = String::from_utf8(done.stderr).unwrap();
+                assert!(done.status.code() == Some(2) && error.contains(cause), "{line}: {error}");
+            }
+        }
+    }
+    assert!(
+        node.command(&["network", "revoke", "key", &node.id]).output().unwrap().status.success()
+    );
+    let error =
+        String::from_utf8(node.command(&["salvage", "key"]).output().unwrap().stderr).unwrap();
+    assert!(error.contains("not an rs2p store") && !error.contains("away"), "{error}");
+}
+
+#[test]
+fn a_certificate_from_windows_serves_its_names_and_gives_way_to_no_invalid_one() {
+    let directory = TempDir::new().unwrap();
+    let [cert, key] = ["cert", "key"].map(|it| directory.path().join(it).display().to_string());
+    let pair = rcgen::KeyPair::generate().unwrap();
+    let text = format!("\u{feff}{}", pem("PRIVATE KEY", &pair.serialize_der()));
+    fs::write(&key, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    let issue = |age: u64| {
+        let days = |count: u64| std::time::Duration::from_secs(count * 86_400);
+        let mut params =
+            rcgen::CertificateParams::new(["localhost".into(), "own.test".into()]).unwrap();
+        params.not_before = (std::time::SystemTime::now() - days(age)).into();
+        params.not_after = params.not_before + days(6);
+        let issued = params.self_signed(&pair).unwrap();
+        fs::write(&cert, format!("\u{feff}{}", pem("CERTIFICATE", issued.der()))).unwrap();
+        issued.der().clone()
+    };
+    let valid = issue(1);
+    let (mut node, client) = start("mesh", &["--http-cert", &cert, "--http-key", &key]);
+    issue(7);
+    node.ask_until("health", |it| it["warnings"].to_string().contains("has expired"));
+    assert!(!node.ask("health")["warnings"].to_string().contains("replace its files"));
+    let get = |request, host| by_tls(&client, valid.clone(), request, &[host]);
+    assert_eq!(get("GET /v1/status", "Host: Own.test:4480").status, 200);
+    get("GET /v1/status", "Host: other.test").assert_error(403, "--http-host");
+    let metrics = String::from_utf8(get("GET /metrics", "Host: own.test").body).unwrap();
+    assert!(metrics.contains("\nrs2p_http_certificate_lifetime_seconds 518400"), "{metrics}");
 }
