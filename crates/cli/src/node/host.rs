@@ -32,6 +32,8 @@ pub(crate) struct Host {
     pub(crate) store: tokio::sync::Mutex<Option<PathBuf>>,
     /// What is wrong with the tokens or the certificate of the HTTP interface.
     pub(crate) http_warnings: watch::Sender<Vec<String>>,
+    /// What the node has not taken over from its key file.
+    pub(crate) key_warning: watch::Sender<Option<String>>,
     events: broadcast::Sender<Arc<Output>>,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
@@ -73,6 +75,7 @@ impl Host {
             grants: Grants::default(),
             store: store.into(),
             http_warnings: watch::Sender::default(),
+            key_warning: watch::Sender::default(),
             events: broadcast::Sender::new(EVENTS),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),

@@ -25,6 +25,7 @@ impl Host {
             health.forget(State::DiskFailing);
             health.fail(State::DiskFailing, format!("data is not saved: {problem}"), remedy);
         }
+        self.key_warning.borrow().iter().for_each(|warning| health.warn(warning));
         self.http_warnings.borrow().iter().for_each(|warning| health.warn(warning));
         self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));
         health

@@ -2,6 +2,7 @@
 
 mod entry;
 pub(crate) mod layers;
+mod revocations;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::serve::LAST_WORDS;
 use crate::serve::server::serve;
 use crate::serve::session::{Client, End, Kind};
 use crate::term::editor::{Editor, Terminal};
-use crate::term::input::{Input, is_interactive, read_input, read_input_then};
+use crate::term::input::{Input, is_batch, is_interactive, read_input, read_input_then};
 use crate::term::logs;
 use crate::term::printer::{Format, Printer, shows_colours};
 use crate::term::signals::Signals;
@@ -41,6 +42,7 @@ pub(crate) struct Settings<'a> {
     pub(crate) network: &'a str,
     /// The network's key.
     pub(crate) key: Option<NetworkKey>,
+    pub(crate) key_file: Option<&'a Path>,
     /// Whether the node accepts a store that was used with another key.
     pub(crate) adopts: bool,
     /// The kind of data that the node keeps: no kind opens the file of another.
@@ -51,7 +53,7 @@ pub(crate) struct Settings<'a> {
 
 impl Settings<'_> {
     fn request(&self) -> Request<'_> {
-        let Self { node, connect, bootstrap, network, ref key, adopts, kind, store } = *self;
+        let Self { node, connect, bootstrap, network, ref key, adopts, kind, store, .. } = *self;
         let keep = match store {
             Some(path) => Keep::File(path.to_owned()),
             None if node.memory => Keep::Nothing,
@@ -120,6 +122,9 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         }
         let http = listener.map(|listener| listener.serve(host.clone()));
         host.start_reports();
+        if let (Some(path), Some(key)) = (settings.key_file, &settings.key) {
+            tokio::spawn(revocations::follow(host.clone(), path.to_owned(), key.clone()));
+        }
         // A node without one runs all the same.
         let control = home.presence.take().map(|presence| serve(presence, host.clone()));
         let session = Session { host, printer, settings, http: http.as_ref() };
@@ -194,6 +199,9 @@ impl Session<'_> {
         let is_script =
             !self.settings.node.json && !std::io::IsTerminal::is_terminal(&std::io::stdin());
         let script = (is_script && matches!(end, Ok(End::Quit))).then(|| self.printer.clone());
+        if self.settings.node.json && matches!(end, Ok(End::Quit)) && is_batch() {
+            self.printer.warn_of_failure();
+        }
         let limit = match end {
             Ok(End::Quit) if self.settings.node.json => Some(LAST_ANSWERS),
             Ok(End::Quit) => None,

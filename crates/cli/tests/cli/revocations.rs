@@ -103,3 +103,24 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
     let (_, log) = stolen.end();
     assert_eq!(log.matches("has excluded this node").count(), 1, "{log}");
 }
+
+#[test]
+fn a_running_node_spreads_the_revocations_of_its_key_file_and_reports_other_changes() {
+    let keys = Keys::new();
+    let (key, copy) = (keys.path("key"), keys.copy("copy"));
+    let mut office = Node::start_sync(&["--key", &key]);
+    let [mut server, mut stolen] =
+        [(); 2].map(|()| Node::start_sync(&["--key", &copy, "--connect", &office.address]));
+    office.ask_until("status", |status| status["peers"] == 2);
+    assert!(output(&["network", "revoke", &key, &stolen.id]).status.success());
+    stolen.ask_until("status", |status| status["excluded"] == true);
+    server.ask_until("status", |status| status["revoked"] == json!([stolen.id]));
+
+    assert!(output(&["network", "rotate", &key]).status.success());
+    let strangers = Keys::new();
+    std::fs::copy(revoke(&strangers, "other", &office.id), &copy).unwrap();
+    for (node, cause) in [(&mut office, "restart the node"), (&mut server, "another network")] {
+        node.ask_until("health", |it| it["warnings"].to_string().contains(cause));
+        assert_eq!(node.ask("status")["revoked"], json!([stolen.id]));
+    }
+}
