@@ -1,90 +1,205 @@
 //! Converts the output of `etcdctl get -w json` and `consul kv export` to the lines of an export.
 
+mod pages;
+mod pair;
+#[cfg(test)]
+mod tests;
+
 use std::cell::Cell;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rs2p_wire::Value;
-use serde::Deserialize;
-use serde::de::{
-    DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor,
-};
+use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
 use crate::model::export::{Line, Record};
 use crate::model::key;
 use crate::term::input::MAX_LINE;
+use crate::term::text::Decoded;
+use pages::{Page, Pages};
+use pair::{Number, Pair};
 
-/// Whether a file that begins so is of etcd or Consul.
-pub(super) fn is_foreign(beginning: &[u8]) -> bool {
-    let text: String = String::from_utf8_lossy(beginning).split_whitespace().collect();
-    text == "[]"
-        || text.starts_with(r#"{"header":{"#)
-        || text.starts_with(r#"[{"key":"#) && text.contains(r#"","flags":"#)
+/// What to do with the records of etcd that have no equivalent.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Options {
+    pub(super) drops_leases: bool,
+    pub(super) skips_leased: bool,
+    pub(super) has_empty_values: bool,
 }
 
-/// Returns a file without a name that has one line for each record, and the number of Consul's flags that it lacks.
-pub(super) fn convert(input: impl Read, drops_leases: bool) -> io::Result<(File, u64)> {
+/// What a conversion has found.
+#[derive(Default)]
+pub(super) struct Summary {
+    /// Records that have lost their flags of Consul.
+    pub(super) flags: u64,
+    /// Records that were left out for their lease.
+    pub(super) leased: u64,
+    /// The bytes of the largest value, and its line.
+    pub(super) largest: (usize, String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Consul,
+    Etcd,
+}
+
+/// Reads up to the name of the first field, so that a stream of own records is not held up. Returns the
+/// bytes that it has read, too.
+pub(super) fn detect(input: impl Read) -> io::Result<(Option<Format>, Vec<u8>)> {
+    let mut beginning = Vec::new();
+    let copying = Inspected(input.take(1 << 20), |bytes: &[u8]| {
+        beginning.extend_from_slice(bytes);
+        Ok(())
+    });
+    let mut format = None;
+    let read = serde_json::Deserializer::from_reader(Decoded::new(copying))
+        .deserialize_any(Detector(&mut format));
+    match read.map_err(io::Error::from) {
+        Err(error) if error.raw_os_error().is_some() => Err(error),
+        // The reader of the format meets a fault of the text again, and names its line.
+        _ => Ok((format, beginning)),
+    }
+}
+
+struct Detector<'a>(&'a mut Option<Format>);
+
+impl<'de> Visitor<'de> for Detector<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("records")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, _: A) -> Result<(), A::Error> {
+        *self.0 = Some(Format::Consul);
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        if let Some("header" | "kvs" | "more" | "count") = fields.next_key::<String>()?.as_deref() {
+            *self.0 = Some(Format::Etcd);
+        }
+        Ok(())
+    }
+}
+
+/// Returns a file without a name that has one line for each record.
+pub(super) fn convert(
+    input: impl Read,
+    format: Format,
+    options: Options,
+) -> io::Result<(File, Summary)> {
     let allowance = &Cell::new(MAX_LINE);
+    let limited = Inspected(Decoded::new(input), |bytes: &[u8]| {
+        let too_long =
+            || io::Error::other(format!("a record is over the limit of {MAX_LINE} bytes"));
+        allowance.set(allowance.get().checked_sub(bytes.len()).ok_or_else(too_long)?);
+        Ok(())
+    });
     let mut converter = Converter {
         out: BufWriter::new(tempfile::tempfile()?),
         allowance,
-        drops_leases,
-        is_etcd: false,
-        has_values: false,
+        format,
+        options,
+        pages: Pages::default(),
+        page: Page::default(),
+        has_flags: false,
         records: 0,
-        flags: 0,
+        summary: Summary::default(),
     };
-    let mut parser =
-        serde_json::Deserializer::from_reader(BufReader::new(Limited(input, allowance)));
-    (&mut converter).deserialize(&mut parser)?;
-    parser.end()?;
-    writeln!(converter.out, "{}", Line::End(converter.records).to_text())?;
+    converter.read(limited)?;
+    let removed = converter.pages.finish().map_err(io::Error::other)?;
+    let end = Line::End(converter.records.saturating_add(removed));
+    writeln!(converter.out, "{}", end.to_text())?;
     let mut file = converter.out.into_inner()?;
     file.rewind()?;
-    Ok((file, converter.flags))
-}
-
-/// Values are in base64, and so are the keys of etcd, which omits an empty value.
-#[derive(Deserialize)]
-struct Pair {
-    key: String,
-    value: Option<String>,
-    lease: Option<i64>,
-    flags: Option<u64>,
+    Ok((file, converter.summary))
 }
 
 struct Converter<'a> {
     out: BufWriter<File>,
     /// The bytes that may be read before the next record is complete.
     allowance: &'a Cell<usize>,
-    drops_leases: bool,
-    is_etcd: bool,
-    has_values: bool,
+    format: Format,
+    options: Options,
+    pages: Pages,
+    page: Page,
+    /// Only this field shows that an array is of Consul, and that its values are base64.
+    has_flags: bool,
     records: u64,
-    flags: u64,
+    summary: Summary,
 }
 
 impl Converter<'_> {
-    fn write(&mut self, Pair { key, value, lease, flags }: Pair) -> Result<(), String> {
-        let decode =
-            |text| BASE64_STANDARD.decode(text).map_err(|it| format!("invalid base64 ({it})"));
-        let key = if self.is_etcd { decode(key)? } else { key.into_bytes() };
-        if lease.is_some_and(|it| it != 0) && !self.drops_leases {
-            let key = key::to_word(&key);
-            return Err(format!(
-                "{key:.64} ends with a lease of etcd: --drop-expiry makes it permanent"
-            ));
+    /// Reads all documents of the input.
+    fn read(&mut self, input: impl Read) -> io::Result<()> {
+        let mut parser = serde_json::Deserializer::from_reader(BufReader::new(input));
+        loop {
+            match self.format {
+                Format::Etcd => parser.deserialize_map(&mut *self)?,
+                Format::Consul => {
+                    let before = self.records;
+                    self.has_flags = false;
+                    let read = parser.deserialize_seq(&mut *self);
+                    let has_content = read
+                        .as_ref()
+                        .map_or_else(serde_json::Error::is_data, |()| self.records > before);
+                    if has_content && !self.has_flags {
+                        let cause = read.err().map(|it| format!(" ({it})")).unwrap_or_default();
+                        return Err(io::Error::other(format!(
+                            "this JSON array is no export of Consul, whose records have key, flags \
+                             and a value in base64{cause}. If the values are base64, convert it with \
+                             jq 'map(.flags = 0)'; to store them as they are, with jq -c '.[]'"
+                        )));
+                    }
+                    read?;
+                }
+            }
+            match parser.end() {
+                // Another document follows, of which nothing is consumed.
+                Err(error) if error.is_syntax() => {}
+                end => return Ok(end?),
+            }
         }
-        self.has_values |= value.is_some();
-        let value = String::from_utf8(decode(value.unwrap_or_default())?);
-        let value = value.map_or_else(|it| Value::Binary(it.into_bytes()), Value::from);
-        self.records += 1;
-        self.flags += u64::from(flags > Some(0));
+    }
+
+    fn write(&mut self, pair: &Pair) -> Result<(), String> {
         self.allowance.set(MAX_LINE);
+        self.has_flags |= pair.flags.is_some();
+        let key = pair.key(self.format)?;
+        let named = |why: &str| format!("key {:.64}: {why}", key::to_word(&key));
+        let value = pair.value(self.format).map_err(|why| named(&why))?;
+        self.page.has_values |= value.is_some();
+        if self.format == Format::Etcd && self.pages.repeats(&mut self.page, &key) {
+            return Ok(());
+        }
+        if pair.lease.is_some_and(Number::is_set) {
+            self.page.has_leases = true;
+            if self.options.skips_leased {
+                self.summary.leased += 1;
+                return Ok(());
+            }
+            if !self.options.drops_leases {
+                return Err(named(
+                    "it ends with a lease of etcd: --skip-leased leaves such keys out, and \
+                     --drop-expiry makes them permanent",
+                ));
+            }
+        }
+        self.page.lacks_values |= value.is_none() && !self.options.has_empty_values;
+        self.records += 1;
+        self.summary.flags += u64::from(pair.flags.is_some_and(Number::is_set));
+        let bytes = value.unwrap_or_default();
+        let size = bytes.len();
+        let value = String::from_utf8(bytes).map_or_else(|it| it.into_bytes().into(), Into::into);
         let line = Line::Record(Record { key: key.into(), value, expiry: None }).to_text();
-        writeln!(self.out, "{line}").map_err(|it| format!("cannot write a temporary file: {it}"))
+        writeln!(self.out, "{line}")
+            .map_err(|it| format!("cannot write a temporary file: {it}"))?;
+        if size > self.summary.largest.0 {
+            self.summary.largest = (size, line);
+        }
+        Ok(())
     }
 }
 
@@ -92,7 +207,7 @@ impl<'de> DeserializeSeed<'de> for &mut Converter<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
-        parser.deserialize_any(self)
+        parser.deserialize_seq(self)
     }
 }
 
@@ -100,50 +215,60 @@ impl<'de> Visitor<'de> for &mut Converter<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the records of etcd or Consul")
+        f.write_str(match self.format {
+            Format::Consul => "the records of Consul",
+            Format::Etcd => "the records of etcd",
+        })
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut pairs: A) -> Result<(), A::Error> {
         while let Some(pair) = pairs.next_element()? {
-            self.write(pair).map_err(A::Error::custom)?;
+            self.write(&pair).map_err(A::Error::custom)?;
         }
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
-        self.is_etcd = true;
-        let mut count = 0;
+        let mut has_header = false;
         while let Some(name) = fields.next_key::<String>()? {
             match &*name {
-                "kvs" => fields.next_value_seed(&mut *self)?,
-                "count" => count = fields.next_value()?,
-                "header" | "more" => _ = fields.next_value::<IgnoredAny>()?,
-                _ => return Err(A::Error::custom(format!("etcd writes no field {name:.64}"))),
+                "kvs" => {
+                    self.page.has_list = true;
+                    fields.next_value_seed(&mut *self)?;
+                }
+                "count" => self.page.count = Some(fields.next_value::<Number>()?.count()),
+                "more" => self.page.has_more = fields.next_value()?,
+                "header" => {
+                    fields.next_value::<Header>()?;
+                    has_header = true;
+                }
+                _ => {
+                    return Err(A::Error::custom(format!(
+                        "etcd writes no field {name:.64} {OBJECT}"
+                    )));
+                }
             }
         }
-        if self.records > 1 && !self.has_values {
-            // Nobody may read remarks.
-            let _ = writeln!(io::stderr(), "warning: all values are empty, as after --keys-only");
+        if !has_header && !self.page.has_list {
+            return Err(A::Error::custom(format!("this is no export of etcd {OBJECT}")));
         }
-        if count > self.records {
-            let records = self.records;
-            return Err(A::Error::custom(format!(
-                "these are {records} of etcd's {count} keys: export without --limit"
-            )));
-        }
-        Ok(())
+        self.pages.add(&std::mem::take(&mut self.page)).map_err(A::Error::custom)
     }
 }
 
-struct Limited<'a, R>(R, &'a Cell<usize>);
+/// An object with any fields.
+#[derive(serde::Deserialize)]
+#[serde(expecting = "the header of etcd")]
+struct Header {}
 
-impl<R: Read> Read for Limited<'_, R> {
+/// Shows all bytes that are read to a function, which can fail the read.
+struct Inspected<R, F>(R, F);
+
+impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for Inspected<R, F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.0.read(buffer)?;
-        let left = self.1.get().checked_sub(count);
-        self.1.set(left.ok_or_else(|| {
-            io::Error::other(format!("a record is over the limit of {MAX_LINE} bytes"))
-        })?);
-        Ok(count)
+        self.1(&buffer[..count]).map(|()| count)
     }
 }
+
+const OBJECT: &str = "(jq -c 'to_entries[]' converts another object)";

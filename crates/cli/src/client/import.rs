@@ -1,7 +1,7 @@
 //! `rs2p import`: the records of a file, into a running node.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, Read, Seek as _, Write as _};
+use std::io::{self, Read, Seek as _};
 use std::path::Path;
 
 use tokio::sync::mpsc;
@@ -12,83 +12,113 @@ use super::connection::Connection;
 use super::foreign;
 use super::progress::{Meter, meter};
 use super::verbs::Target;
-use crate::model::command::Flags;
 use crate::model::error::Error;
+use crate::model::export::Line;
+use crate::model::key;
 use crate::model::names::{DROP_EXPIRY, FORCE, IMPORT_LINES};
 use crate::model::output::{Output, printable};
 use crate::model::replies::ImportCounts;
 use crate::node::dictionary::{count_of_keys, remark};
+use crate::term::stdout::warn;
 
-pub(super) async fn run(target: &Target, path: &Path, flags: Flags) -> Result<(), Error> {
+// No doc comment: clap would show it as the description of the command.
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub(crate) struct Options {
+    /// Override the leases of other nodes, also before this node has reached them
+    #[arg(long)]
+    force: bool,
+    /// Store values permanently that would expire
+    #[arg(long)]
+    drop_expiry: bool,
+    /// Leave out the keys that have a lease of etcd, such as locks and registrations
+    #[arg(long)]
+    skip_leased: bool,
+    /// Store empty values if an answer of etcd has no value at all, as after --keys-only
+    #[arg(long)]
+    empty_values: bool,
+}
+
+pub(super) async fn run(target: &Target, path: &Path, options: Options) -> Result<(), Error> {
     let mut node = target.connect().await?;
     node.require(IMPORT_LINES).await?;
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
-    let mut import = Import { node, flags, counts: ImportCounts::default() };
+    let mut import =
+        Import { node, options, counts: ImportCounts::default(), records: 0, converted: None };
     let result = async {
-        let (input, size) = open((!is_stdin).then_some(path), flags, !target.quiet)?;
+        let (input, size) = import.open((!is_stdin).then_some(path), !target.quiet)?;
         import.all(input, size, &meter(!target.quiet, "importing", "bytes")).await
     };
     let result = result.await;
-    let ImportCounts { written, unchanged, expired, .. } = import.counts;
     let mut text = import.counts.summary();
     let announced = result
         .map_err(|failure| failure.map_text(|why| printable(&format!("{name}: {why} ({text})"))))?;
-    let records = written + unchanged + expired;
-    let announced = announced.filter(|announced| *announced != records);
+    let mut output = Output::reply("import").with(import.counts);
+    let foreign::Summary { flags, leased, .. } = import.converted.unwrap_or_default();
+    if flags > 0 {
+        warn(&format!("keys that lose their flags of Consul: {flags}"));
+    }
+    if options.skip_leased {
+        text += &format!(", skipped {leased} as leased");
+        output = output.field("leased", leased);
+    }
+    let announced = announced.filter(|announced| *announced != import.records);
     if let Some(announced) = announced {
-        text +=
-            &format!("; the file was edited: it has {records} records, its export had {announced}");
+        let records = import.records;
+        warn(&format!("{name} was edited: it has {records} records, its export had {announced}"));
+        output = output.field("announced", announced);
     }
-    let output = Output::reply("import").with(import.counts).line([remark(text)]);
-    report(target, &output, expired > 0 || announced.is_some())
-}
-
-/// Opens a file, or standard input. If it can be read twice, all lines are checked first, and its size is known.
-fn open(
-    path: Option<&Path>,
-    flags: Flags,
-    shows_progress: bool,
-) -> Result<(Box<dyn Read + Send>, Option<u64>), Error> {
-    let file = path.map(File::open).transpose()?;
-    let input: Box<dyn Read + Send> = match &file {
-        Some(file) => Box::new(file.try_clone()?),
-        None => Box::new(io::stdin()),
-    };
-    let mut input = io::BufReader::new(input);
-    let is_foreign = foreign::is_foreign(input.fill_buf()?);
-    let mut file = match file {
-        _ if is_foreign => {
-            let (file, dropped) = foreign::convert(input, flags.drop_expiry)?;
-            if dropped > 0 {
-                // Nobody may read remarks.
-                let _ = writeln!(
-                    io::stderr(),
-                    "warning: keys that lose their flags of Consul: {dropped}"
-                );
-            }
-            file
-        }
-        Some(file) if file.metadata()?.is_file() => file,
-        _ => return Ok((Box::new(input), None)),
-    };
-    file.rewind()?;
-    let metadata = file.metadata()?;
-    let bar = meter(shows_progress, "checking", "bytes");
-    for batch in Batches::new(&file) {
-        bar.show(batch.map_err(Error::failed)?.position, Some(metadata.len()));
-    }
-    file.rewind().map_err(Error::failed)?;
-    Ok((Box::new(file), Some(metadata.len())))
+    let is_notable = import.counts.expired > 0 || leased > 0 || announced.is_some();
+    report(target, &output.line([remark(text)]), is_notable)
 }
 
 struct Import {
     node: Connection,
-    flags: Flags,
+    options: Options,
     counts: ImportCounts,
+    records: u64,
+    /// Of a foreign export. The user does not know the lines that it has become.
+    converted: Option<foreign::Summary>,
 }
 
 impl Import {
+    /// Opens a file, or standard input. If it can be read twice, all lines are checked first, and its size is known.
+    fn open(
+        &mut self,
+        path: Option<&Path>,
+        shows_progress: bool,
+    ) -> Result<(Box<dyn Read + Send>, Option<u64>), Error> {
+        let file = path.map(File::open).transpose()?;
+        let mut input: Box<dyn Read + Send> = match &file {
+            Some(file) => Box::new(file.try_clone()?),
+            None => Box::new(io::stdin()),
+        };
+        let (format, beginning) = foreign::detect(&mut input)?;
+        let input = io::Cursor::new(beginning).chain(input);
+        let mut file = match (format, file) {
+            (Some(format), _) => {
+                let options = foreign::Options {
+                    drops_leases: self.options.drop_expiry,
+                    skips_leased: self.options.skip_leased,
+                    has_empty_values: self.options.empty_values,
+                };
+                let (file, summary) = foreign::convert(input, format, options)?;
+                self.converted = Some(summary);
+                file
+            }
+            (None, Some(file)) if file.metadata()?.is_file() => file,
+            (None, _) => return Ok((Box::new(input), None)),
+        };
+        file.rewind()?;
+        let metadata = file.metadata()?;
+        let bar = meter(shows_progress, "checking", "bytes");
+        for batch in Batches::new(&file) {
+            bar.show(batch.map_err(Error::failed)?.position, Some(metadata.len()));
+        }
+        file.rewind().map_err(Error::failed)?;
+        Ok((Box::new(file), Some(metadata.len())))
+    }
+
     /// Sends all records. Returns how many the file announces, if it is an export.
     async fn all(
         &mut self,
@@ -96,6 +126,7 @@ impl Import {
         size: Option<u64>,
         bar: &Meter,
     ) -> Result<Option<u64>, Error> {
+        let repeated = self.send_largest().await?;
         // The next batch is read while the node writes this one.
         let (queue, mut batches) = mpsc::channel(1);
         std::thread::spawn(move || {
@@ -105,29 +136,56 @@ impl Import {
             let batch = batches.recv().await.ok_or_else(|| Error::failed("reading has failed"))?;
             let batch = batch.map_err(Error::failed)?;
             self.send(&batch).await?;
+            self.records += batch.records.len() as u64;
             bar.show(batch.position, size);
             if batch.is_last {
+                // The repetition is a write, too, if the file has another value for that key.
+                let unchanged = repeated.min(self.counts.unchanged);
+                self.counts.unchanged -= unchanged;
+                self.counts.written = self.counts.written.saturating_sub(repeated - unchanged);
                 return Ok(batch.announced);
             }
         }
     }
 
+    /// etcd allows larger values than a node does, and only the node knows its limit. If it refuses this
+    /// record, nothing has been written. Returns the number of records that will be sent again.
+    async fn send_largest(&mut self) -> Result<u64, Error> {
+        let largest = self.converted.as_mut().map(|it| std::mem::take(&mut it.largest));
+        let Some((LARGE.., line)) = largest else { return Ok(0) };
+        self.send(&Batch { records: vec![(0, line)], ..Batch::default() }).await?;
+        Ok(1)
+    }
+
+    /// Where the user finds a record.
+    fn place(&self, (number, line): &(u64, String)) -> String {
+        match (&self.converted, Line::parse(line)) {
+            (Some(_), Ok(Line::Record(record))) => {
+                format!("key {:.256}", key::to_word(&record.key))
+            }
+            _ => format!("line {number}"),
+        }
+    }
+
     async fn send(&mut self, batch: &Batch) -> Result<(), Error> {
-        let Some((first, _)) = batch.records.first() else { return Ok(()) };
-        let unconfirmed = |text: &str| format!("not confirmed from line {first} on: {text}");
-        let Flags { force, drop_expiry } = self.flags;
+        let Some(first) = batch.records.first() else { return Ok(()) };
+        let unconfirmed = |import: &Self, failure: Error| {
+            failure
+                .map_text(|text| format!("not confirmed from {} on: {text}", import.place(first)))
+        };
+        let Options { force, drop_expiry, .. } = self.options;
         let head = [Some(IMPORT_LINES), force.then_some(FORCE), drop_expiry.then_some(DROP_EXPIRY)];
         let lines = batch.records.iter().map(|(_, line)| line.as_str());
         let words: Vec<_> = head.into_iter().flatten().chain(lines).collect();
-        let answer = self.node.ask_again(&words).await.map_err(|it| it.map_text(unconfirmed))?;
+        let answer = self.node.ask_again(&words).await.map_err(|it| unconfirmed(self, it))?;
         let counts: ImportCounts = answer.read()?;
         self.counts.written += counts.written;
         self.counts.unchanged += counts.unchanged;
         self.counts.expired += counts.expired;
         let refused = counts.index.and_then(|index| batch.records.get(index));
         answer.check().map(drop).map_err(|failure| match refused {
-            Some((line, _)) => failure.map_text(|text| format!("line {line}: {text}")),
-            None => failure.map_text(unconfirmed),
+            Some(record) => failure.map_text(|text| format!("{}: {text}", self.place(record))),
+            None => unconfirmed(self, failure),
         })
     }
 }
@@ -143,3 +201,6 @@ impl ImportCounts {
         text
     }
 }
+
+/// Bytes from which a value may be over the limit of a node.
+const LARGE: usize = 1_000;

@@ -10,7 +10,6 @@ use super::prompt::Prompted;
 use super::value::value_word;
 use super::{ask, attach, export, files, health, import, lock, watch};
 use crate::config::url::{Access, is_url, local_only, name_or_url, works_by_url};
-use crate::model::command::Flags;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::values::{Lease, expiry, timeout};
 
@@ -196,7 +195,7 @@ Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
     #[command(after_help = "\
 Each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}. Other keys stay as they are. The
 import stops at the first error, and can be repeated. The output of `etcdctl get --prefix -w json` and
-of `consul kv export` is read as well.
+of `consul kv export` is read as well, and so are pages of etcd that follow each other.
 
 Examples:
   rs2p import data.jsonl
@@ -207,12 +206,8 @@ runs, or it ended, 7 another node has the lease of a key.")]
     Import {
         /// The file to read; - for standard input
         file: PathBuf,
-        /// Override the leases of other nodes, also before this node has reached them
-        #[arg(long)]
-        force: bool,
-        /// Store values permanently that would expire
-        #[arg(long)]
-        drop_expiry: bool,
+        #[command(flatten)]
+        options: import::Options,
         #[command(flatten)]
         target: Target,
     },
@@ -457,8 +452,8 @@ async fn carry_out(mut verb: Verb) -> Result<(), Error> {
         Verb::Export { file, force, target } => {
             return export::run(&target, file.as_deref(), force).await;
         }
-        Verb::Import { file, force, drop_expiry, target } => {
-            return import::run(&target, &file, Flags { force, drop_expiry }).await;
+        Verb::Import { file, options, target } => {
+            return import::run(&target, &file, options).await;
         }
         Verb::Backup { file, target } => return super::backup::run(&target, &file).await,
         Verb::Watch { prefix, options, target } => {

@@ -45,9 +45,7 @@ impl Line {
 
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.trim_start().starts_with('[') {
-            return Err(format!(
-                "this is a JSON array: {EXPECTED} (jq -c '.[]' converts an array)"
-            ));
+            return Err(format!("this is a JSON array: {EXPECTED}"));
         }
         let parsed = Reader::new(Dialect::Export).parse_entries(text);
         let Value::Map(mut fields) = parsed.map_err(|error| unreadable(&error))? else {
@@ -57,7 +55,7 @@ impl Line {
             return record(&key, fields).map(Self::Record);
         }
         if take(&mut fields, "kvs").is_some() {
-            return Err("this is an export of etcd: import it unchanged, in UTF-8".to_owned());
+            return Err("this is an export of etcd: import it unchanged, and on its own".to_owned());
         }
         let export = take(&mut fields, "export");
         // Some tools write every number as a float.

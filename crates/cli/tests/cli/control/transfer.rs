@@ -358,3 +358,54 @@ fn exports_of_etcd_and_consul_are_imported_whole_or_not_at_all() {
         serde_json::json!({ "a": { "bin": "ff00" }, "b/": "", "c": "1\n" })
     );
 }
+
+#[test]
+fn leased_keys_can_be_left_out_and_too_large_a_value_stops_an_import_before_it_writes() {
+    let export = |triples: usize| {
+        let kvs = json!([
+            { "key": "YQ==", "value": "eA==" },
+            { "key": "Yg==", "lease": 7 },
+            { "key": "Yw==", "value": "eHh4".repeat(triples) },
+        ]);
+        json!({ "header": {}, "kvs": kvs, "count": 3 }).to_string()
+    };
+    for layer in ["sync", "chord"] {
+        let mut node = Node::start_as(layer, &["--memory"]);
+        let args = ["import", "-", "--skip-leased"];
+        fails(&node, &args, &export(400_000), 1, &["key c:", "imported 0 keys"]);
+        assert_eq!(node.ask("len")["len"], 0);
+        fails(&node, &args, &export(1_000), 0, &["imported 2 keys, skipped 1 as leased"]);
+        assert_eq!(succeeds(&node, &["ls"], ""), "a\nc\n");
+    }
+}
+
+#[test]
+fn a_script_with_json_is_warned_of_what_its_status_does_not_show() {
+    let node = Node::start_sync(&["--memory"]);
+    let edited = numbered(1, "x") + r#"{"export":"end","records":2}"#;
+    fails(&node, &["import", "-", "--json"], &edited, 0, &["warning", "its export had 2"]);
+    assert!(succeeds(&node, &["import", "-", "--json"], &edited).contains(r#""announced":2"#));
+    for args in [&["attach", "--json"][..], &["sync", "--memory", "--json"]] {
+        fails(&node, args, "set a\nquit\n", 0, &["warning: a command has failed"]);
+        assert_eq!(pipe(node.command(args), b"set a 1\nquit\n").2, "");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn json_at_a_terminal_has_the_same_values_and_no_control_characters() {
+    let node = Node::start_sync(&["--memory"]);
+    let value = "é\u{7f}\u{9b}\u{202e}";
+    succeeds(&node, &["set", "a", value], "");
+    let script = node.directory().join("script");
+    fs::write(&script, "get a\nquit\n").unwrap();
+    for args in [&["get", "a", "--json"][..], &["attach", "--json"], &["export"]] {
+        let pty = nix::pty::openpty(None, None).unwrap();
+        let input = fs::File::open(&script).unwrap();
+        assert!(node.command(args).stdin(input).stdout(pty.slave).status().unwrap().success());
+        let mut lines = BufReader::new(fs::File::from(pty.master)).lines().map(Result::unwrap);
+        let line = lines.find(|it| it.contains('é')).unwrap();
+        assert!(line.contains(r"é\u007f\u009b\u202e"), "{line:?}");
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["value"], value);
+    }
+}
