@@ -302,6 +302,12 @@ tests:
         values: 0x40
       - series: rs2p_http_certificate_expiry_seconds{job="rs2p",instance="bad"}
         values: 86400x40
+      - series: rs2p_http_certificate_lifetime_seconds{job="rs2p",instance="bad"}
+        values: 518400x40
+      - series: rs2p_http_certificate_expiry_seconds{job="rs2p",instance="short-lived"}
+        values: 172800x40
+      - series: rs2p_http_certificate_lifetime_seconds{job="rs2p",instance="short-lived"}
+        values: 518400x40
     alert_rule_test:
       - alertname: Rs2pCertificateExpires
         eval_time: 30m

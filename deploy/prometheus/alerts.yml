@@ -39,7 +39,10 @@ groups:
           description: "Free or replace its disk. Do not restart the node first: it holds the unsaved changes in memory."
 
       - alert: Rs2pCertificateExpires
-        expr: (rs2p_http_certificate_expiry_seconds > 0) - time() < 7 * 86400
+        # A short-lived certificate is only overdue in the last quarter of its lifetime.
+        expr: >-
+          (rs2p_http_certificate_expiry_seconds > 0) - time() < 7 * 86400
+          unless rs2p_http_certificate_expiry_seconds - time() >= rs2p_http_certificate_lifetime_seconds / 4
         labels:
           severity: warning
         annotations:
