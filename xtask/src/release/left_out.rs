@@ -22,6 +22,11 @@ const TESTS: &[(&str, &str, &str)] = &[
     ("rs2p-scenarios/scenarios", "chaos::", SEEDS),
     ("rs2p-scenarios/scenarios", "scenarios::", SEEDS),
     (
+        "rs2p-cli/cli",
+        "tokens_follow_their_file_and_a_read_only_one_changes_nothing",
+        "it expects a wrong result: a token that works although its file no longer lists it",
+    ),
+    (
         "rs2p-chord/chord",
         "with_availability_both_sides_write_and_the_higher_version_wins",
         "it expects a wrong result: an earlier write that beats a later one",
