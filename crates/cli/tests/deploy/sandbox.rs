@@ -67,7 +67,7 @@ pub(crate) fn create_secrets(directory: &Path) -> String {
     run(Command::new(PROGRAM).args(["network", "new", "network.key"]).current_dir(directory));
     let script = commands_of_manual("(umask ").remove(0).join(" ");
     run(Command::new("sh").args(["-ec", &format!("(umask {script}")]).current_dir(directory));
-    fs::read_to_string(directory.join("http.token")).unwrap().trim().to_owned()
+    fs::read_to_string(directory.join("http.token")).unwrap().replace(" no-backup\n", "")
 }
 
 pub(crate) fn words(line: &str) -> Vec<String> {
