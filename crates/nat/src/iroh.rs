@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ::iroh::dns::DnsResolver;
 use ::iroh::endpoint::{
     Connection as Quic, IncomingAddr, PortmapperConfig, QuicTransportConfig, RecvStream,
-    SendStream, presets,
+    SendStream, default_relay_mode, presets,
 };
 use ::iroh::{Endpoint as Iroh1, EndpointAddr, EndpointId, RelayMode, RelayUrl, SecretKey};
 use async_trait::async_trait;
@@ -16,12 +16,18 @@ use rs2p_base::{Endpoint, Identity};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
+use crate::relay_state::Route;
+use crate::{proxy, trust};
+
 /// Connects nodes by their public keys, also if both are behind routers.
 ///
 /// The address of a node is its public key, and stays the same in every network.
 /// [iroh](https://docs.rs/iroh) connects two nodes directly if it can, and otherwise through a relay, which cannot
 /// read what passes. It listens on a free UDP port of all addresses, whatever address the node is told to
 /// listen on.
+///
+/// It trusts the system's certificate authorities, and follows `HTTPS_PROXY` and `NO_PROXY`. An unusable relay is a
+/// [problem](rs2p_base::net::NetFault::Relay) of the node.
 ///
 /// Each node needs one of its own; clones are the same one. Without a network key, everyone who knows the
 /// address of a node can connect.
@@ -103,15 +109,33 @@ impl Iroh {
         } else {
             PortmapperConfig::Disabled
         });
+        // `watch_relay` reports a proxy that cannot be used, if the relay fails without it.
+        let proxy = self.first_relay().and_then(|relay| proxy_for(&relay).ok()?);
+        let mut builder =
+            builder.ca_tls_config(trust::authorities(self.relay.as_ref(), proxy.as_ref()));
+        if let Some(proxy) = proxy {
+            builder = builder.proxy_url(proxy.into());
+        }
         let key = SecretKey::from_bytes(&identity.to_secret());
         let builder = builder.secret_key(key).alpns(vec![ALPN.to_vec()]).transport_config(limits());
         builder.bind().await.map_err(io::Error::other)
+    }
+
+    /// One of the public relays stands for all of them.
+    fn first_relay(&self) -> Option<RelayUrl> {
+        self.relay
+            .clone()
+            .or_else(|| default_relay_mode().relay_map().urls::<Vec<_>>().into_iter().next())
     }
 
     fn endpoint(&self) -> io::Result<&Iroh1> {
         let missing = || io::Error::other("the transport is not started: see `Transport::start`");
         self.endpoint.get().ok_or_else(missing)
     }
+}
+
+fn proxy_for(relay: &RelayUrl) -> io::Result<Option<RelayUrl>> {
+    proxy::for_relay(relay, |name| std::env::var(name).ok())
 }
 
 /// Names the protocol in the handshake of TLS.
@@ -146,6 +170,16 @@ impl Transport for Iroh {
 
     fn advertised(&self) -> Option<Endpoint> {
         Some(Endpoint::for_key(*self.endpoint.get()?.id().as_bytes()))
+    }
+
+    async fn watch_relay(&self, report: &(dyn Fn(Option<String>) + Sync)) {
+        if let (Some(endpoint), Some(relay)) = (self.endpoint.get(), self.first_relay()) {
+            let route = Route { endpoint, proxy: proxy_for(&relay), relay };
+            tokio::select! {
+                () = route.watch(report) => {}
+                () = endpoint.closed() => {}
+            }
+        }
     }
 
     async fn listen(&self, _: SocketAddr) -> io::Result<Box<dyn Listener>> {

@@ -6,6 +6,9 @@
 //! | cannot, or there are several | [`Iroh`], a transport with relays, on all nodes of the network |
 
 mod iroh;
+mod proxy;
+mod relay_state;
+mod trust;
 
 pub use rs2p_mesh::PortMapping;
 

@@ -136,11 +136,13 @@ fn a_router_forwards_a_port_to_a_node() {
     share(one, two);
 }
 
+const FILE_BYTES: u32 = 16_000_000;
+
 /// Sends a folder from the machine behind one router to that behind the other.
 fn send_folder(network: &Network, options: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
     let [folder, copy] = ["folder", "copy"].map(|name| directory.path().join(name));
-    let content: Vec<u8> = (0..500_000_u32).flat_map(u32::to_le_bytes).collect();
+    let content: Vec<u8> = (0..FILE_BYTES / 4).flat_map(u32::to_le_bytes).collect();
     std::fs::create_dir(&folder).unwrap();
     std::fs::write(folder.join("file"), &content).unwrap();
     let words = [&["share", "--once", folder.to_str().unwrap()], options].concat();
@@ -155,11 +157,11 @@ fn send_folder(network: &Network, options: &[&str]) {
 
 #[test]
 #[ignore = "needs root and network namespaces: cargo xtask nat runs it"]
-fn a_folder_passes_ordinary_symmetric_and_strict_routers_through_a_relay() {
-    for rule in [
-        "forward counter",
-        "postrouting oifname wan masquerade fully-random",
-        "forward meta l4proto udp drop",
+fn a_folder_passes_ordinary_routers_directly_and_others_through_a_relay() {
+    for (rule, is_direct) in [
+        ("forward counter", true),
+        ("postrouting oifname wan masquerade fully-random", false),
+        ("forward meta l4proto udp drop", false),
     ] {
         let network = Network::new();
         for router in &network.machines[1..3] {
@@ -167,7 +169,15 @@ fn a_folder_passes_ordinary_symmetric_and_strict_routers_through_a_relay() {
         }
         let relay = network.start(0, &program("examples/relay"), &["0.0.0.0:3340"]);
         relay.line("relays at");
+        let count = "nft 'add table ip relay; add chain ip relay input { type filter hook input priority 0; }
+            add rule ip relay input tcp dport 3340 counter'";
+        network.machines[0].run(count).unwrap();
         send_folder(&network, &["--transport", "iroh", "--relay", "http://203.0.1.1:3340"]);
+        let counter = network.machines[0].run("nft list table ip relay").unwrap();
+        let relayed = counter.split_whitespace().skip_while(|it| *it != "bytes").nth(1);
+        let relayed: u32 = relayed.unwrap().parse().unwrap();
+        let expected = if is_direct { 1..FILE_BYTES / 4 } else { FILE_BYTES..u32::MAX };
+        assert!(expected.contains(&relayed), "{rule}: the relay has received {relayed} bytes");
     }
 }
 

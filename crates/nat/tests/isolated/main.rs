@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod relay;
+mod route;
 mod router;
 
 use std::time::Duration;
