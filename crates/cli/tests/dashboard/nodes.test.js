@@ -55,6 +55,7 @@ scenario("a real ring loses a third and recovers", ["6"], async (page, command) 
   await page.locator("#entries button").first().click();
   await has(page, "#drawing .pin", 5);
   await shows(page, "#route tr.home", "this node");
+  await shows(page, "#selection", /copies on node\d, node\d/);
 
   const bytes = await page.evaluate(() =>
     [...performance.getEntriesByType("navigation"), ...performance.getEntriesByType("resource")]
@@ -67,6 +68,7 @@ scenario("a real ring loses a third and recovers", ["6"], async (page, command) 
 
   command("kill");
   await has(page, "#members tr.lost", 2);
+  await shows(page, "#changes", /lost: node\d/);
   await has(page, "#drawing .range.good", 4);
   await shows(page, "#verdict", "Every range has an owner and 3 copies");
   command("revive");

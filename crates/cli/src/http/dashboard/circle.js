@@ -1,7 +1,7 @@
 // What the drawings of the ring and the mesh share: members on a circle, and links across it.
 
 import { svg } from "./dom.js";
-import { labelOf, shortId, words } from "./format.js";
+import { labelOf, titleOf, words } from "./format.js";
 import { isLive, toneOf } from "./roster.js";
 
 /** @import { Known, Scene } from "./types.js" */
@@ -110,7 +110,7 @@ export function marker(member, { x, y }, size, selected) {
       transform: `translate(${x.toFixed(1)} ${y.toFixed(1)})`,
       "data-id": member.id,
     },
-    svg("title", {}, `${shortId(member.id)} at ${member.addr ?? "?"}: ${words(member.state)}`),
+    svg("title", {}, `${titleOf(member)} at ${member.addr ?? "?"}: ${words(member.state)}`),
     svg("circle", { class: member === selected ? "halo selected" : "halo", r: size + 4.5 }),
     shape,
   );

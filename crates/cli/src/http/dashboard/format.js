@@ -15,6 +15,12 @@ export function printable(text) {
 export const shortId = (id) => id.slice(0, 6);
 
 /**
+ * A member in running text, which has room for its name.
+ * @param {{ id: string, name?: string | null }} member
+ */
+export const titleOf = ({ id, name }) => (name ? printable(name.slice(0, 32)) : shortId(id));
+
+/**
  * A name replaces the id if it fits into the same room.
  * @param {{ id: string, self: boolean, name?: string | null }} member
  */

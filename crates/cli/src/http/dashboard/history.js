@@ -2,7 +2,7 @@
 
 import { Series, showChart } from "./chart.js";
 import { html } from "./dom.js";
-import { clock, count, duration, shortId } from "./format.js";
+import { clock, count, duration, titleOf } from "./format.js";
 import { Table } from "./table.js";
 
 /** @import { Known, Tone, Verdict } from "./types.js" */
@@ -67,6 +67,6 @@ export class HistoryCard {
 
 /** @param {Known[]} members */
 function names(members) {
-  const named = members.slice(0, NAMED).map((it) => shortId(it.id));
+  const named = members.slice(0, NAMED).map(titleOf);
   return named.join(", ") + (members.length > NAMED ? ", …" : "");
 }

@@ -2,13 +2,13 @@
 
 import { byDistance, distance, drawBuckets } from "./buckets.js";
 import { element, html, show } from "./dom.js";
-import { count, labelOf, number, percent, shortId, words } from "./format.js";
+import { count, labelOf, number, percent, titleOf, words } from "./format.js";
 import { drawMesh } from "./mesh.js";
 import { HOME, drawRing } from "./ring.js";
 import { isLive, pointOf, toneOf } from "./roster.js";
 import { Table } from "./table.js";
 
-/** @import { Kind, Known, Scene } from "./types.js" */
+/** @import { Known, Scene } from "./types.js" */
 
 const LOST = { lost: "lost" };
 const MESH = {
@@ -71,7 +71,7 @@ export class NetworkCard {
     );
     this.#updateMembers(scene);
     this.#updateRoute(scene);
-    show(element("selection"), scene.selected ? describe(scene.selected, scene.kind) : "");
+    show(element("selection"), scene.selected ? describe(scene.selected, scene) : "");
   }
 
   /** @param {Scene} scene */
@@ -97,7 +97,7 @@ export class NetworkCard {
   #updateRoute({ route, members }) {
     element("route-box").hidden = !route;
     const name = (/** @type {string} */ id) =>
-      members.find((it) => it.id === id)?.self ? "this node" : shortId(id);
+      members.find((it) => it.id === id)?.self ? "this node" : titleIn(members, id);
     if (route?.paths) {
       const rows = route.paths.map(({ table, position, hops }) => ({
         id: table,
@@ -121,7 +121,7 @@ export class NetworkCard {
  * @param {Known} member
  */
 export function nameOf(member) {
-  const name = labelOf(member);
+  const name = member.self ? labelOf(member) : titleOf(member);
   return html("span", { class: `name ${member.colour}`, title: member.id }, name);
 }
 
@@ -162,16 +162,22 @@ function details({ kind, members, ranges, wanted }) {
   };
 }
 
-/** @type {(member: Known, kind: Kind) => string} */
-function describe({ id, version, lease, replicas, peers, state }, kind) {
-  const facts = [`${shortId(id)}: ${words(state)}`];
+/** @type {(members: Known[], id: string) => string} */
+function titleIn(members, id) {
+  return titleOf(members.find((it) => it.id === id) ?? { id });
+}
+
+/** @type {(member: Known, scene: Scene) => string} */
+function describe({ id, version, lease, replicas, peers, state }, { kind, members }) {
+  const title = (/** @type {string} */ it) => titleIn(members, it);
+  const facts = [`${title(id)}: ${words(state)}`];
   if (version) facts.push(`version ${version}`);
   if (lease) {
     const [from, to] = [lease.from, lease.to].map((it) => percent(pointOf(it)));
     facts.push(`lease from ${from} to ${to} in epoch ${lease.epoch}`);
-    facts.push(`copies on ${(replicas ?? []).map(shortId).join(", ")}`);
+    facts.push(`copies on ${(replicas ?? []).map(title).join(", ")}`);
   } else if (kind !== "kad" && peers.size > 0) {
-    facts.push(`${count(peers.size, "connection")}, to ${[...peers].map(shortId).join(", ")}`);
+    facts.push(`${count(peers.size, "connection")}, to ${[...peers].map(title).join(", ")}`);
   }
   return facts.join("; ");
 }

@@ -2,7 +2,7 @@
 
 import { at, curve, links, markers, polar } from "./circle.js";
 import { svg } from "./dom.js";
-import { percent, shortId } from "./format.js";
+import { percent, titleOf } from "./format.js";
 import { rangeAt } from "./ranges.js";
 import { isLive, pointOf } from "./roster.js";
 
@@ -49,7 +49,7 @@ function drawRange(range, { wanted }) {
     return arc(range, FIRST_COPY - track * step, step * 0.65, kind);
   });
   const holder = owner?.lease
-    ? `leased to ${shortId(owner.id)} in epoch ${owner.lease.epoch}`
+    ? `leased to ${titleOf(owner)} in epoch ${owner.lease.epoch}`
     : "no lease is reported";
   return svg(
     "g",

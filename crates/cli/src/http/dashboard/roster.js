@@ -27,6 +27,7 @@ export class Roster {
       return {
         ...member,
         addr: member.addr ?? old?.addr ?? null,
+        name: member.name ?? (member.state === "unreachable" ? old?.name : null) ?? null,
         point: old?.point ?? (kind === "kad" ? 0 : pointOf(member.id)),
         colour: old?.colour ?? "",
         lostAt: member.state === "unreachable" ? (old?.lostAt ?? now) : null,
