@@ -11,7 +11,7 @@ use super::verbs::Target;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::export::Line;
 use crate::model::names::{EXPORT_PAGE, FORCE};
-use crate::model::output::{Output, printable_json};
+use crate::model::output::{Output, printable, printable_json};
 use crate::model::replies::ExportPage;
 use crate::node::dictionary::{count_of_keys, remark};
 use crate::term::signals::Signals;
@@ -78,7 +78,7 @@ impl Export {
             };
             written.map_err(|error| unwritable(name, &error))
         };
-        let (mut after, mut count) = (None, 0);
+        let (mut after, mut count, mut warning) = (None, 0, None);
         loop {
             let page = self.page(after.as_deref()).await.map_err(|failure| {
                 failure.map_text(|text| format!("the export is incomplete: {text}"))
@@ -91,6 +91,7 @@ impl Export {
                 count += 1;
             }
             bar.show(count, page.total);
+            warning = warning.or(page.warning);
             after = page.next;
             if after.is_none() {
                 break;
@@ -98,6 +99,11 @@ impl Export {
         }
         put(&Line::End(count).to_text())?;
         out.flush().map_err(|error| unwritable(name, &error))?;
+        drop(bar);
+        if let Some(warning) = warning {
+            // Nobody may read remarks.
+            let _ = writeln!(io::stderr(), "warning: {}", printable(&warning));
+        }
         Ok(count)
     }
 

@@ -25,7 +25,8 @@ pub(crate) struct Options {
     /// Begin with the current values; with --json, the event `caught_up` follows them
     #[arg(long)]
     current: bool,
-    /// If the node ends, wait until it runs again, and print what has changed meanwhile
+    /// If the node ends, wait until it runs again, and print what has changed meanwhile. Also wait
+    /// for keys that are unknown
     #[arg(long)]
     reconnect: bool,
 }
@@ -72,7 +73,9 @@ async fn follow(
             None => node.next().await?.ok_or_else(|| node.ended())?,
         };
         let watched: Watched = event.read()?;
-        let gap = gap(&watched);
+        // The node reports the missing keys when it gets them.
+        let waits = view.known.is_some() && watched.event == WatchedKind::Stale;
+        let gap = gap(&watched).filter(|_| !waits);
         if matches!(watched.event, WatchedKind::Stale | WatchedKind::Resumed)
             && !target.json
             && !target.quiet

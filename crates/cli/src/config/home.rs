@@ -19,7 +19,7 @@ use crate::model::error::Error;
 use folders::{file_name, is_unused, names};
 use presence::{lock, runs_in};
 
-pub(crate) use folders::Start;
+pub(crate) use folders::{Start, update};
 pub(crate) use presence::{Presence, ShortPath, file_id, names_in, socket_in};
 
 /// What a node asks for when it looks for its place.
@@ -240,6 +240,13 @@ impl Places {
                     tracing::warn!(
                         "the data of the node `{other}` belongs to a network with another key, and stays in its \
                          folder: this node is `{name}`, and begins without data"
+                    );
+                } else if let Some(other) = choice.of_network.iter().find(|it| !self.is_running(it))
+                {
+                    tracing::warn!(
+                        "this node is `{name}`, and begins without data, because its addresses differ from \
+                         those of the stopped node `{other}`, if only in order or spelling. To start that \
+                         one, add --name {other}"
                     );
                 }
                 return Ok(Some(home));

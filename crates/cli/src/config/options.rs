@@ -22,7 +22,8 @@ use crate::model::values::{
 /// Options of every node.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct NodeOptions {
-    /// Listen on this address; a PORT alone is one of localhost, and port 0 is any free port
+    /// Listen on this address; a PORT alone is one of localhost, and port 0 is a free port, which a node
+    /// with a store keeps. With a key and a node to connect to on another machine, the default is all addresses
     #[arg(
         long,
         env = "RS2P_LISTEN",
@@ -31,6 +32,10 @@ pub(crate) struct NodeOptions {
         value_parser = listen_address
     )]
     pub(crate) listen: Endpoint,
+
+    /// Whether `listen` is the user's choice, and not the default.
+    #[arg(skip)]
+    pub(crate) is_listen_given: bool,
 
     /// Name of the node on this machine, which selects its identity, data and control socket
     /// [default: derived from the network's name]
@@ -61,6 +66,10 @@ pub(crate) struct NodeOptions {
     /// Print no events, which can hold values; a terminal and --json still show them
     #[arg(short, long, env = "RS2P_QUIET", conflicts_with = "verbose")]
     pub(crate) quiet: bool,
+
+    /// Print no events of peers, keys and messages, not even at a terminal or with --json
+    #[arg(long, env = "RS2P_NO_EVENTS")]
+    pub(crate) no_events: bool,
 
     /// Read options from this TOML file; flags and environment variables take precedence
     #[arg(long, env = "RS2P_CONFIG", value_name = "FILE")]

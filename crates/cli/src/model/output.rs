@@ -220,6 +220,8 @@ impl Output {
         self.kind.is_some()
             || match self.get("reply").and_then(Json::as_str) {
                 Some("share" | "fetch") => true,
+                // Scripts compare the verdict, and count the rows.
+                Some("health" | "members") => self.lines.len() > 1,
                 Some("unshare") => self.lines.len() > 1,
                 Some("recover") => !is_zero("forced") || self.get("emptied").is_some(),
                 Some("put") => is_zero("stored") && is_zero("had"),

@@ -9,6 +9,9 @@ pub(crate) struct ExportPage {
     pub(crate) lines: Vec<String>,
     pub(crate) total: Option<u64>,
     pub(crate) next: Option<String>,
+    /// Why an export with `--force` may lack keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
 }
 
 /// Of `import_lines`, also when it fails.
@@ -98,8 +101,6 @@ pub(crate) struct Status {
 pub(crate) struct DictionaryStatus {
     pub(crate) store_problem: Option<String>,
     pub(crate) withheld: u64,
-    pub(crate) serves: bool,
-    pub(crate) waits_for: Vec<IgnoredAny>,
     pub(crate) problem: Option<Advice>,
     #[serde(alias = "other_rings")]
     pub(crate) differences: Vec<Advice>,
@@ -129,4 +130,26 @@ pub(crate) struct Readiness {
     pub(crate) state: String,
     pub(crate) reason: Option<String>,
     pub(crate) remedy: Option<String>,
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
+    pub(crate) tolerance: Option<Tolerance>,
+}
+
+/// Of `members`, without its lists.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Findings {
+    pub(crate) warnings: Vec<String>,
+    pub(crate) tolerance: Option<Tolerance>,
+}
+
+/// What a ring can bear now. Of `health` and `members`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Tolerance {
+    /// Members that can fail at once.
+    pub(crate) failures: usize,
+    /// Otherwise it covers only the range of the node that answers.
+    pub(crate) whole_ring: bool,
+    /// The lowest number of a range's replicas that are on a disk.
+    pub(crate) durable_replicas: Option<usize>,
 }

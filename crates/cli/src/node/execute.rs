@@ -47,10 +47,7 @@ impl Host {
             Command::Help(name) => {
                 help::help(&self.layer.commands(), self.layer.note(), name.as_deref())?
             }
-            Command::Health => {
-                self.layer.probe().await;
-                self.health().to_output()
-            }
+            Command::Health => self.examine().await.to_output(),
             Command::Members => members::to_output(&*self.layer.members(self.describe()).await?),
             command => {
                 let timed = Timed::begin(command.class());

@@ -26,6 +26,9 @@ pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) socket: Option<PathBuf>,
     pub(crate) http: Option<HttpAccess>,
+    pub(super) has_store: bool,
+    /// Whether it runs in memory, although its options ask for a store.
+    pub(crate) lacks_store: bool,
     pub(super) watchers: Watchers,
     pub(super) grants: Grants,
     /// The file of its store. One client at a time copies it.
@@ -73,6 +76,8 @@ impl Host {
             http,
             watchers,
             grants: Grants::default(),
+            has_store: store.is_some(),
+            lacks_store: false,
             store: store.into(),
             http_warnings: watch::Sender::default(),
             key_warning: watch::Sender::default(),
@@ -136,10 +141,13 @@ impl Host {
     }
 
     /// Prints the node's events, and passes them to those who subscribe, until the node has stopped
-    /// or nobody reads.
-    pub(crate) async fn forward_events(&self, printer: &Printer) {
+    /// or nobody reads. If they `are_hidden`, only subscribers get them.
+    pub(crate) async fn forward_events(&self, printer: &Printer, are_hidden: bool) {
         while let Some(output) = self.layer.next_event().await {
-            if !self.publish(output, printer).await {
+            if are_hidden {
+                // There may be no subscriber.
+                let _ = self.events.send(Arc::new(output));
+            } else if !self.publish(output, printer).await {
                 return;
             }
         }

@@ -15,6 +15,7 @@ pub(crate) mod host;
 pub(crate) mod kad;
 pub(crate) mod layer;
 pub(crate) mod limits;
+mod listen;
 pub(crate) mod locks;
 pub(crate) mod mesh;
 pub(crate) mod monitor;

@@ -1,9 +1,11 @@
 //! Joins what a layer reports with the state of its session.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use metrics::gauge;
 use rs2p_members::MemberInfo;
+use tokio::time::timeout;
 
 use super::host::Host;
 use crate::node::monitor::metrics::set;
@@ -27,7 +29,29 @@ impl Host {
         }
         self.key_warning.borrow().iter().for_each(|warning| health.warn(warning));
         self.http_warnings.borrow().iter().for_each(|warning| health.warn(warning));
+        if self.lacks_store {
+            health.warn(
+                "this node keeps its data only in memory, because it has no data directory: set XDG_DATA_HOME, \
+                 or give --store FILE",
+            );
+        }
         self.layer.network_problems().borrow().iter().for_each(|problem| health.warn(problem));
+        health
+    }
+
+    /// The node's health, after it has asked the nodes on which it depends.
+    pub(super) async fn examine(&self) -> Health {
+        let survey = async {
+            if !self.layer.is_in_small_ring() {
+                return None;
+            }
+            timeout(SURVEYING, self.layer.members(self.describe())).await.ok()?.ok()
+        };
+        let ((), listing) = tokio::join!(self.layer.probe(), survey);
+        let mut health = self.health();
+        if let Some(listing) = listing {
+            monitor::ring::assess(&mut health, &listing);
+        }
         health
     }
 
@@ -63,8 +87,14 @@ impl Host {
     pub(super) fn describe(&self) -> MemberInfo {
         let mut info = self.layer.describe();
         info.name = Some(self.name.clone()).filter(|it| !it.starts_with(self.layer.name()));
+        info.has_store = Some(self.has_store);
+        // A ring decides that by the node's role.
+        info.is_expected |= self.has_store && info.replicas.is_none();
         info.version = Some(env!("CARGO_PKG_VERSION").to_owned());
         info.state = self.health().state().name().into();
         info
     }
 }
+
+/// As long as a probe of the replicas can take.
+const SURVEYING: Duration = Duration::from_secs(2);

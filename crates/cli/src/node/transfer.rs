@@ -93,19 +93,32 @@ pub(super) async fn export(
     flags: Flags,
     is_cut_off: bool,
 ) -> Answer {
-    let Page { records, next, total } = node.page(after.as_deref(), flags.force).await?;
+    let mut warning = None;
+    let Page { records, next, total } = match node.page(after.as_deref(), false).await {
+        Err(error) if error.kind == ErrorKind::Incomplete => {
+            if !flags.force {
+                return Err(error.map_text(|it| format!("{it}. {FORCE} exports the other keys")));
+            }
+            warning = Some(error.text);
+            node.page(after.as_deref(), true).await?
+        }
+        page => page?,
+    };
     // Before the first record is written, and before the export counts as complete.
-    if (after.is_none() || next.is_none())
-        && !flags.force
+    if (after.is_none() && !flags.force || next.is_none())
         && let Some(gap) = dictionary::gap(node, is_cut_off).await?
     {
-        let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
-        return Err(Error::new(ErrorKind::Incomplete, text));
+        if !flags.force {
+            let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
+            return Err(Error::new(ErrorKind::Incomplete, text));
+        }
+        warning.get_or_insert(format!("keys may be missing: {gap}"));
     }
     let text = format!("{}; `rs2p export` prints all", dictionary::count_of_keys(records.len()));
     let lines = records.into_iter().map(|record| Line::Record(record).to_text()).collect();
     let page = ExportPage {
         lines,
+        warning,
         total: total.map(|it| it as u64),
         next: next.map(|key| key::to_hex(&key)),
     };

@@ -110,11 +110,13 @@ fn run_boxed(settings: &Settings<'_>, start: StartLayer<'_>) -> Result<(), Error
         #[cfg(unix)]
         drop(opening);
         home.record(&request.start);
-        let _interest = (format != Format::Data { events: false }).then(|| layer.subscribe());
+        let _interest = (format != Format::Data { events: false } && !options.no_events)
+            .then(|| layer.subscribe());
         let access = listener.as_ref().map(http::Listener::access);
         let watchers = Watchers::new(options.http.http_max_connections.get());
         let mut host = Host::new(layer, home.name.clone(), home.store.clone(), access, watchers);
         host.socket = home.presence.as_ref().and_then(|it| it.socket());
+        host.lacks_store = home.store.is_none() && !options.memory;
         let host = Arc::new(host);
         // Before the first request, which has to wait for the network.
         if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
@@ -164,9 +166,10 @@ impl Session<'_> {
         self.printer.print(ready.line(entry::invitation(&self.host))).await;
         let events = {
             let (host, printer) = (self.host.clone(), self.printer.clone());
+            let are_hidden = self.settings.node.no_events;
             tokio::spawn(async move {
                 tokio::select! {
-                    () = host.forward_events(&printer) => {}
+                    () = host.forward_events(&printer, are_hidden) => {}
                     // The events end with the node.
                     () = async {
                         tokio::join!(host.report_store(&printer), host.report_network(&printer));

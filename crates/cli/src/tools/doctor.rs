@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::client::verbs::Deadline;
 use crate::config::key_file::{exposure, read_key};
+use crate::config::options::TransportName;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Output, Style};
 use crate::model::values::dial_address;
@@ -30,6 +31,21 @@ pub(crate) struct Args {
     /// File with the key of the network
     #[arg(long, value_name = "FILE", env = "RS2P_KEY")]
     key: Option<PathBuf>,
+
+    /// Transport of the network
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "RS2P_TRANSPORT",
+        default_value = "tcp",
+        ignore_case = true
+    )]
+    transport: TransportName,
+
+    /// Relay of the network for --transport iroh
+    #[cfg(feature = "nat")]
+    #[arg(long, value_name = "URL", env = "RS2P_RELAY")]
+    relay: Option<String>,
 
     /// Print one JSON object
     #[arg(long)]
@@ -145,7 +161,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     }
     runtime.block_on(async {
         match &args.target {
-            Some(target) => remote::check(&mut report, target, args.subnet.as_deref(), key).await,
+            Some(target) => remote::check(&mut report, target, args, key).await,
             None => local::check(&mut report, args.deadline.timeout).await,
         }
     });

@@ -197,3 +197,12 @@ fn the_signal_for_a_file_over_its_limit_ends_no_node() {
     node.signal("SIGXFSZ");
     node.quit();
 }
+
+#[test]
+fn doctor_checks_the_way_over_each_transport() {
+    for transport in ["tls", "ws"] {
+        let node = Node::start_chord(&["--memory", "--transport", transport]);
+        let (status, text) = run(&node, &["doctor", &node.address, "--transport", transport]);
+        assert!(status == 0 && text.contains(&node.id), "{text}");
+    }
+}

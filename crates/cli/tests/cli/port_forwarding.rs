@@ -55,6 +55,16 @@ fn a_temporary_share_puts_the_external_address_first_and_releases_it() {
     assert_eq!(removals.recv_timeout(DEADLINE), Ok((TCP, 4448)));
 }
 
+#[test]
+fn a_quiet_kad_node_logs_that_no_port_is_forwarded() {
+    if !Namespace::is_inside("") {
+        return;
+    }
+    let top = tempfile::TempDir::new().unwrap();
+    let node = Process::with_input(&mut rs2p(&top, &["kad", "-q", "--port-forwarding"]));
+    rs2p_testkit::until("the warning", || node.errors().contains("no UDP port is forwarded"));
+}
+
 fn stop(mut node: Node) {
     node.ask("quit");
     let (status, stderr) = node.end();

@@ -124,6 +124,14 @@ impl<'a> File<'a> {
     /// there. All others start at the working directory, on which services rely.
     fn locate(&self, path: PathBuf) -> PathBuf {
         let base = self.path.parent().unwrap_or(self.path);
+        if let [Ok(here), Ok(there)] = [&path, &base.join(&path)].map(std::fs::canonicalize)
+            && here != there
+        {
+            let [file, path, here, there] = [self.path, &path, &here, &there].map(Path::display);
+            super::outdated::warn(&format!(
+                "{file}: `{path}` means {here}, and not {there}, which exists too: write an absolute path"
+            ));
+        }
         let is_here = |part: &Path| part.as_os_str().is_empty() || part.exists();
         let mut absent = path.ancestors().take(2).take_while(|part| !is_here(part));
         if absent.any(|part| base.join(part).exists()) { base.join(&path) } else { path.clone() }

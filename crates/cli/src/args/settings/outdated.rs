@@ -30,6 +30,6 @@ pub(super) fn warn_of(options: &ArgMatches) {
 }
 
 /// The log begins later, since it depends on the options.
-fn warn(text: &str) {
+pub(super) fn warn(text: &str) {
     eprintln!("warning: {text}");
 }

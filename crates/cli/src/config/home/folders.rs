@@ -57,6 +57,8 @@ pub(super) struct Choice {
     pub(super) own: Vec<String>,
     /// Those that were used with another key.
     pub(super) of_other_key: Vec<String>,
+    /// All that it could open with `--name`.
+    pub(super) of_network: Vec<String>,
 }
 
 impl Start<'_> {
@@ -76,7 +78,8 @@ impl Start<'_> {
             is_known(record) || (*index == 0 && (folders.len() == 1 || self.may_replace(record)))
         };
         let own = folders.iter().enumerate().filter(is_own).map(|(_, (name, _))| name.clone());
-        Choice { own: own.collect(), of_other_key }
+        let of_network = folders.iter().map(|(name, _)| name.clone()).collect();
+        Choice { own: own.collect(), of_other_key, of_network }
     }
 
     /// Records this start in the node's folder.
@@ -201,15 +204,20 @@ fn fixed_address(addresses: &str) -> Option<&str> {
 }
 
 /// Replaces a file in one step, so that a full disk or a crash leaves the old text.
-fn update(path: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn update(path: &Path, text: &str) -> io::Result<()> {
     if fs::read_to_string(path).is_ok_and(|old| old == text) {
         return Ok(());
     }
-    let new = path.with_extension("new");
+    let new = path.with_added_extension("new");
     let mut file = fs::File::create(&new)?;
     io::Write::write_all(&mut file, text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(new, path)
+    fs::rename(new, path)?;
+    // Not every system can sync a directory.
+    if let Some(Ok(directory)) = std::path::absolute(path)?.parent().map(fs::File::open) {
+        let _ = directory.sync_all();
+    }
+    Ok(())
 }
 
 /// The file with the kind of a node and its addresses, on two lines.

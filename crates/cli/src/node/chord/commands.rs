@@ -1,5 +1,6 @@
 //! The commands of a ring: keys and values, and whether the node stores.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,7 +14,7 @@ use rs2p_wire::Value;
 use tokio::time::timeout;
 
 use super::ChordNode;
-use super::place::standing;
+use super::place::{remedy, standing};
 use crate::model::command::{Command, Range, Write};
 use crate::model::condition::Condition;
 use crate::model::error::{Error, ErrorKind};
@@ -71,17 +72,18 @@ impl ChordNode {
         };
         Ok(decision.done(match decision {
             Decision::Drop => self.socket.drop_withheld()?,
-            Decision::Offer => self.socket.offer_withheld().await.map_err(refused)?,
+            Decision::Offer => self.socket.offer_withheld().await.map_err(|it| self.refused(it))?,
         }))
     }
 
     pub(super) async fn set_signed(&self, name: &[u8], sequence: u64, value: Value) -> Answer {
-        let ack = self.socket.set_signed(name, sequence, value).await.map_err(refused)?;
+        let ack =
+            self.socket.set_signed(name, sequence, value).await.map_err(|it| self.refused(it))?;
         Ok(written(on("set_signed", name), "set", Some(ack.replicas)))
     }
 
     pub(super) async fn get_signed(&self, author: NodeId, name: &[u8]) -> Answer {
-        let signed = self.socket.get_signed(author, name).await.map_err(refused)?;
+        let signed = self.socket.get_signed(author, name).await.map_err(|it| self.refused(it))?;
         let (sequence, value) = signed.map(|it| (it.sequence, it.value)).unzip();
         let output = read(on("get_signed", name).field("sequence", sequence), value.as_ref());
         Ok(match sequence {
@@ -91,6 +93,7 @@ impl ChordNode {
     }
 
     pub(super) async fn join(&self) -> Answer {
+        self.set_member(true);
         let Ok(joined) = timeout(JOINING, self.socket.join()).await else {
             let (waited, reason) = (JOINING.as_secs(), standing(&self.socket.status()?));
             let text = format!("still joining after {waited} s: {reason}");
@@ -104,6 +107,7 @@ impl ChordNode {
         let lost = self.socket.unjoin().await?;
         let output = Output::reply("unjoin").field("lost", lost);
         if lost == 0 {
+            self.set_member(false);
             return Ok(output.line([done("all records are handed over")]));
         }
         let cause = match self.socket.status()?.records {
@@ -116,9 +120,9 @@ impl ChordNode {
         )))
     }
 
-    /// The last member lists what it has, and its reply names the [`gap`]. For others, unknown keys are an error.
+    /// The last member lists what it has, and its reply names the [gap](Self::gap_of). For others, unknown keys are an error.
     pub(super) fn lister(&self) -> Result<ChordSocket, ChordError> {
-        let is_last = gap(&self.socket.status()?).is_some();
+        let is_last = self.gap_of(&self.socket.status()?).is_some();
         Ok(if is_last { self.socket.known() } else { self.socket.clone() })
     }
 }
@@ -126,7 +130,7 @@ impl ChordNode {
 #[async_trait]
 impl Dictionary for ChordNode {
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
-        self.socket.get(key).await.map_err(refused)
+        self.socket.get(key).await.map_err(|it| self.refused(it))
     }
 
     async fn write(
@@ -146,20 +150,25 @@ impl Dictionary for ChordNode {
             Some(value) => self.socket.set_with(key, value, options).await,
             None => self.socket.del(key).await,
         };
-        Ok(Reply::Done(written(reply, &done, Some(ack.map_err(refused)?.replicas))))
+        Ok(Reply::Done(written(reply, &done, Some(ack.map_err(|it| self.refused(it))?.replicas))))
     }
 
     async fn run_own(&self, command: Command, is_cut_off: bool) -> Answer {
         match command {
             Command::Entries(prefix) => self.entries(&prefix, is_cut_off).await,
             Command::SetDefault(key, default) => {
-                let value = self.socket.setdefault(&key, default).await.map_err(refused)?;
+                let value =
+                    self.socket.setdefault(&key, default).await.map_err(|it| self.refused(it))?;
                 Ok(read(on("setdefault", &key), Some(&value)))
             }
             Command::Cas { key, old, new } => {
                 let done = if new.is_some() { "set" } else { "deleted" };
-                let ack = self.socket.compare_and_set(&key, old, new).await.map_err(refused)?;
-                let ack = ack.ok_or_else(|| refused(WriteError::Conflict.into()))?;
+                let ack = self
+                    .socket
+                    .compare_and_set(&key, old, new)
+                    .await
+                    .map_err(|it| self.refused(it))?;
+                let ack = ack.ok_or_else(|| self.refused(WriteError::Conflict.into()))?;
                 Ok(written(on("cas", &key), done, Some(ack.replicas)))
             }
             _ => Err(Error::new(ErrorKind::Unsupported, "this command needs `rs2p sync`")),
@@ -179,25 +188,34 @@ impl Dictionary for ChordNode {
             rejected = held.filter(|_| !holds).cloned();
             holds
         };
-        let ack = self.socket.set_if(key, value, options(write)?, check).await.map_err(refused)?;
+        let ack = self
+            .socket
+            .set_if(key, value, options(write)?, check)
+            .await
+            .map_err(|it| self.refused(it))?;
         Ok(ack
             .map_or(Conditional::Rejected(rejected), |it| Conditional::Written(Some(it.replicas))))
     }
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>) -> Result<Replicas, Error> {
         self.socket.update(items).await.map_err(|error| {
-            let mut error = refused(error);
+            let mut error = self.refused(error);
             error.text += " (others of these keys may be set)";
             error
         })
     }
 
     async fn pop(&self, key: &[u8]) -> Result<Option<(Value, Replicas)>, Error> {
-        Ok(self.socket.pop(key).await.map_err(refused)?.map(|ack| (ack.value, Some(ack.replicas))))
+        Ok(self
+            .socket
+            .pop(key)
+            .await
+            .map_err(|it| self.refused(it))?
+            .map(|ack| (ack.value, Some(ack.replicas))))
     }
 
     async fn popitem(&self) -> Result<Option<(Item, Replicas)>, Error> {
-        let popped = self.socket.popitem().await.map_err(refused)?;
+        let popped = self.socket.popitem().await.map_err(|it| self.refused(it))?;
         Ok(popped.map(|(key, ack)| ((key, ack.value), Some(ack.replicas))))
     }
 
@@ -206,7 +224,7 @@ impl Dictionary for ChordNode {
         key: &[u8],
         delta: Vec<(Value, Value)>,
     ) -> Result<(Value, Replicas), Error> {
-        let ack = self.socket.apply_delta(key, delta).await.map_err(refused)?;
+        let ack = self.socket.apply_delta(key, delta).await.map_err(|it| self.refused(it))?;
         Ok((ack.value, Some(ack.replicas)))
     }
 
@@ -214,7 +232,7 @@ impl Dictionary for ChordNode {
         let mut keys = self.lister()?.keys_with(prefix);
         let mut all = Vec::new();
         while let Some(key) = keys.next().await {
-            all.push(key.map_err(refused)?);
+            all.push(key.map_err(|it| self.refused(it))?);
         }
         all.sort_unstable();
         all.dedup();
@@ -227,34 +245,37 @@ impl Dictionary for ChordNode {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        self.lister()?.keys_from(prefix, after, limit).await.map_err(refused)
+        self.lister()?.keys_from(prefix, after, limit).await.map_err(|it| self.refused(it))
     }
 
     async fn item_page(
         &self,
         Range { prefix, after, limit }: &Range,
     ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
-        let page =
-            self.lister()?.sorted_page(prefix, after.as_deref(), *limit).await.map_err(refused)?;
+        let page = self
+            .lister()?
+            .sorted_page(prefix, after.as_deref(), *limit)
+            .await
+            .map_err(|it| self.refused(it))?;
         Ok((page.items, page.next))
     }
 
     async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
         options(write)?;
-        self.socket.clear_prefix(prefix).await.map_err(refused)
+        self.socket.clear_prefix(prefix).await.map_err(|it| self.refused(it))
     }
 
     async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
-        let holder = self.socket.lock_holder(key).await.map_err(refused)?;
+        let holder = self.socket.lock_holder(key).await.map_err(|it| self.refused(it))?;
         Ok(holder.map(|it| (it.node.map(|id| id.to_string()), Some(it.token))))
     }
 
     async fn count(&self) -> Result<usize, Error> {
-        self.lister()?.len().await.map_err(refused)
+        self.lister()?.len().await.map_err(|it| self.refused(it))
     }
 
     async fn items(&self) -> Result<Vec<Item>, Error> {
-        let all = self.lister()?.copy().await.map_err(refused)?;
+        let all = self.lister()?.copy().await.map_err(|it| self.refused(it))?;
         Ok(all.into_iter().collect())
     }
 
@@ -269,34 +290,42 @@ impl Dictionary for ChordNode {
     }
 
     async fn gap(&self) -> Result<Option<String>, Error> {
-        Ok(gap(&self.socket.status()?))
+        Ok(self.gap_of(&self.socket.status()?))
     }
 }
 
-/// Why a member may lack keys of its ring.
-pub(super) fn gap(status: &ChordStatus) -> Option<String> {
-    let text = "this node has lost all other members, and has taken over their ranges";
-    // With consistency, an operator has decided that this is all there is.
-    let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
-    (is_alone && status.counts.forced > 0).then(|| text.to_owned())
-}
+impl ChordNode {
+    /// Why a member may lack keys of its ring.
+    pub(super) fn gap_of(&self, status: &ChordStatus) -> Option<String> {
+        let text = "this node has lost all other members, and has taken over their ranges";
+        // With consistency, an operator has decided that this is all there is.
+        let is_alone = status.partition == Partition::Availability && status.storing_peers == 0;
+        let is_accepted = status.counts.forced <= self.accepted.load(Ordering::Relaxed);
+        (is_alone && !is_accepted).then(|| text.to_owned())
+    }
 
-pub(super) fn refused(error: ChordError) -> Error {
-    match error {
-        ChordError::Read(ReadError::Unavailable { reason, .. })
-        | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
-        | ChordError::Lock(LockError::Unavailable { reason, .. })
-            if reason == Unavailable::NoRoute =>
-        {
-            Error::from(error).map_text(|it| format!("{it} (start the first node with --create)"))
+    /// The error of a request, with the remedy that fits this node's state.
+    pub(super) fn refused(&self, error: ChordError) -> Error {
+        match error {
+            ChordError::Read(ReadError::Unavailable { reason, .. })
+            | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
+            | ChordError::Lock(LockError::Unavailable { reason, .. })
+                if reason == Unavailable::NoRoute =>
+            {
+                let status = self.socket.status().ok();
+                match status.and_then(|it| Some(remedy(it.serves.as_ref().err()?, &it))) {
+                    Some(remedy) => Error::from(error).map_text(|it| format!("{it} ({remedy})")),
+                    None => error.into(),
+                }
+            }
+            ChordError::Read(ReadError::Unavailable { reason, .. })
+            | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
+                if reason == Unavailable::StoresAway =>
+            {
+                Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
+            }
+            _ => error.into(),
         }
-        ChordError::Read(ReadError::Unavailable { reason, .. })
-        | ChordError::Write(WriteError::NotAcknowledged { reason, .. })
-            if reason == Unavailable::StoresAway =>
-        {
-            Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
-        }
-        _ => error.into(),
     }
 }
 

@@ -7,7 +7,6 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::ChordNode;
-use super::commands::refused;
 use crate::model::error::Error;
 use crate::model::output::Answer;
 use crate::node::dictionary;
@@ -19,7 +18,7 @@ impl ChordNode {
         let mut listing = Listing::new(chord.with(|_, cx| cx.network_time())?);
         let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
             Ok(result) => {
-                result.map_err(refused)?;
+                result.map_err(|it| self.refused(it))?;
                 dictionary::gap(self, is_cut_off).await?
             }
             Err(_) => Some(format!("the ring has not answered within {} s", LISTING.as_secs())),

@@ -11,7 +11,7 @@ mod transfer;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,10 +29,11 @@ use tokio::time::timeout;
 use crate::config::options::ChordOptions;
 use crate::model::error::Error;
 use crate::model::operation::{Operation, RingOperation};
-use crate::model::output::{Answer, Output};
+use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::dictionary::{self, Dictionary};
 use crate::node::layer::{Changes, Interest, Layer};
+use crate::node::listen::Listening;
 use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::term::progress::Progress;
 
@@ -44,6 +45,12 @@ pub(crate) struct ChordNode {
     ring_flags: String,
     /// Whether it stores from the start.
     joins: bool,
+    /// Whether it is meant to store now, even if it has withdrawn or still joins.
+    is_member: AtomicBool,
+    /// Whether `--create` lets it begin a consistent ring, because its store has none.
+    creates_anew: bool,
+    /// The takeovers without a majority that an operator has accepted with `recover`.
+    accepted: AtomicU64,
     discovery: Discovery,
     /// Whether it has [caught up](ChordSocket::caught_up) since its start.
     is_caught_up: Arc<AtomicBool>,
@@ -66,8 +73,11 @@ impl ChordNode {
             ChordConfig { creates, replicas: options.replicas.into(), ..ChordConfig::default() };
         let mut chord_options = rs2p_chord::ChordOptions::default();
         chord_options.extra_seeds.clone_from(&mesh.connect);
+        let listening = Listening::choose(mesh, store.as_deref(), *no_join).await;
         // It joins after its first attempts to connect, so that --create prefers an existing ring.
-        let builder = ChordSocket::builder().mesh(mesh_builder(mesh).await?).subnet(&*mesh.subnet);
+        let builder = ChordSocket::builder()
+            .mesh(mesh_builder(mesh, &listening).await?)
+            .subnet(&*mesh.subnet);
         let mut builder = builder
             .chord_config(config)
             .chord_options(chord_options)
@@ -83,6 +93,15 @@ impl ChordNode {
             builder = builder.store(path).adopt_store(mesh.adopt_store);
         }
         let socket = builder.start().await.map_err(failure)?;
+        listening.settle(socket.mesh())?;
+        let is_risky = *create && !no_join && *partition == Partition::Consistency;
+        let status = socket.status()?;
+        if is_risky && status.ring.id.is_some() {
+            tracing::warn!(
+                "this node's ring exists, so remove the option `create`: if the node ever loses its store, it \
+                 would begin a second, empty ring"
+            );
+        }
         let weigh = |event: &AnyEvent| match event.of::<Chord>() {
             Some(ChordEvent::Add { key } | ChordEvent::Delete { key }) => key.len(),
             _ => 0,
@@ -95,6 +114,9 @@ impl ChordNode {
             is_seed: command == "seed",
             ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors),
             joins: !no_join,
+            is_member: AtomicBool::new(!no_join),
+            creates_anew: is_risky && status.ring.id.is_none(),
+            accepted: AtomicU64::new(0),
             discovery,
             is_caught_up: Arc::new(AtomicBool::new(*no_join)),
             store,
@@ -159,10 +181,17 @@ impl Layer for ChordNode {
     }
 
     fn ready(&self) -> Output {
-        self.mesh.ready()
+        let ready = self.mesh.ready();
+        if !self.creates_anew {
+            return ready;
+        }
+        ready.field("warning", SECOND_RING).line([(Style::Bad, format!("warning: {SECOND_RING}"))])
     }
 
     fn begun(&self) {
+        if self.creates_anew && self.discovery.has_seeds && self.mesh.peer_count() == 0 {
+            tracing::warn!("no node of --connect is reachable, and {SECOND_RING}");
+        }
         if self.joins {
             // The session reports a node that has stopped.
             let joining = self.chord().map(|chord| chord.with(|chord, cx| chord.join(cx)));
@@ -189,7 +218,8 @@ impl Layer for ChordNode {
     /// With consistency, only `recover` takes a range without a majority.
     fn has_recovered(&self) -> bool {
         let status = self.socket.status();
-        status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
+        self.accepted.load(Ordering::Relaxed) > 0
+            || status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
     }
 
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
@@ -223,7 +253,7 @@ impl Layer for ChordNode {
             Some(wait) => self.socket.lock_within(key, lease, wait).await,
             None => self.socket.lock(key, lease).await.map(Some),
         };
-        guard.map_err(commands::refused)
+        guard.map_err(|it| self.refused(it))
     }
 
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
@@ -238,7 +268,7 @@ impl Layer for ChordNode {
         let watch =
             if lists { self.socket.watch(prefix) } else { self.socket.watch_changes(prefix).await };
         let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
-        Ok(Box::pin(futures_util::stream::unfold(watch.map_err(commands::refused)?, next)))
+        Ok(Box::pin(futures_util::stream::unfold(watch.map_err(|it| self.refused(it))?, next)))
     }
 
     fn subscribe(&self) -> Interest {
@@ -276,6 +306,7 @@ impl Layer for ChordNode {
         self.mesh.leave().await;
         match (self.socket.status(), &self.store) {
             (Ok(status), None) if status.storing_peers > 0 => {
+                self.set_member(false);
                 // Should that take too long, the other replicas still have the records.
                 let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
             }
@@ -313,6 +344,9 @@ fn failure(error: ChordStartError) -> Error {
         error => Error::failed(error),
     }
 }
+
+const SECOND_RING: &str = "--create begins an empty ring unless this node finds one at once. If the network has \
+    had a ring, that is a second ring, and the two never merge: use --create only for the very first start";
 
 /// How long the end may wait for others to take what the node has.
 const HANDING_OVER: Duration = Duration::from_secs(10);

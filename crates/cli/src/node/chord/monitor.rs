@@ -3,13 +3,16 @@
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use rs2p_chord::{ChordStatus, Membership, NotServing, Unavailable, distance};
+use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Unavailable, distance};
 use rs2p_members::{MemberInfo, MemberRole};
 use rs2p_mesh::MeshSocket;
 
 use super::ChordNode;
 use super::place::{cause, ids, place, remedy};
+use crate::model::output::name;
+use crate::model::replies::Tolerance;
 use crate::node::dictionary::withheld;
+use crate::node::listen::is_loopback;
 use crate::node::monitor::metrics::{events, set};
 use crate::node::monitor::{Health, Monitored, State};
 
@@ -28,17 +31,29 @@ impl Monitored for ChordNode {
             health.fail(State::Stopping, reason, "wait until it has left the ring");
         }
         if let Err(problem) = &status.serves {
-            health.fail(state(problem), cause(problem), remedy(problem));
+            health.fail(state(problem), cause(problem), remedy(problem, &status));
         } else if !self.is_caught_up.load(Ordering::Relaxed) {
             let reason = "this node is receiving the records that it replicates for other members";
             health.fail(State::CatchingUp, reason, "wait before you stop another member");
         } else if !status.waits_for.is_empty() {
-            let silent = status.waits_for.len();
+            let silent: Vec<_> = ids(&status.waits_for).iter().map(|id| name(id).1).collect();
+            let silent = silent.join(", ");
             health.warn(format!("replicas of this node's range that do not answer: {silent}"));
         } else if is_cut_off {
             health.warn("this node serves alone: none of the nodes to connect to is reachable");
         }
-        if let Some(gap) = super::commands::gap(&status) {
+        if self.is_member.load(Ordering::Relaxed) {
+            let failures = self.spare_replicas().unwrap_or(0);
+            health.tolerance =
+                Some(Tolerance { failures, whole_ring: false, durable_replicas: None });
+            if self.is_hidden() {
+                health.warn(
+                    "this member announces a loopback address, so it is unreachable for members on other \
+                     machines: start it with --listen 0.0.0.0:PORT, or with --advertise",
+                );
+            }
+        }
+        if let Some(gap) = self.gap_of(&status) {
             health.warn(gap);
         }
         if status.has_unknown_keys {
@@ -66,12 +81,24 @@ impl Monitored for ChordNode {
         let _ = self.socket.serves().await;
     }
 
+    fn is_in_small_ring(&self) -> bool {
+        self.mesh.peer_count() <= MAX_ASKED_PEERS
+            && self.socket.status().is_ok_and(|it| {
+                it.ring.id.is_some() && it.successors.len().max(it.storing_peers) < SMALL_RING
+            })
+            // A client cannot see the size of its ring.
+            && self.is_member.load(Ordering::Relaxed)
+    }
+
     fn describe(&self) -> MemberInfo {
         let mut info = MemberInfo::of(self.socket.mesh());
         let Ok(status) = self.socket.status() else { return info };
         if status.membership == Membership::Leeching {
             info.role = Some(MemberRole::Client);
         }
+        info.is_expected = self.is_member.load(Ordering::Relaxed);
+        info.spare_replicas = self.spare_replicas();
+        info.has_unknown_keys = status.has_unknown_keys;
         info.share = Some(share(&status));
         info.records = Some(status.records);
         info.bytes = Some(status.bytes as u64);
@@ -113,6 +140,31 @@ impl Monitored for ChordNode {
     }
 }
 
+impl ChordNode {
+    /// Records whether the node stores for its ring, so that its peers only miss it if it does.
+    pub(super) fn set_member(&self, is_member: bool) {
+        self.is_member.store(is_member, Ordering::Relaxed);
+        // The session reports a node that has stopped.
+        let _ = rs2p_members::introduce(self.socket.mesh(), &self.describe());
+    }
+
+    fn spare_replicas(&self) -> Option<usize> {
+        self.chord()?.read(Chord::spare_replicas).ok()?
+    }
+
+    /// Whether it has dialled another machine, but only its own machine can dial it.
+    fn is_hidden(&self) -> bool {
+        let is_hidden = self.socket.mesh().node().read(|node| {
+            let mesh = node.mesh();
+            let mut dialled = mesh.peers().filter(|peer| peer.outgoing);
+            mesh.local().advertised().is_some_and(is_loopback)
+                && dialled
+                    .any(|peer| mesh.link(peer.link).is_some_and(|it| !is_loopback(it.remote())))
+        });
+        is_hidden.unwrap_or(false)
+    }
+}
+
 fn state(problem: &NotServing) -> State {
     match problem {
         NotServing::OtherRing(_) => State::Refused,
@@ -135,3 +187,7 @@ fn share(status: &ChordStatus) -> f64 {
 
 /// Silent members in a description, whose size is limited.
 const MAX_NAMED: usize = 16;
+/// A member knows so many successors, and so the size of smaller rings.
+const SMALL_RING: usize = 16;
+/// A survey also asks all clients.
+const MAX_ASKED_PEERS: usize = 64;

@@ -203,7 +203,7 @@ fn mode(partition: Partition) -> &'static str {
 /// The fields that identify the ring, and tell whether the node can serve.
 fn health(status: &ChordStatus) -> [(&'static str, Json); 6] {
     let problem = status.serves.as_ref().err();
-    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": remedy(it) }));
+    let problem = problem.map(|it| json!({ "what": cause(it), "remedy": remedy(it, status) }));
     let others = status.other_rings.iter().map(|other| {
         json!({
             "peer": other.peer.to_string(),
@@ -232,13 +232,18 @@ pub(super) fn cause(problem: &NotServing) -> String {
     }
 }
 
-pub(super) fn remedy(problem: &NotServing) -> &'static str {
+/// A second ring would report all keys as absent, so no node that knows of a ring suggests creating one.
+pub(super) fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
     match problem {
         NotServing::OtherRing(other) => other.remedy(),
-        NotServing::NoRing => "connect to one, or start the first node with --create",
-        NotServing::AwaitsSeeds { .. } => {
-            "start the other nodes of --connect; if there is no ring yet, one node can use --create"
+        NotServing::NoRing if status.ring.id.is_some() => {
+            "start the other members of its ring, or name one that runs with --connect"
         }
+        NotServing::NoRing => {
+            "name a member with --connect; only if this network has never had a ring, start its first node \
+             with --create"
+        }
+        NotServing::AwaitsSeeds { .. } => "start the other nodes of --connect",
         NotServing::LostData => {
             "start another member, or restore a backup; to begin without the data, move the files \
              *.damaged-N out of the folder of the store, and restart this node"
@@ -284,7 +289,7 @@ pub(super) fn standing(status: &ChordStatus) -> String {
         Membership::Leaving => "this node is handing over its records",
         _ => match &status.serves {
             Ok(()) => "this node is a member",
-            Err(problem) => return format!("{}: {}", cause(problem), remedy(problem)),
+            Err(problem) => return format!("{}: {}", cause(problem), remedy(problem, status)),
         },
     }
     .to_owned()

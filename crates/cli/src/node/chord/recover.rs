@@ -1,14 +1,16 @@
 //! `recover`: a ring continues without the members that it has lost.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rs2p_chord::Recovered;
+use rs2p_chord::{ChordError, RecoverError, Recovered};
 use tokio::time::timeout;
 
 use super::ChordNode;
 use crate::model::error::{Error, ErrorKind};
 use crate::model::output::{Answer, Output, Style};
 use crate::model::spec::{CommandSpec, Completes};
+use crate::node::monitor::Monitored as _;
 
 pub(super) const COMMAND: CommandSpec = CommandSpec::new(
     "recover",
@@ -31,7 +33,17 @@ impl ChordNode {
             );
             return Err(Error::new(ErrorKind::Timeout, text));
         };
-        let Recovered { members, forced, emptied, .. } = recovered?;
+        let status = self.socket.status()?;
+        let (members, forced, emptied) = match recovered {
+            Ok(Recovered { members, forced, emptied, .. }) => (members, forced, emptied),
+            // The last member has taken everything over by itself, and only lacks the operator's consent.
+            Err(ChordError::Recover(RecoverError::NotNeeded)) if self.gap_of(&status).is_some() => {
+                (1, 1, 0)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        self.accepted.store(status.counts.forced, Ordering::Relaxed);
+        rs2p_members::forget_absent(self.socket.mesh(), &*self.members(self.describe()).await?)?;
         let mut output = Output::reply("recover").field("members", members).field("forced", forced);
         let mut text = format!("remaining members: {members}");
         if forced > 0 {

@@ -9,9 +9,8 @@ use rs2p_base::Time;
 use rs2p_chord::WriteOptions;
 
 use super::ChordNode;
-use super::commands::refused;
 use crate::model::command::Flags;
-use crate::model::error::{Error, ErrorKind};
+use crate::model::error::Error;
 use crate::model::export::Record;
 use crate::node::transfer::{Outcome, Page, Transfer};
 
@@ -19,12 +18,7 @@ use crate::node::transfer::{Outcome, Page, Transfer};
 impl Transfer for ChordNode {
     async fn page(&self, after: Option<&[u8]>, force: bool) -> Result<Page, Error> {
         let socket = if force { self.socket.known() } else { self.socket.clone() };
-        let page = socket.page(after).await.map_err(|error| match refused(error) {
-            error if error.kind == ErrorKind::Incomplete => {
-                error.map_text(|it| format!("{it}. --force exports the other keys"))
-            }
-            error => error,
-        })?;
+        let page = socket.page(after).await.map_err(|it| self.refused(it))?;
         let records = page.items.into_iter().map(|(key, value)| {
             // An export has whole seconds, and a value never ends early.
             let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));
@@ -68,7 +62,8 @@ impl ChordNode {
             Some(expiry) if !flags.drop_expiry => WriteOptions::new().expire_at(expiry),
             _ => WriteOptions::new(),
         };
-        let written = self.socket.import_with(key, value, options).await.map_err(refused)?;
+        let written =
+            self.socket.import_with(key, value, options).await.map_err(|it| self.refused(it))?;
         Ok(if written.is_some() { Outcome::Written } else { Outcome::Unchanged })
     }
 }

@@ -72,9 +72,9 @@ pub(super) fn before_sharing(path: &str, preview: &SharePreview) -> Output {
     output
 }
 
-/// Whether `--quiet` hides the events of this node. Notices then go to the log.
+/// Whether an option hides the events of this node. Notices then go to the log.
 pub(super) fn are_events_hidden(options: &NodeOptions) -> bool {
-    options.quiet && !options.json && !std::io::stdout().is_terminal()
+    options.no_events || options.quiet && !options.json && !std::io::stdout().is_terminal()
 }
 
 /// Logs the lines of a notice.

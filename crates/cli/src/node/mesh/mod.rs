@@ -1,6 +1,7 @@
 //! `rs2p mesh`: a mesh node in a session.
 
 mod errors;
+mod invitation;
 mod monitor;
 mod part;
 mod render;
@@ -23,6 +24,7 @@ use crate::model::operation::Operation;
 use crate::model::output::{Answer, Output};
 use crate::model::spec::{CommandSpec, Completes};
 use crate::node::layer::Layer;
+use crate::node::listen::Listening;
 use crate::term::progress::Progress;
 use part::COMMANDS;
 
@@ -38,11 +40,13 @@ impl PlainMesh {
         options: &MeshOptions,
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
-        let mut builder = mesh_builder(options).await?.adopt_store(options.adopt_store);
+        let listening = Listening::choose(options, store.as_deref(), false).await;
+        let mut builder = mesh_builder(options, &listening).await?.adopt_store(options.adopt_store);
         if let Some(path) = store {
             builder = builder.store(path);
         }
         let socket = builder.start().await.map_err(|error| start_failure(&error))?;
+        listening.settle(&socket)?;
         Ok(Self(MeshPart::new("mesh", options, socket.clone(), "--subnet", |_| 0)?, socket))
     }
 }

@@ -2,7 +2,6 @@
 //! them. Every layer over a mesh owns one, and passes on to it what it does not know itself.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -28,7 +27,6 @@ use crate::model::error::Error;
 use crate::model::operation::{MeshOperation, Operation};
 use crate::model::output::{Answer, Output, Style, name, row};
 use crate::model::spec::{CommandSpec, Completes};
-use crate::model::words;
 use crate::node::files::{self, FilesPart};
 use crate::node::layer::{self, unsupported};
 use crate::term::progress::Progress;
@@ -100,17 +98,11 @@ const fn text(name: &'static str, usage: &'static str, help: &'static str) -> Co
 
 /// The mesh of a node of any layer.
 pub(crate) struct MeshPart {
-    /// The command that runs such a node.
-    command: &'static str,
+    invitation: String,
     started: Instant,
     socket: MeshSocket,
     files: FilesPart,
-    /// The network's name, where it is not the default.
-    subnet: Option<String>,
-    /// The network's key, and its file.
-    key: Option<(PathBuf, NetworkKey)>,
-    /// The options of a transport that is not the default.
-    transport: String,
+    key: Option<NetworkKey>,
     /// How links are protected.
     encryption: &'static str,
     /// Whether the last address is one for browsers.
@@ -174,12 +166,9 @@ impl MeshPart {
         for seed in &options.connect {
             socket.add_seed(seed.clone()).map_err(Error::failed)?;
         }
-        let default = if command == "seed" { Bootstrap::SUBNET } else { command };
-        let subnet = Some(options.subnet.clone()).filter(|subnet| subnet != default);
         let (memory, enlisted) = (Mutex::new(memory), None.into());
         let started = Instant::now();
-        let read = |path: &PathBuf| read_key(path).map(|key| (path.clone(), key));
-        let key = options.key.as_ref().map(read).transpose()?;
+        let key = options.key.as_deref().map(read_key).transpose()?;
         let encryption = network::encryption(options);
         let maps_port = options.port_forwarding;
         // iroh maps its own port.
@@ -194,12 +183,10 @@ impl MeshPart {
         Ok(Self {
             files: FilesPart::new(&socket, relay),
             port_mapping: port_mapping.into(),
-            command,
+            invitation: super::invitation::line(command, options, &socket),
             started,
             socket,
-            subnet,
             key,
-            transport: network::transport_options(options),
             encryption,
             has_websocket: options.websocket.is_some(),
             network,
@@ -230,13 +217,7 @@ impl MeshPart {
 
     /// The command line of a second node that connects to this one.
     pub(crate) fn invitation(&self) -> String {
-        let advertised = self.socket.advertised().ok().flatten();
-        let address = advertised.map_or_else(|| self.listen(), |it| it.to_string());
-        let subnet = self.subnet.as_deref().map(|it| format!(" --subnet {}", words::quote(it)));
-        let key = self.key.as_ref().map(|(path, _)| path.display().to_string());
-        let key = key.map(|path| format!(" --key {}", words::quote(&path)));
-        let (subnet, key) = (subnet.unwrap_or_default(), key.unwrap_or_default());
-        format!("rs2p {} --connect {address}{subnet}{key}{}", self.command, self.transport)
+        self.invitation.clone()
     }
 
     pub(crate) fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
@@ -393,7 +374,7 @@ impl MeshPart {
     /// Also returns the number of other nodes that the seeds have listed.
     pub(crate) async fn bootstrap(&self, seeds: Vec<Endpoint>) -> Result<(Output, usize), Error> {
         let mut bootstrap = Bootstrap::new(seeds);
-        if let Some((_, key)) = &self.key {
+        if let Some(key) = &self.key {
             bootstrap = bootstrap.key(key.clone());
         }
         let mut enlisted = self.enlisted.lock().await;
@@ -501,7 +482,7 @@ impl MeshPart {
             .line(row("node", self.socket.id().to_string()))
             .line(row("running", format!("{} s, listening on {}", uptime.as_secs(), self.listen())))
             .line(row("links", self.links().to_owned()));
-        output = access(output, self.key.as_ref().map(|(_, key)| key), &status, self.socket.id());
+        output = access(output, self.key.as_ref(), &status, self.socket.id());
         output = status_lines(output, &status, &traffic, now);
         output = own(output)?;
         for (time, what) in &status.recent_errors {

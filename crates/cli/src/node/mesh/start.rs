@@ -1,7 +1,6 @@
 //! How a node with a mesh starts, whatever its layer, and why it does not.
 
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, SocketAddr};
 
 use rs2p_base::net::{ListenError, NetConfig};
 use rs2p_files::Files;
@@ -11,16 +10,17 @@ use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
 use super::store_errors::store_failure;
 use crate::config::key_file::{Exposure, exposure, read_key};
 use crate::config::network;
-use crate::config::options::{MeshOptions, default_listen};
+use crate::config::options::MeshOptions;
 use crate::model::error::Error;
+use crate::node::listen::Listening;
 
 /// The options that all nodes over a mesh have. Nodes to begin with are not among them: those are dialled once
 /// somebody listens to what comes of it.
-pub(crate) async fn mesh_builder(options: &MeshOptions) -> Result<MeshBuilder, Error> {
-    let mut listen = options.node.listen.clone();
-    if options.lan && listen == default_listen() {
-        listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)).into();
-    }
+pub(crate) async fn mesh_builder(
+    options: &MeshOptions,
+    listening: &Listening,
+) -> Result<MeshBuilder, Error> {
+    let listen = listening.address.clone();
     network::check_listening(options, &listen).await?;
     let builder = limited(options).listen(listen).subnet(&*options.subnet);
     let builder = builder.protocol(Survey::default());

@@ -2,6 +2,7 @@
 
 use crate::model::error::ErrorKind;
 use crate::model::output::{Output, Style, row};
+use crate::model::replies::Tolerance;
 
 /// The verdict behind `health`, `doctor`, `/readyz` and the notifications of systemd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,6 +10,8 @@ pub(crate) struct Health {
     obstacle: Option<Obstacle>,
     /// What needs attention, although it does not keep the node from serving.
     warnings: Vec<String>,
+    /// Only a ring has one.
+    pub(crate) tolerance: Option<Tolerance>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +100,7 @@ impl Health {
                 .line([(Style::Bad, "not ready ".to_owned()), (Style::Plain, reason.clone())])
                 .line(row("remedy", remedy.clone())),
         };
+        let output = self.tolerance.into_iter().fold(output, super::ring::with_tolerance);
         self.warnings.iter().fold(output, |output, it| output.line(row("warning", it.clone())))
     }
 }

@@ -1,15 +1,19 @@
 //! The reply of `members`, for every kind of network.
 
-use rs2p_members::{Member, MemberRole, Members};
+use rs2p_members::{AbsentMember, Member, MemberRole, Members};
 use serde_json::{Value as Json, json};
 
+use super::ring;
 use crate::model::output::{Output, Style, name};
 
 pub(crate) fn to_output(listing: &Members) -> Output {
     let output = Output::reply("members")
         .field("members", listing.members.iter().map(|it| to_json(it, listing)).collect::<Json>())
-        .field("links", json!(listing.links));
-    let rows: Vec<_> = listing.members.iter().map(cells).collect();
+        .field("links", json!(listing.links))
+        .field("absent", json!(listing.absent));
+    let absent: Vec<_> = listing.absent.iter().map(as_member).collect();
+    let all = || listing.members.iter().chain(&absent);
+    let rows: Vec<_> = all().map(cells).collect();
     let titles = ["id", "address", "version", "state", "share", "records"].map(str::to_owned);
     let widths: [usize; 6] = std::array::from_fn(|column| {
         rows.iter().chain([&titles]).map(|row| row[column].chars().count()).max().unwrap_or(0)
@@ -26,7 +30,7 @@ pub(crate) fn to_output(listing: &Members) -> Output {
         })
     };
     let mut output = output.line(line(&titles, [Style::Bold; 6]));
-    for (member, cells) in listing.members.iter().zip(&rows) {
+    for (member, cells) in all().zip(&rows) {
         let mut styles = [Style::Plain; 6];
         styles[0] = Style::Name;
         styles[3] = match &*member.description.state {
@@ -37,6 +41,10 @@ pub(crate) fn to_output(listing: &Members) -> Output {
         let own = member.is_self.then(|| (Style::Plain, "  this node".to_owned()));
         output = output.line(line(cells, styles).into_iter().chain(own));
     }
+    let warnings = ring::warnings(listing);
+    output = ring::tolerance(listing).into_iter().fold(output, ring::with_tolerance);
+    output = output.field("warnings", &*warnings);
+    output = warnings.into_iter().fold(output, |output, it| output.line([(Style::Faint, it)]));
     if !listing.is_truncated {
         return output;
     }
@@ -44,6 +52,14 @@ pub(crate) fn to_output(listing: &Members) -> Output {
     output.incomplete(&format!(
         "the network may have more members: the search ends at {most}, or after {seconds} s"
     ))
+}
+
+fn as_member(absent: &AbsentMember) -> Member {
+    let mut member = Member::default();
+    member.id.clone_from(&absent.id);
+    member.description.addr.clone_from(&absent.addr);
+    "down".clone_into(&mut member.description.state);
+    member
 }
 
 fn to_json(member: &Member, all: &Members) -> Json {
@@ -64,6 +80,8 @@ fn to_json(member: &Member, all: &Members) -> Json {
         "bytes": it.bytes,
         "lease": it.lease,
         "replicas": it.replicas,
+        "spare_replicas": it.spare_replicas,
+        "has_store": it.has_store,
     })
 }
 

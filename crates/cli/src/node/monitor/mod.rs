@@ -7,6 +7,7 @@ mod health;
 pub(crate) mod members;
 pub(crate) mod mesh;
 pub(crate) mod metrics;
+pub(crate) mod ring;
 
 #[cfg(unix)]
 pub(crate) mod systemd;
@@ -34,6 +35,11 @@ pub(crate) trait Monitored: Sync {
 
     /// Checks the nodes on which [`health`](Self::health) depends, so that it is up to date.
     async fn probe(&self) {}
+
+    /// Whether it is part of a ring so small that `health` can ask all nodes.
+    fn is_in_small_ring(&self) -> bool {
+        false
+    }
 
     /// What `members` shows of this node, except its state and its version.
     fn describe(&self) -> MemberInfo;

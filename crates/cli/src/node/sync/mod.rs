@@ -26,6 +26,7 @@ use crate::model::spec::{CommandSpec, Completes};
 use crate::model::values::Lease;
 use crate::node::dictionary::{self, Dictionary};
 use crate::node::layer::{Changes, Layer};
+use crate::node::listen::Listening;
 use crate::node::mesh::{self, MeshPart, mesh_builder, start_failure, store_failure};
 use crate::term::progress::Progress;
 
@@ -44,14 +45,16 @@ impl SyncNode {
         options: &SyncOptions,
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
+        let listening = Listening::choose(&options.mesh, store.as_deref(), false).await;
         let builder = SyncSocket::builder()
-            .mesh(mesh_builder(&options.mesh).await?)
+            .mesh(mesh_builder(&options.mesh, &listening).await?)
             .subnet(&*options.mesh.subnet);
         let mut builder = builder.sync_config(options.config());
         if let Some(path) = &store {
             builder = builder.store(path).adopt_store(options.mesh.adopt_store);
         }
         let socket = builder.start().await.map_err(failure)?.hide_locks();
+        listening.settle(socket.mesh())?;
         let network = "--subnet and --no-leasing";
         let weigh = |event: &AnyEvent| match event.of::<Replica>() {
             // The values lie in the dictionary anyway.

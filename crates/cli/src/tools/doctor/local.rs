@@ -8,12 +8,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rs2p_base::{CloseReason, IpScope};
 
-use super::Report;
 use super::remote::UPGRADE;
+use super::{Finding, Report};
 use crate::client::connection::Connection;
 use crate::config::home::Places;
-use crate::model::replies::{DictionaryStatus, Readiness, Recent, Status};
+use crate::model::error::Error;
+use crate::model::replies::{DictionaryStatus, Findings, Readiness, Recent, Status};
 use crate::node::dictionary::{bytes, withheld};
+use crate::node::monitor::ring;
 
 pub(super) async fn check(report: &mut Report, limit: Duration) {
     let places = Places::of_this_machine();
@@ -33,20 +35,29 @@ pub(super) async fn check(report: &mut Report, limit: Duration) {
     let answers = join_all(names.iter().map(async |name| {
         let mut node = Connection::open(Some(name), limit).await?;
         let status = node.ask(&["status"], |_| {}).await?;
-        node.ask(&["health"], |_| {}).await.map(|health| (node.layer, status, health))
+        let health = node.ask(&["health"], |_| {}).await?;
+        // Only in a small ring does `health` ask the other nodes.
+        let is_whole = health.get("tolerance").is_some_and(|it| it["whole_ring"] == true);
+        let mut findings = Findings::default();
+        if matches!(&*node.layer, "chord" | "sync") && !is_whole {
+            findings = node.ask(&["members"], |_| {}).await?.read()?;
+        }
+        Ok::<_, Error>((node.layer, status, health, findings))
     }));
     for (name, answer) in names.iter().zip(answers.await) {
         match answer {
-            Ok((layer, status, health)) => match status.check().and_then(|it| it.read()) {
-                Ok(status) => {
-                    check_node(report, name, &layer, &status);
-                    // Earlier releases have only the status.
-                    if let Ok(health) = health.read() {
-                        check_health(report, name, &status, health);
+            Ok((layer, status, health, findings)) => {
+                match status.check().and_then(|it| it.read()) {
+                    Ok(status) => {
+                        check_node(report, name, &layer, &status);
+                        // Earlier releases have only the status.
+                        if let Ok(health) = health.read() {
+                            check_health(report, name, &status, health, findings);
+                        }
                     }
+                    Err(error) => report.wrong(name, error.text, "restart the node"),
                 }
-                Err(error) => report.wrong(name, error.text, "restart the node"),
-            },
+            }
             Err(failure) => {
                 let text = failure.text().unwrap_or("it does not answer");
                 report.wrong(name, text, "resume its process, or restart it");
@@ -125,7 +136,7 @@ fn check_node(report: &mut Report, name: &str, layer: &str, status: &Status) {
         report.doubtful(
             name,
             text,
-            format!("for others, start it with --listen 0.0.0.0:PORT{key}"),
+            format!("for others, start it with --name {name} --listen 0.0.0.0:PORT{key}"),
         );
     } else if peers > 0 && status.encryption.is_some() {
         let [observed, from] =
@@ -157,8 +168,14 @@ fn store_problem(status: &Status) -> Option<&String> {
     status.dictionary.store_problem.as_ref().or(status.store_problem.as_ref())
 }
 
-/// Reports why a node cannot serve, unless its status has shown that.
-fn check_health(report: &mut Report, name: &str, status: &Status, health: Readiness) {
+/// Reports why a node cannot serve, and what weakens its network, unless its status has shown that.
+fn check_health(
+    report: &mut Report,
+    name: &str,
+    status: &Status,
+    health: Readiness,
+    findings: Findings,
+) {
     let is_shown = status.dictionary.problem.is_some()
         || match &*health.state {
             "disk_failing" => store_problem(status).is_some(),
@@ -167,6 +184,19 @@ fn check_health(report: &mut Report, name: &str, status: &Status, health: Readin
         };
     if let Some((reason, remedy)) = health.reason.zip(health.remedy).filter(|_| !is_shown) {
         report.wrong(name, reason, remedy);
+    }
+    match findings.tolerance.or(health.tolerance) {
+        Some(tolerance) if tolerance.failures > 0 => report.good(name, ring::sentence(tolerance)),
+        Some(tolerance) => {
+            let advice = "start the members that are down, or add members, before you stop one";
+            report.doubtful(name, ring::sentence(tolerance), advice);
+        }
+        None => {}
+    }
+    for warning in health.warnings.into_iter().chain(findings.warnings) {
+        if !report.0.iter().any(|it| it.subject == name && warning.contains(&it.text)) {
+            report.add(name, Finding::Doubtful, warning, None);
+        }
     }
 }
 
@@ -181,12 +211,6 @@ fn check_dictionary(report: &mut Report, name: &str, status: &DictionaryStatus) 
     problems.dedup();
     for problem in problems {
         report.wrong(name, &problem.what, &problem.remedy);
-    }
-    let silent = status.waits_for.len();
-    if silent > 0 && status.serves {
-        let text =
-            format!("a majority of the replicas of its range answers, but not {silent} of them");
-        report.doubtful(name, text, format!("`rs2p status -n {name}` names them"));
     }
 }
 

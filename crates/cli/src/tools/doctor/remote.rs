@@ -1,8 +1,10 @@
 //! The way to another node.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use rs2p_base::net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_base::{CloseReason, Endpoint, NetworkId, NetworkKey, NodeId};
 use rs2p_bytestag::DhtNode;
 use rs2p_chord::{Chord, ChordConfig};
@@ -11,14 +13,20 @@ use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::Report;
+use super::{Args, Report};
+use crate::config::options::TransportName;
+use crate::model::error::Error;
 
 pub(super) async fn check(
     report: &mut Report,
     target: &Endpoint,
-    subnet: Option<&str>,
+    args: &Args,
     key: Option<NetworkKey>,
 ) {
+    // A public key has neither a name nor a port.
+    if target.key().is_some() {
+        return check_protocol(report, target, args, key).await;
+    }
     let Some(addresses) = resolve(report, target).await else { return };
     let mut ports = Report::default();
     let mut answers = false;
@@ -31,7 +39,7 @@ pub(super) async fn check(
     }
     report.0.append(&mut ports.0);
     if answers {
-        check_protocol(report, target, subnet, key).await;
+        check_protocol(report, target, args, key).await;
     }
 }
 
@@ -93,9 +101,10 @@ async fn check_port(report: &mut Report, address: SocketAddr) -> bool {
 async fn check_protocol(
     report: &mut Report,
     target: &Endpoint,
-    subnet: Option<&str>,
+    args: &Args,
     key: Option<NetworkKey>,
 ) {
+    let subnet = args.subnet.as_deref();
     // A network's name says whether its dictionary has leases.
     let own = subnet
         .into_iter()
@@ -110,7 +119,14 @@ async fn check_protocol(
     // Once with the wanted network, and once with that which the other node names.
     for _ in 0..2 {
         let (name, kind) = &networks[network];
-        let mut builder = MeshSocket::builder().subnet(name).listen(None);
+        let transport = match transport(args) {
+            Ok(transport) => transport,
+            Err(error) => {
+                return report.wrong("transport", error.text, "use the options of the nodes");
+            }
+        };
+        let encryption = if key.is_some() { "noise" } else { transport.encryption() }.to_owned();
+        let mut builder = MeshSocket::builder().subnet(name).listen(None).transport(transport);
         if let Some(key) = &key {
             builder = builder.key(key.clone());
         }
@@ -151,8 +167,7 @@ async fn check_protocol(
             return report_silence(report, target, key.is_some());
         };
         node.close().await;
-        let encryption = if key.is_some() { "noise" } else { "Plaintext" };
-        let id = |name: &str| NetworkId::new(name, encryption).protocol_id().to_string();
+        let id = |name: &str| NetworkId::new(name, &*encryption).protocol_id().to_string();
         match networks.iter().position(|(name, _)| id(name) == *theirs) {
             Some(found) => network = found,
             None => break,
@@ -168,16 +183,28 @@ async fn check_protocol(
     }
 }
 
+fn transport(args: &Args) -> Result<Arc<dyn Transport>, Error> {
+    Ok(match args.transport {
+        TransportName::Tcp => Arc::new(Tcp),
+        TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
+        TransportName::Ws => Arc::new(WebSocket::new(Tcp)),
+        #[cfg(feature = "nat")]
+        TransportName::Iroh => {
+            crate::config::network::iroh(args.relay.as_deref(), false)?.transport
+        }
+    })
+}
+
 /// Something accepts connections there, and does not answer as it should.
 fn report_silence(report: &mut Report, target: &Endpoint, has_key: bool) {
     if has_key {
         let text = format!("{target} does not answer to this network key");
-        let advice = "does the node have the same key, and is it a node at all? Only the transport tcp is checked";
+        let advice = "does the node have the same --key and --transport, and is it a node at all?";
         return report.wrong("protocol", text, advice);
     }
     let text = format!("{target} does not answer as an rs2p node without a network key");
-    let advice = "if its network has a key, add --key FILE; else another program may listen there. \
-                  Only the transport tcp is checked";
+    let advice = "if its network has a key, add --key FILE; else it has another --transport, or another \
+                  program listens there";
     report.wrong("protocol", text, advice);
 }
 

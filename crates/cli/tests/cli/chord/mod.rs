@@ -1,7 +1,11 @@
 //! `rs2p chord`: a node of a DHT.
 
 mod commands;
+#[cfg(target_os = "linux")]
+mod machines;
+mod restarts;
 mod ring;
 mod sickness;
 mod store;
 mod text;
+mod tolerance;

@@ -106,3 +106,14 @@ fn what_others_write_is_told_with_its_author_and_cannot_steer_the_terminal() {
     assert!(text.contains(&format!("{}… (1002 B){by}\n", "x".repeat(299))), "{text}");
     assert!(!text.contains('\u{1b}'), "{text}");
 }
+
+#[test]
+fn no_events_keeps_values_out_of_json_too() {
+    for (flag, is_shown) in [("--quiet", true), ("--no-events", false)] {
+        let home = tempfile::TempDir::new().unwrap();
+        let mut node = crate::node::rs2p(&home, &["sync", "--json", flag]);
+        let done = rs2p_testkit::feed(&mut node, "set colour green\nquit\n");
+        let text = String::from_utf8(done.stdout).unwrap();
+        assert!(text.contains("ready") && text.contains("green") == is_shown, "{text}");
+    }
+}

@@ -1,0 +1,112 @@
+//! What a member keeps through a restart, and what it then advises.
+
+use std::rc::Rc;
+
+use tempfile::TempDir;
+
+use crate::node::{Node, reserved_address};
+
+fn home() -> Rc<TempDir> {
+    Rc::new(TempDir::new().unwrap())
+}
+
+fn log(mut node: Node) -> String {
+    node.ask("quit");
+    node.end().1
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_node_with_a_store_keeps_its_port_unless_that_is_in_use() {
+    // Other tests could take the port.
+    if !rs2p_testkit::Namespace::is_inside("") {
+        return;
+    }
+    for args in [&["chord"][..], &["sync", "--store", "file", "--listen", "0"], &["mesh"], &["kad"]]
+    {
+        let home = home();
+        let start = || Node::run_in(home.clone(), args);
+        let first = start().address.clone();
+        assert_eq!(start().address, first, "{args:?}");
+        let taken = (
+            std::net::TcpListener::bind(&first).unwrap(),
+            std::net::UdpSocket::bind(&first).unwrap(),
+        );
+        let moved = start();
+        let second = moved.address.clone();
+        assert!(second != first && log(moved).contains("is in use"), "{args:?}");
+        drop(taken);
+        assert_eq!(start().address, second, "{args:?}");
+    }
+}
+
+#[test]
+fn a_member_that_has_had_a_ring_never_advises_creating_one() {
+    for mode in ["--partition=consistency", "--partition=availability"] {
+        let (home, first) = (home(), Node::start_chord(&[mode, "--create"]));
+        let start = |seed: &str| {
+            Node::run_in(
+                home.clone(),
+                &["chord", mode, "--store=file", "--timeout=200ms", "--connect", seed],
+            )
+        };
+        let mut second = start(&first.address);
+        second.await_replicas(2);
+        second.ask_until("set colour green", |it| it["reply"] == "set");
+        drop((second, first));
+        // With a peer, commands do not wait for the network.
+        let client = Node::start_chord(&["--no-join", "--memory"]);
+        for is_damaged in [false, true] {
+            if is_damaged {
+                std::fs::rename(home.path().join("file"), home.path().join("file.damaged-1"))
+                    .unwrap();
+            }
+            let mut alone = start(&client.address);
+            let said = ["get colour", "health", "status"].map(|it| alone.ask(it).to_string());
+            assert!(!is_damaged || said[0].contains("restore a backup"), "{said:?}");
+            assert!(!(said.concat() + &log(alone)).contains("--create"), "{said:?}");
+        }
+    }
+}
+
+#[test]
+fn create_warns_of_a_second_consistent_ring() {
+    let (home, nobody) = (home(), reserved_address().to_string());
+    let args = ["chord", "--partition=consistency", "--create", "--connect", &nobody];
+    let mut node = Node::run_in(home.clone(), &args);
+    assert!(node.ready["warning"].as_str().unwrap().contains("second ring"));
+    node.await_replicas(1);
+    assert!(log(node).contains("second ring"));
+    assert!(log(Node::run_in(home, &args)).contains("remove the option"));
+}
+
+#[test]
+fn a_node_that_gets_a_new_folder_for_its_addresses_names_the_stopped_one() {
+    let (home, [a, b]) = (home(), [(); 2].map(|()| reserved_address()));
+    let start = |list: String| Node::run_in(home.clone(), &["chord", "--connect", &list]);
+    let (first, second) = (start(format!("{a},{b}")), start(a.to_string()));
+    assert!(!log(second).contains("without data"));
+    first.kill();
+    assert!(log(start(format!("{b},{a}"))).contains("add --name chord"));
+}
+
+#[test]
+fn a_path_of_a_configuration_that_has_two_meanings_causes_a_warning() {
+    let home = home();
+    std::fs::create_dir(home.path().join("etc")).unwrap();
+    for (name, text) in [("etc/node.toml", "store = 'file'"), ("etc/file", ""), ("file", "")] {
+        std::fs::write(home.path().join(name), text).unwrap();
+    }
+    assert!(
+        log(Node::run_in(home, &["chord", "--config", "etc/node.toml"])).contains("exists too")
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_node_without_its_data_directory_says_so_in_its_health() {
+    for layer in ["chord", "sync"] {
+        let mut node = Node::run_with(home(), &[layer], &[("XDG_DATA_HOME", "/dev/null/data")]);
+        assert!(node.ask("health")["warnings"].to_string().contains("no data directory"));
+    }
+}
